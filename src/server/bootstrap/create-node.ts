@@ -31,7 +31,7 @@ export function openNetwork(
   return createPeerNetwork({
     ...{ identity, clock, prng, log: log.forModule("peer"), tls: tls.peer },
     listen: config.peers.listeners,
-    isBegunByFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
+    isIdFromFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
     markSuperseded: () =>
       writeDataLossMarker(fs, paths).catch((error: unknown) =>
         log.warn("could not write the data-loss marker to the data directory", { error }),
@@ -44,7 +44,7 @@ export function openNetwork(
       members,
       isRemoved: (id) => node()?.isRemoved(id) ?? false,
       clusterVersion: state.clusterVersion,
-      past: node()?.identityInfo ?? unknownIdentityInfo,
+      identityInfo: node()?.identityInfo ?? unknownIdentityInfo,
       isHealthy: (node()?.leaderId ?? 0n) !== 0n,
       hasLeaderContact: node()?.hasLeaderContact ?? false,
     }),

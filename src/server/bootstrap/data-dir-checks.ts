@@ -6,7 +6,7 @@
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember } from "../config/index.ts";
-import { type AskMembers, findTwin } from "../peer/index.ts";
+import { type FetchMembers, findDuplicateProcess } from "../peer/index.ts";
 import type { recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
@@ -22,14 +22,14 @@ export async function assertOwnDataDir(
   self: InitialMember,
   identity: MemberIdentity,
   { members, clusterFingerprint }: ReturnType<typeof recoverMembership>,
-  fetchMembers: AskMembers,
+  fetchMembers: FetchMembers,
 ): Promise<void> {
   assertFlagsMatchDataDir(path, self, identity.memberId, members);
   const owner = members.find(({ id }) => id === identity.memberId);
   // All clusters started with default flags have the same ids, so a duplicate can only be identified by the
   // cluster fingerprint.
   if (owner === undefined || clusterFingerprint === "") return;
-  const url = await findTwin(identity, clusterFingerprint, owner.peerUrls, fetchMembers);
+  const url = await findDuplicateProcess(identity, clusterFingerprint, owner.peerUrls, fetchMembers);
   if (url !== undefined) throw alreadyRunningError(path, owner, url);
 }
 

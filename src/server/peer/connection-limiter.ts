@@ -1,17 +1,18 @@
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
-/** `_parent`: the connection below one with TLS. */
+/** An accepted connection. On a TLS socket, Node's `_parent` property is the underlying TCP socket. */
 type AcceptedSocket = Duplex & { readonly _parent?: Socket };
 
 /**
- * The connections to a port for members. Strangers can come too: where there is no room for another, the oldest one gives way that has
- * not shown itself to be a member's. Refused would be the newest, and with it members, for as long as strangers want.
+ * Limits the number of connections to the peer listeners. At the limit, it closes the oldest connection that
+ * has not passed admission. Rejecting the newest connection instead would let an attacker lock members out by
+ * holding connections open.
  */
-export class PeerRoom {
+export class PeerConnectionLimiter {
   readonly #countMax: number;
-  /** The oldest first. */
-  readonly #strangers = new Set<Duplex>();
+  /** Connections that have not passed admission, oldest first. */
+  readonly #unadmitted = new Set<Duplex>();
   #count = 0;
 
   constructor(countMax: number) {
@@ -20,20 +21,20 @@ export class PeerRoom {
 
   add(socket: Duplex): void {
     this.#count++;
-    this.#strangers.add(socket);
+    this.#unadmitted.add(socket);
     socket.once("close", () => {
       this.#count--;
-      this.#strangers.delete(socket);
+      this.#unadmitted.delete(socket);
     });
     if (this.#count <= this.#countMax) return;
-    const [oldest] = this.#strangers;
+    const [oldest] = this.#unadmitted;
     if (oldest === undefined) return;
-    this.#strangers.delete(oldest);
+    this.#unadmitted.delete(oldest);
     oldest.destroy();
   }
 
-  /** A member has been let in on it. */
-  isMembers(socket: AcceptedSocket): void {
-    this.#strangers.delete(socket._parent ?? socket);
+  /** Records that the connection has passed admission, which protects it from eviction. */
+  markAdmitted(socket: AcceptedSocket): void {
+    this.#unadmitted.delete(socket._parent ?? socket);
   }
 }

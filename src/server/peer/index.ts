@@ -1,9 +1,13 @@
-/** The way to the other members over sockets: PeerNetwork of the node floor, and what GET /members tells who joins. */
+/**
+ * The peer transport, which carries Raft messages, snapshots and RPCs between members. It implements the
+ * `PeerNetwork` interface of `node/` over sockets, and provides the `GET /members` client that a joining
+ * member uses.
+ */
 export {
-  type AskMembers,
   type ClusterMembers,
+  type FetchMembers,
   fetchMembers,
-  findTwin,
+  findDuplicateProcess,
 } from "./admission/fetch-members.ts";
 export { type PeerLimits, peerLimits } from "./limits.ts";
 export { createPeerNetwork, type SocketPeerNetwork } from "./network.ts";

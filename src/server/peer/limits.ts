@@ -1,76 +1,111 @@
 import { assert } from "../../lib/assert.ts";
 import { limits } from "../../lib/limits.ts";
 
-/** Bounds of the way between members: name, value and unit in one place. */
+/** Size limits and timeouts of the peer transport. */
 export const peerLimits = {
-  /** One frame, and so one message or one chunk of a snapshot. Not a flag: members with other flags must get on. */
+  /**
+   * Maximum payload of a frame, and therefore of one message or snapshot chunk. It is fixed so that members
+   * with different flags stay compatible.
+   */
   frameBytesMax: 150_994_944,
-  /** A sender begins another frame beyond this many bytes or messages. */
+  /** A sender starts a new frame once the current frame would exceed this size or `messagesPerFrameMax`. */
   frameBytesTarget: 1_048_576,
   messagesPerFrameMax: 4_096,
-  /** Entries in one frame: a bound on the objects that a few bytes can turn into. */
+  /**
+   * Maximum number of entries in a frame. This bounds the number of objects that decoding a small payload can
+   * allocate.
+   */
   entriesPerFrameMax: 262_144,
-  /** Messages waiting on one stream while its peer reads nothing: by kind of stream, in bytes and in number. */
+  /**
+   * Limits on the messages queued for one stream under backpressure: total bytes for each channel, and number
+   * of messages.
+   */
   urgentQueueBytesMax: 4_194_304,
   bulkQueueBytesMax: 33_554_432,
   queueMessagesMax: 4_096,
-  /** "Messages are being lost" is told at most once in this time, unless the connection changed meanwhile. */
+  /**
+   * Minimum interval between reports to Raft that a peer is unreachable. It restarts when a connection opens
+   * or closes.
+   */
   unreachableIntervalMs: 100,
-  /** A stream shows that it lives this often ... */
+  /** Interval between keepalive heartbeats on a stream. These are unrelated to Raft heartbeats. */
   linkHeartbeatMs: 1_250,
-  /** ... and is given up after so many of these times without a byte: 5 s. */
+  /** A stream is closed after this many keepalive intervals (5 s) without incoming data. */
   linkSilenceHeartbeatsMax: 4,
-  /** From the first packet to the answer on the upgrade, TLS included. */
+  /**
+   * Timeout for a connection attempt, from the first packet to the upgrade response, including the TLS
+   * handshake.
+   */
   dialTimeoutMs: 5_000,
-  /** Pauses between attempts to connect: the first, and what doubling ends at. Each is halved to whole by chance. */
+  /**
+   * Initial and maximum backoff between connection attempts. The backoff doubles each round and is jittered
+   * to 50-100 %.
+   */
   redialMsMin: 50,
   redialMsMax: 1_000,
   /** If an attempt has had no result for this long, the peer's next URL is dialled concurrently. */
   dialStaggerMs: 500,
   /** Maximum number of URLs from a peer's handshake that are dialled. */
   announcedUrlsMax: 4,
-  /** A member stops once a peer has reported a duplicate of it for this long, with no gap longer than the second value. */
+  /**
+   * A member stops once a peer has reported a duplicate process for this long, with no gap longer than
+   * `duplicateReportGapMsMax`.
+   */
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
-  /** How long a member stays suspended after an unverified report that it is superseded. */
+  /**
+   * How long a member rejects requests after an unverified report that its data directory is outdated
+   * (admission rule "superseded").
+   */
   suspensionMs: 5_000,
   /** How long a peer's response with a different cluster fingerprint counts towards a majority. */
   foreignReportMsMax: 30_000,
-  /** A connected process that has been silent for this long, in which it was to show that it lives, gives way to another. */
+  /**
+   * If a peer's connected process has sent nothing for this long, a new process with the same member id may
+   * replace it.
+   */
   processSilenceMs: 2_000,
-  /** Connections to all listeners together. */
+  /** Maximum number of connections across all peer listeners. */
   connectionsMax: 1_024,
   headerBytesMax: 16_384,
   headersTimeoutMs: 10_000,
   keepAliveTimeoutMs: 60_000,
-  /** The body of a call, and that of its answer. */
+  /** Maximum size of the request or response body of a peer RPC. */
   callBytesMax: 1_048_576,
-  /** Maximum number of calls in flight on one connection, in each direction. Further calls wait at the caller. */
+  /**
+   * Maximum number of RPCs in flight on one connection, in each direction. The caller queues further RPCs.
+   */
   callsInFlightMax: 256,
-  /** No call or response is sent while a connection has this many unsent bytes. */
+  /** No RPC request or response is sent while a connection has more than this many unsent bytes. */
   callQueueBytesMax: 33_554_432,
-  /** Snapshots on their way out, to different peers, and on their way in. */
+  /**
+   * Maximum number of concurrent outgoing snapshot transfers. `snapshotReceptionsMax` is the same limit for
+   * incoming transfers.
+   */
   snapshotSendsMax: 2,
   snapshotReceptionsMax: 2,
   /** Maximum number of connected peers that are not in this member's membership yet. */
   provisionalPeersMax: 8,
-  /** No byte of a snapshot moved for this long: given up, on both sides. */
+  /** Either side aborts a snapshot transfer that has made no progress for this long. */
   snapshotStallMs: 30_000,
-  /** From the last byte to the answer: the receiver makes the state durable meanwhile. */
-  snapshotAnswerMs: 300_000,
   /**
-   * A peer that has answered that it cannot keep a snapshot, as without room on its disk, is sent the next one so much later,
-   * twice as much each time, up to the second.
+   * Timeout for the response after the last byte of a snapshot. The receiver makes the snapshot durable
+   * during this time.
+   */
+  snapshotResponseMs: 300_000,
+  /**
+   * Initial and maximum backoff before another snapshot is sent to a peer that could not store the previous
+   * one, for example because its disk is full. The backoff doubles each time.
    */
   snapshotRetryMsMin: 1_000,
   snapshotRetryMsMax: 60_000,
-  /** GET /members of another cluster. */
+  /** Maximum size of a `GET /members` response from another member. */
   membersBytesMax: 1_048_576,
-  /** What is queued may still leave, and calls be answered, when the network closes. */
+  /** Grace period at shutdown for sending queued messages and finishing requests in flight. */
   closeGraceMs: 500,
 } as const;
 
-/** The same names with other values, for tests. */
+/** The type of `peerLimits` with arbitrary numbers, so that tests can override limits. */
 export type PeerLimits = { readonly [name in keyof typeof peerLimits]: number };
 
 export function queueBytesMaxOf(channel: "urgent" | "bulk", limits: PeerLimits): number {
@@ -79,5 +114,5 @@ export function queueBytesMaxOf(channel: "urgent" | "bulk", limits: PeerLimits):
 
 assert(
   peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2 + 2 * peerLimits.frameBytesTarget,
-  "the largest entry that --max-request-bytes allows fits in a frame",
+  "frameBytesMax must be large enough for the largest entry that --max-request-bytes allows",
 );

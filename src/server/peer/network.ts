@@ -1,3 +1,8 @@
+/**
+ * The socket-based implementation of `PeerNetwork`. It connects the parts of the peer transport: the
+ * listeners, admission control, one link per peer, and snapshot transfer.
+ */
+
 import type { IncomingMessage } from "node:http";
 import { assert } from "../../lib/assert.ts";
 import { RequestError } from "../../lib/errors.ts";
@@ -9,30 +14,37 @@ import { Admission, type Rejection } from "./admission/admission.ts";
 import { credentialOf } from "./admission/certificate-check.ts";
 import { Dialer } from "./http/dialer.ts";
 import { decodeHandshake, encodeHandshake, type Handshake, hexId } from "./http/headers.ts";
-import { textAnswer } from "./http/responses.ts";
+import { textResponse } from "./http/responses.ts";
 import { type PeerLimits, peerLimits } from "./limits.ts";
 import { type AdmissionResult, PeerServer } from "./peer-server.ts";
-import { SnapshotSends } from "./snapshot/send-scheduler.ts";
-import { SnapshotDoor } from "./snapshot/snapshot-handler.ts";
+import { SendScheduler } from "./snapshot/send-scheduler.ts";
+import { SnapshotHandler } from "./snapshot/snapshot-handler.ts";
 import { NOT_EXECUTED } from "./stream/calls.ts";
-import { isTravelling } from "./stream/message-codec.ts";
+import { isPeerMessageType } from "./stream/message-codec.ts";
 import { PeerLink } from "./stream/peer-link.ts";
 import type { PeerNetworkOptions } from "./types.ts";
 
-/** A network over sockets, listening. */
+/** A PeerNetwork that is listening on sockets. */
 export interface SocketPeerNetwork extends PeerNetwork {
-  /** HOST:PORT, [IPv6]:PORT or the path of a unix socket, in the order of `listen`, with the ports in use. */
+  /**
+   * The bound addresses, in the order of the `listen` option. Each is HOST:PORT, [IPv6]:PORT or the path of a
+   * Unix socket.
+   */
   readonly addresses: readonly string[];
   readonly ports: readonly number[];
 }
 
-/** Maximum number of distinct rejections that are logged, so that invented ids cannot fill the log. */
+/**
+ * Maximum number of distinct rejections that are logged, so that a sender cannot flood the log by inventing
+ * member ids.
+ */
 const REJECTIONS_LOGGED_MAX = 64;
 const CLOSE_POLL_INTERVAL_MS = 5;
 
 /**
- * Opens the peer listeners. GET /version, /members and /health answer from now on; peer traffic waits for start().
- * Rejects with the system's error (EADDRINUSE and the like), nothing left open.
+ * Creates the peer network and opens its listeners. GET /version, /members and /health are served
+ * immediately, but Raft traffic is only accepted after `start()`. If a listener cannot be opened, this closes
+ * the others and rejects with the system error, such as EADDRINUSE.
  */
 export async function createPeerNetwork(options: PeerNetworkOptions): Promise<SocketPeerNetwork> {
   const network = new Network(options);
@@ -46,13 +58,16 @@ class Network implements SocketPeerNetwork {
   readonly #dialer: Dialer;
   readonly #server: PeerServer;
   readonly #admission: Admission;
-  readonly #snapshotDoor: SnapshotDoor;
-  readonly #snapshots: SnapshotSends;
-  /** Links to known members, and to provisional peers, which are never dialled. */
+  readonly #snapshotHandler: SnapshotHandler;
+  readonly #snapshots: SendScheduler;
+  /**
+   * The link to each known member and to each provisional peer (a connected peer that is not in the local
+   * membership yet).
+   */
   readonly #links = new Map<bigint, PeerLink>();
   readonly #rejectionsLogged = new Set<string>();
   #handler: PeerHandler | undefined;
-  #marking: Promise<void> | undefined;
+  #markerWritten: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   ports: readonly number[] = [];
   addresses: readonly string[] = [];
@@ -68,8 +83,8 @@ class Network implements SocketPeerNetwork {
       silenceMs: (peer) => this.#links.get(peer)?.silenceMs,
     });
     this.#dialer = new Dialer(tls);
-    this.#snapshotDoor = new SnapshotDoor({ self: identity.memberId, clock, limits, log, observer });
-    this.#snapshots = new SnapshotSends({
+    this.#snapshotHandler = new SnapshotHandler({ self: identity.memberId, clock, limits, log, observer });
+    this.#snapshots = new SendScheduler({
       ...{ dialer: this.#dialer, clock, limits, log, observer },
       headersFor: (peer) => encodeHandshake(this.#admission.handshakeFor(peer)),
       onEnd: (peer, succeeded) => this.#handler?.snapshotSent(peer, succeeded),
@@ -79,28 +94,31 @@ class Network implements SocketPeerNetwork {
       admit: (request) => this.#admit(request),
       onStream: (from, upgraded) => this.#linkTo(from).attach(upgraded),
       onSnapshot: (from, request, response) =>
-        void this.#snapshotDoor.serve(this.#started(), from, request, response),
+        void this.#snapshotHandler.serve(this.#requireHandler(), from, request, response),
     });
   }
 
   async listen(): Promise<void> {
     const { listen } = this.#options;
     this.ports = await this.#server.listen(listen);
-    this.#warnOfStrangers();
+    this.#warnIfUnauthenticated();
     this.addresses = listen.map(
       ({ host, path }, i) => path ?? `${host.includes(":") ? `[${host}]` : host}:${this.ports[i]}`,
     );
   }
 
-  /** Who is a member is only said, not proven, where no certificate is asked for. */
-  #warnOfStrangers(): void {
+  /**
+   * Logs a warning if a non-loopback listener does not require client certificates, because any sender can
+   * then claim to be a member.
+   */
+  #warnIfUnauthenticated(): void {
     const { listen, tls, log } = this.#options;
     const open = listen.filter(
-      ({ host, isTls }) => !isOwnHost(host) && !(isTls && tls?.rules.isClientCertRequired === true),
+      ({ host, isTls }) => !isLoopbackHost(host) && !(isTls && tls?.rules.isClientCertRequired === true),
     );
     if (open.length === 0) return;
     log.warn(
-      "whoever reaches the peer port can speak for a member; let only members reach it, or ask for certificates",
+      "the peer port is not authenticated: any client that can reach it can impersonate a member; restrict access to cluster members, or require peer certificates",
       {
         listen: open.map(({ host, port }) => `${host}:${port}`).join(","),
         flags: "--peer-cert-file, --peer-key-file, --peer-trusted-ca-file",
@@ -109,7 +127,7 @@ class Network implements SocketPeerNetwork {
   }
 
   start(handler: PeerHandler): void {
-    assert(this.#handler === undefined, "a network is started once");
+    assert(this.#handler === undefined, "the peer network was already started");
     this.#handler = handler;
     if (this.#closing !== undefined) return;
     for (const link of this.#links.values()) link.start();
@@ -132,25 +150,26 @@ class Network implements SocketPeerNetwork {
   send(messages: readonly Message[]): void {
     for (const message of messages) {
       assert(
-        isTravelling(message.type) && message.type !== messageType.snap,
-        "local messages stay here, and snapshots go by sendSnapshot",
+        isPeerMessageType(message.type) && message.type !== messageType.snap,
+        "send() accepts neither local messages nor snapshots; use sendSnapshot() for snapshots",
       );
       const link = this.#links.get(message.to);
-      if (link === undefined) this.#tellUnknown(message.to);
+      if (link === undefined) this.#reportUnknownPeer(message.to);
       else link.send(message);
     }
   }
 
   sendSnapshot(message: Message, state: StateSnapshot, contentBytes = 0): void {
-    assert(message.type === messageType.snap, "a snapshot goes with a snapshot message");
+    assert(message.type === messageType.snap, "sendSnapshot() requires a snapshot message");
     const link = this.#closing === undefined ? this.#links.get(message.to) : undefined;
-    // It would take the state, and end at what comes behind it in the log.
+    // A peer that does not support the cluster version would install the snapshot and then crash on the
+    // entries that follow it.
     const isTooOld = (link?.versionKnown ?? 0) < this.#options.status().clusterVersion;
     this.#snapshots.send(message, state, contentBytes, isTooOld ? undefined : link?.urls);
   }
 
   call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    assert(method !== "", "a frame without a method is a response");
+    assert(method !== "", "the RPC method must not be empty, because an empty method denotes a response");
     if (this.#closing !== undefined) return Promise.reject(new RequestError("stopped"));
     return (
       this.#links.get(peer)?.call(method, body, timeoutMs) ?? Promise.reject(new RequestError(NOT_EXECUTED))
@@ -176,12 +195,16 @@ class Network implements SocketPeerNetwork {
     const links = [...this.#links.values()];
     const deadlineMs = clock.nowMs() + closeGraceMs;
     for (const link of links) link.end();
-    this.#snapshotDoor.abort(() => true, "this member is closing");
-    await Promise.all([this.#snapshots.close("this member is closing"), this.#server.close(closeGraceMs)]);
-    // A peer closes a connection once it has read everything that was queued.
+    this.#snapshotHandler.abort(() => true, "this member is shutting down");
+    await Promise.all([
+      this.#snapshots.close("this member is shutting down"),
+      this.#server.close(closeGraceMs),
+    ]);
+    // Wait for the peers to close the connections, which they do once they have read everything that was
+    // queued.
     while (clock.nowMs() < deadlineMs && links.some((link) => link.silenceMs !== undefined))
       await new Promise<void>((resolve) => clock.after(CLOSE_POLL_INTERVAL_MS, resolve));
-    for (const link of links) link.close("this member is closing");
+    for (const link of links) link.close("this member is shutting down");
     this.#links.clear();
   }
 
@@ -194,7 +217,7 @@ class Network implements SocketPeerNetwork {
         ...{ peer, self: identity.memberId, clock, prng, log, observer },
         ...{ admission: this.#admission, dialer: this.#dialer, limits: this.#limits },
         handler: () => this.#handler,
-        onConnected: () => this.#snapshots.endPause(peer),
+        onConnected: () => this.#snapshots.resetBackoff(peer),
       });
     this.#links.set(peer, link);
     return link;
@@ -205,12 +228,12 @@ class Network implements SocketPeerNetwork {
     this.#links.delete(id);
     link?.close("the peer is no longer a member");
     this.#snapshots.abort(id, "the peer is no longer a member");
-    this.#snapshotDoor.abort((peer) => peer === id, "the sender is no longer a member");
+    this.#snapshotHandler.abort((peer) => peer === id, "the sender is no longer a member");
   }
 
   #admit(request: IncomingMessage): AdmissionResult {
     if (this.#handler === undefined || this.#closing !== undefined)
-      return { rejection: textAnswer(503, "this member is starting or stopping") };
+      return { rejection: textResponse(503, "this member is starting or stopping") };
     const { tls, status } = this.#options;
     const handshake = decodeHandshake(request.headers);
     const { from } = handshake;
@@ -228,11 +251,11 @@ class Network implements SocketPeerNetwork {
       this.#logRejection(verdict, handshake, request);
       if (verdict.stop !== undefined) void this.#stop(verdict.stop);
       const headers = encodeHandshake(this.#admission.handshakeFor(from, verdict));
-      return { rejection: textAnswer(verdict.status, verdict.message, headers) };
+      return { rejection: textResponse(verdict.status, verdict.message, headers) };
     }
     if (verdict.replacesProcess) link?.disconnect("a new process has replaced the peer");
     link?.announce(verdict.announcedUrls);
-    // The link to a provisional peer lasts only as long as its connections.
+    // Drop the links to provisional peers that no longer have a connection.
     for (const [id, each] of this.#links)
       if (!this.#admission.isKnown(id) && each.silenceMs === undefined) this.#links.delete(id);
     return { from, headers: encodeHandshake(this.#admission.handshakeFor(from)) };
@@ -242,7 +265,7 @@ class Network implements SocketPeerNetwork {
     const key = `${rule} ${from}`;
     if (this.#rejectionsLogged.has(key) || this.#rejectionsLogged.size >= REJECTIONS_LOGGED_MAX) return;
     this.#rejectionsLogged.add(key);
-    this.#options.log.warn("refused a request of another member", {
+    this.#options.log.warn("rejected a peer connection", {
       ...{ peer: hexId(from), peerUrls: peerUrls.join(",") },
       ...{ remoteAddress: request.socket.remoteAddress ?? "", rule, reason: message },
     });
@@ -250,25 +273,28 @@ class Network implements SocketPeerNetwork {
 
   async #stop(reason: StopReason): Promise<void> {
     if (reason.kind === "superseded") {
-      this.#marking ??= this.#options.markSuperseded?.();
-      await this.#marking;
+      this.#markerWritten ??= this.#options.markSuperseded?.();
+      await this.#markerWritten;
     }
-    this.#started().mustStop(reason);
+    this.#requireHandler().mustStop(reason);
   }
 
-  /** Not at once: what is told may send again. */
-  #tellUnknown(peer: bigint): void {
+  /**
+   * Reports that a message was addressed to an unknown peer. The report is deferred because the handler may
+   * call `send` again.
+   */
+  #reportUnknownPeer(peer: bigint): void {
     if (this.#closing !== undefined) return;
     this.#options.observer.sendFailed(peer);
     this.#options.clock.defer(() => this.#handler?.unreachable(peer));
   }
 
-  #started(): PeerHandler {
-    assert(this.#handler !== undefined, "nothing is admitted before the network is started");
+  #requireHandler(): PeerHandler {
+    assert(this.#handler !== undefined, "a peer was admitted before the network was started");
     return this.#handler;
   }
 }
 
-function isOwnHost(host: string): boolean {
+function isLoopbackHost(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

@@ -1,3 +1,5 @@
+/** The HTTP server on the peer URLs (--listen-peer-urls). */
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
@@ -11,8 +13,8 @@ import type { Logger } from "../../lib/logger.ts";
 import { abortHandshakes, listeningOptions, secureServer, type TlsSource } from "../../tls/index.ts";
 import { clusterVersionText } from "../state/index.ts";
 import { encodeMembers } from "./admission/members-json.ts";
-import { PeerRoom } from "./connection-limiter.ts";
-import { HostLookup } from "./http/dns-cache.ts";
+import { PeerConnectionLimiter } from "./connection-limiter.ts";
+import { DnsCache } from "./http/dns-cache.ts";
 import {
   CHANNEL_HEADER,
   CLUSTER_HEADER,
@@ -23,7 +25,7 @@ import {
   paths,
   STREAM_PROTOCOL,
 } from "./http/headers.ts";
-import { type Answer, jsonAnswer, send, sendRaw, textAnswer } from "./http/responses.ts";
+import { type BufferedResponse, jsonResponse, send, sendRaw, textResponse } from "./http/responses.ts";
 import type { PeerLimits } from "./limits.ts";
 import type { UpgradedSocket } from "./stream/connection.ts";
 import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } from "./types.ts";
@@ -31,7 +33,7 @@ import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } 
 /** The admitted sender with the handshake headers for the response, or the response that rejects the request. */
 export type AdmissionResult =
   | { readonly from: bigint; readonly headers: Readonly<Record<string, string>> }
-  | { readonly rejection: Answer };
+  | { readonly rejection: BufferedResponse };
 
 export interface PeerServerOptions {
   readonly identity: PeerIdentity;
@@ -45,27 +47,36 @@ export interface PeerServerOptions {
   readonly log: Logger;
   readonly admit: (request: IncomingMessage) => AdmissionResult;
   readonly onStream: (from: bigint, upgraded: UpgradedSocket) => void;
-  /** Answers by itself. Called before "100 Continue" was sent: the sender waits for it. */
+  /**
+   * Handles an admitted snapshot request and sends the response. It must also send "100 Continue", which the
+   * sender is waiting for.
+   */
   readonly onSnapshot: (from: bigint, request: IncomingMessage, response: ServerResponse) => void;
 }
 
 /**
- * The listeners for other members: plain HTTP/1.1 answers, and peer traffic, on the same port (etcd http.md section
- * 6). Who may speak is decided before a body is read. Nothing that comes in ends the process.
+ * Serves Raft streams, snapshot uploads, and GET /version, /members and /health over HTTP/1.1 on the peer
+ * listeners. Senders pass admission before any request body is read. No input may crash the process.
  */
 export class PeerServer {
   readonly #options: PeerServerOptions;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Duplex>();
-  readonly #room: PeerRoom;
+  readonly #limiter: PeerConnectionLimiter;
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
-    // Most descriptors are for others than strangers.
-    this.#room = new PeerRoom(Math.min(options.limits.connectionsMax, Math.ceil(descriptorsMax() / 8)));
+    // Peer connections may use at most an eighth of the file descriptors, so that unauthenticated senders
+    // cannot exhaust them.
+    this.#limiter = new PeerConnectionLimiter(
+      Math.min(options.limits.connectionsMax, Math.ceil(descriptorsMax() / 8)),
+    );
   }
 
-  /** Binds all addresses; the ports in use. Rejects with the system's error (EADDRINUSE), with nothing left open. */
+  /**
+   * Binds all addresses and returns the bound ports. On failure, closes all listeners and rejects with the
+   * system error, such as EADDRINUSE.
+   */
   async listen(addresses: readonly PeerListenAddress[]): Promise<number[]> {
     try {
       const ports: number[] = [];
@@ -77,7 +88,9 @@ export class PeerServer {
     }
   }
 
-  /** Takes nothing new, lets requests that run end within `graceMs`, then closes their connections. */
+  /**
+   * Stops accepting connections, gives requests in flight `graceMs` to finish, then closes all connections.
+   */
   async close(graceMs: number): Promise<void> {
     const closed = Promise.all(
       this.#servers.map(
@@ -102,7 +115,7 @@ export class PeerServer {
   async #listenAt(address: PeerListenAddress): Promise<number> {
     const { port, path } = address;
     if (path !== undefined) await freeSocketPath(path);
-    const host = path === undefined ? await new HostLookup().bindAddress(address.host) : "";
+    const host = path === undefined ? await new DnsCache().bindAddress(address.host) : "";
     const server = this.#create(address);
     return await new Promise((resolve, reject) => {
       server.once("error", reject);
@@ -120,7 +133,7 @@ export class PeerServer {
     const options = {
       maxHeaderSize: limits.headerBytesMax,
       headersTimeout: limits.headersTimeoutMs,
-      // A snapshot may take hours, and has its own timeout.
+      // Disable the request timeout, because a snapshot may take hours and has its own stall timeout.
       requestTimeout: 0,
       connectionsCheckingInterval: Math.min(1_000, limits.headersTimeoutMs),
       keepAliveTimeout: limits.keepAliveTimeoutMs,
@@ -142,7 +155,7 @@ export class PeerServer {
         log,
       });
     }
-    server.on("connection", (socket: Socket) => this.#room.add(socket));
+    server.on("connection", (socket: Socket) => this.#limiter.add(socket));
     this.#attach(server);
     return server;
   }
@@ -157,7 +170,8 @@ export class PeerServer {
     server.on("connection", track);
     server.on("secureConnection", track);
     server.on("request", (request, response) => this.#onRequest(request, response));
-    // The sender of a snapshot waits for leave; every other body is small and may come at once.
+    // A snapshot gets "100 Continue" only after admission. Other request bodies are small and can be sent
+    // immediately.
     server.on("checkContinue", (request: IncomingMessage, response: ServerResponse) => {
       if (request.url !== paths.snapshot) response.writeContinue();
       this.#onRequest(request, response);
@@ -166,7 +180,7 @@ export class PeerServer {
       this.#onUpgrade(request, socket, head),
     );
     server.on("clientError", (error: NodeJS.ErrnoException, socket: Duplex) => {
-      log.debug("refused a malformed request of a peer", { error });
+      log.debug("rejected a malformed request on the peer port", { error });
       if (socket.writable && (socket as Partial<Socket>).bytesWritten === 0) {
         sendRaw(socket, badRequest);
       } else socket.destroy();
@@ -179,13 +193,13 @@ export class PeerServer {
     response.on("error", () => {});
     const hostError = this.#validateHost(request);
     if (hostError !== undefined) {
-      send(request, response, textAnswer(421, hostError), clock);
+      send(request, response, textResponse(421, hostError), clock);
       return;
     }
     const path = request.url ?? "";
     if (path !== paths.snapshot) {
-      const answer = path === paths.stream ? upgradeRequired : this.#plainAnswer(request.method ?? "", path);
-      send(request, response, answer, clock);
+      const reply = path === paths.stream ? upgradeRequired : this.#infoResponse(request.method ?? "", path);
+      send(request, response, reply, clock);
       return;
     }
     if (request.method !== "POST") {
@@ -197,11 +211,14 @@ export class PeerServer {
       send(request, response, admission.rejection, clock);
       return;
     }
-    this.#room.isMembers(request.socket);
+    this.#limiter.markAdmitted(request.socket);
     this.#options.onSnapshot(admission.from, request, response);
   }
 
-  /** Applies --host-whitelist. Raft streams are exempt, because a browser cannot request their upgrade. */
+  /**
+   * Checks the Host header against --host-whitelist and returns an error message if it is not allowed. Raft
+   * streams are exempt, because a browser cannot request their upgrade.
+   */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
     const { hostWhitelist } = this.#options;
     if (hostWhitelist === undefined || socket instanceof TLSSocket) return undefined;
@@ -211,8 +228,8 @@ export class PeerServer {
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const path = request.url ?? "";
     if (path !== paths.stream) {
-      // Some clients offer HTTP/2 that way; the offer is passed over.
-      sendRaw(socket, this.#plainAnswer(request.method ?? "", path));
+      // Some clients use the Upgrade header to offer HTTP/2. Ignore the offer and respond over HTTP/1.1.
+      sendRaw(socket, this.#infoResponse(request.method ?? "", path));
       return;
     }
     const channel = channels.find((each) => each === request.headers[CHANNEL_HEADER]);
@@ -225,7 +242,7 @@ export class PeerServer {
       sendRaw(socket, admission.rejection);
       return;
     }
-    this.#room.isMembers(socket);
+    this.#limiter.markAdmitted(socket);
     const headers = { Connection: "Upgrade", Upgrade: STREAM_PROTOCOL, ...admission.headers };
     const lines = Object.entries(headers).map(([name, value]) => `${name}: ${value}\r\n`);
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join("")}\r\n`);
@@ -239,42 +256,46 @@ export class PeerServer {
     });
   }
 
-  #plainAnswer(method: string, target: string): Answer {
+  #infoResponse(method: string, target: string): BufferedResponse {
     const { serverVersion, identity } = this.#options;
     const path = target.split("?", 1)[0] ?? "";
     if (path !== "/version" && path !== "/members" && path !== "/health") return notFound;
     if (method !== "GET" && method !== "HEAD") return methodNotAllowed;
     const status = this.#options.status();
     if (path === "/version") {
-      return jsonAnswer(200, versionsJson(serverVersion, clusterVersionText(status.clusterVersion)));
+      return jsonResponse(200, versionsJson(serverVersion, clusterVersionText(status.clusterVersion)));
     }
     if (path === "/members") {
-      return jsonAnswer(200, encodeMembers(status.members()), {
+      return jsonResponse(200, encodeMembers(status.members()), {
         [CLUSTER_HEADER]: hexId(identity.clusterId),
         [FROM_HEADER]: hexId(identity.memberId),
-        [FINGERPRINT_HEADER]: status.past.clusterFingerprint,
+        [FINGERPRINT_HEADER]: status.identityInfo.clusterFingerprint,
       });
     }
     return status.isHealthy
-      ? jsonAnswer(200, '{"health":"true","reason":""}')
-      : jsonAnswer(503, '{"health":"false","reason":"this member cannot serve"}');
+      ? jsonResponse(200, '{"health":"true","reason":""}')
+      : jsonResponse(503, '{"health":"false","reason":"this member cannot serve"}');
   }
 }
 
-/** Node ends a handshake without a word. A member that is refused has etcd's in its log, and what is wrong. */
+/**
+ * Sends a 403 response to a peer whose certificate was rejected. Node would close the connection silently;
+ * this way the peer logs etcd's error text and the reason.
+ */
 function sendRejection(socket: Duplex, reason: string): void {
-  // What is unread when a connection closes takes the answer with it.
+  // Drain the input, because closing a socket with unread data resets the connection and can discard the
+  // response.
   socket.resume();
-  sendRaw(socket, textAnswer(403, `remote error: tls: bad certificate (${reason})`));
+  sendRaw(socket, textResponse(403, `remote error: tls: bad certificate (${reason})`));
 }
 
-const badRequest = textAnswer(400, "400 Bad Request");
-const notFound = textAnswer(404, "404 page not found");
-const methodNotAllowed = textAnswer(405, "Method Not Allowed", { Allow: "GET" });
-const postOnly = textAnswer(405, "Method Not Allowed", { Allow: "POST" });
-const upgradeRequired = textAnswer(
+const badRequest = textResponse(400, "400 Bad Request");
+const notFound = textResponse(404, "404 page not found");
+const methodNotAllowed = textResponse(405, "Method Not Allowed", { Allow: "GET" });
+const postOnly = textResponse(405, "Method Not Allowed", { Allow: "POST" });
+const upgradeRequired = textResponse(
   426,
-  `upgrade to ${STREAM_PROTOCOL}, and name the stream in ${CHANNEL_HEADER}`,
+  `this endpoint requires an upgrade to ${STREAM_PROTOCOL} and a valid ${CHANNEL_HEADER} header`,
   { Upgrade: STREAM_PROTOCOL },
 );
 

@@ -1,3 +1,7 @@
+/**
+ * Options of the peer transport, and the interfaces through which it queries the member and reports metrics.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -11,76 +15,98 @@ export interface PeerIdentity {
   readonly clusterId: bigint;
 }
 
-/** An address for the other members (--listen-peer-urls). */
+/** An address on which this member listens for peers (--listen-peer-urls). */
 export interface PeerListenAddress {
   /** An IP address, or "localhost". */
   readonly host: string;
-  /** 0: any free port. */
+  /** TCP port, or 0 to use any free port. */
   readonly port: number;
   readonly isTls: boolean;
-  /** A unix socket in place of host and port. */
+  /** Path of a Unix socket to listen on instead of `host` and `port`. */
   readonly path?: string;
 }
 
-/** What the member tells about itself and the cluster, asked anew each time. */
+/**
+ * The current state of the member and its cluster, which the transport queries for every request and
+ * handshake.
+ */
 export interface PeerStatus {
-  /** GET /members: as applied here. */
+  /** Returns the membership as this member has applied it. Served at GET /members. */
   members(): readonly Member[];
-  /** Whether this id was a member once and was removed; it never comes back. */
+  /** Returns true if the member with this id was removed from the cluster. A removed id is never reused. */
   isRemoved(id: bigint): boolean;
-  /** What all members know: an index of clusterVersions. Who knows less is refused. */
+  /** The cluster version, as an index into `clusterVersions`. Peers that do not support it are rejected. */
   readonly clusterVersion: number;
-  readonly past: IdentityInfo;
-  /** GET /health. */
+  readonly identityInfo: IdentityInfo;
+  /** Whether GET /health reports this member as healthy. */
   readonly isHealthy: boolean;
-  /** This member leads, or has heard from its leader within the election timeout. */
+  /** True if this member is the leader, or has heard from its leader within the election timeout. */
   readonly hasLeaderContact: boolean;
 }
 
 export interface PeerNetworkOptions {
   readonly identity: PeerIdentity;
-  /** May be empty: then nobody reaches this member, and it reaches the others. */
+  /**
+   * Addresses to listen on. If the list is empty, this member accepts no connections but still dials its
+   * peers.
+   */
   readonly listen: readonly PeerListenAddress[];
   /**
-   * The flags of this start make the id of this member, so it may have begun on an empty disk; whom else they name may have been
-   * added to them since. A restore makes another id.
+   * True if this member's id is the one that its current bootstrap flags produce, so it may have been
+   * bootstrapped on an empty disk. Other members may have been added to the flags since. False after a
+   * restore, which produces a different id.
    */
-  readonly isBegunByFlags: boolean;
-  /** Marks the data directory so that no later start serves it (the rule "superseded" in DESIGN.md). Never rejects. */
+  readonly isIdFromFlags: boolean;
+  /**
+   * Writes a marker that prevents later starts from using the data directory (rule "superseded" in
+   * DESIGN.md). Never rejects.
+   */
   readonly markSuperseded?: () => Promise<void>;
-  /** The value of --initial-advertise-peer-urls. It differs from the membership between a member update and the move. */
+  /**
+   * The value of --initial-advertise-peer-urls. It can differ from the URLs in the membership while a member
+   * is being moved.
+   */
   readonly ownUrls: readonly string[];
   /** Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name. */
   readonly hostWhitelist?: readonly string[] | undefined;
-  /** Needed when a listener is TLS; without it, https peers are dialled with Node's own authorities. */
+  /**
+   * Peer TLS settings, required if a listener uses TLS. Without them, https peers are verified against Node's
+   * default CAs.
+   */
   readonly tls: TlsSource | undefined;
   readonly clock: Clock;
   readonly prng: Prng;
   readonly log: Logger;
-  /** "X.Y.Z", as GET /version tells it. Members with another major version are refused. */
+  /**
+   * The server version ("X.Y.Z") that GET /version reports. Peers with a different major version are
+   * rejected.
+   */
   readonly serverVersion: string;
-  /** The newest cluster version that this member knows (clusterVersionKnown, but for tests). */
+  /** The newest cluster version that this member supports. Outside tests this is `clusterVersionKnown`. */
   readonly versionKnown: number;
   readonly status: () => PeerStatus;
   readonly observer: PeerObserver;
-  /** For tests; the limits of the product otherwise. */
+  /** Overrides of `peerLimits`, for tests. */
   readonly limits?: Partial<PeerLimits>;
 }
 
-/** What happens on the way to the other members, for metrics. */
+/** Receives events from the peer transport, to record them as metrics. */
 export interface PeerObserver {
-  /** The peers from now on. */
+  /** Reports the current set of peers. */
   known(peers: readonly bigint[]): void;
-  /** Both streams to the peer are up; one was lost, or the peer is no more. */
+  /**
+   * Reports that both channels to the peer are connected. `disconnected` follows when either is lost or the
+   * peer is removed.
+   */
   connected(peer: bigint): void;
   disconnected(peer: bigint): void;
   sent(peer: bigint, bytes: number): void;
   received(peer: bigint, bytes: number): void;
-  /** Messages were dropped, or a snapshot failed. */
+  /** Reports that a message to the peer was dropped or that a snapshot transfer to it failed. */
   sendFailed(peer: bigint): void;
-  /** What was dropped was a heartbeat. */
+  /** Reports that a Raft heartbeat to the peer was dropped. */
   heartbeatFailed(peer: bigint): void;
-  /** What came was damaged or not allowed. */
+  /** Reports that the peer sent corrupt or invalid data, or that a snapshot from it could not be received. */
   receiveFailed(peer: bigint): void;
   roundTrip(peer: bigint, durationMs: number): void;
   snapshotSendStarted(peer: bigint): void;
@@ -89,6 +115,9 @@ export interface PeerObserver {
   snapshotReceiveEnded(peer: bigint, succeeded: boolean, durationMs: number): void;
 }
 
-/** The two streams to each peer: small messages that are in a hurry, and the log. */
+/**
+ * The two streams to each peer. "urgent" carries small, latency-sensitive messages, and "bulk" carries log
+ * entries.
+ */
 export const channels = ["urgent", "bulk"] as const;
 export type Channel = (typeof channels)[number];

@@ -55,7 +55,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
   const network = await createPeerNetwork({
     identity: { memberId: id, clusterId: 1n },
     listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
-    isBegunByFlags: true,
+    isIdFromFlags: true,
     ownUrls: [],
     tls: undefined,
     clock: new SystemClock(),
@@ -65,7 +65,7 @@ async function member(id: bigint): Promise<{ network: SocketPeerNetwork; handler
     versionKnown: 1,
     status: () => ({
       ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-      ...{ past: unknownIdentityInfo, isHealthy: true, hasLeaderContact: true },
+      ...{ identityInfo: unknownIdentityInfo, isHealthy: true, hasLeaderContact: true },
     }),
     observer,
   });

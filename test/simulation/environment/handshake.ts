@@ -16,7 +16,7 @@ export function createAdmission(options: {
   const { id, clusterId, isConnected, ...rest } = options;
   return new Admission({
     ...{ ...rest, identity: { memberId: id, clusterId }, limits: peerLimits },
-    ...{ serverVersion: "3.7.0", ownUrls: [], hasPeerTls: false, isBegunByFlags: true },
+    ...{ serverVersion: "3.7.0", ownUrls: [], hasPeerTls: false, isIdFromFlags: true },
     silenceMs: (peer) => (isConnected(peer) ? 0 : undefined),
   });
 }

@@ -396,7 +396,12 @@ class SimPeerNetwork implements PeerNetwork {
       },
       ...{ clusterId: voice.clusterId, isConnected: (peer) => network.isConnected(id, peer) },
       status: () => ({
-        ...{ members: voice.members, isRemoved, clusterVersion: build.clusterVersion(), past: voice.past() },
+        ...{
+          members: voice.members,
+          isRemoved,
+          clusterVersion: build.clusterVersion(),
+          identityInfo: voice.past(),
+        },
         ...{ isHealthy: voice.hasLeaderContact(), hasLeaderContact: voice.hasLeaderContact() },
       }),
     });

@@ -376,7 +376,7 @@ export class ScriptedCluster {
           ...{
             members: () => node.members(),
             isRemoved: (peer) => node.isRemoved(peer),
-            past: node.identityInfo,
+            identityInfo: node.identityInfo,
           },
           ...{
             clusterVersion: node.clusterVersion,

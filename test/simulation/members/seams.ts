@@ -3,7 +3,7 @@ import type { InitialMember } from "../../../src/server/config/sections/members.
 import type { Lessor } from "../../../src/server/lease/index.ts";
 import type { CommitListener } from "../../../src/server/mvcc/index.ts";
 import type { IdentityInfo, NodeOptions, PeerNetwork, ServerNode } from "../../../src/server/node/index.ts";
-import type { AskMembers } from "../../../src/server/peer/index.ts";
+import type { FetchMembers } from "../../../src/server/peer/index.ts";
 import type { StateMachine } from "../../../src/server/state/index.ts";
 
 export type MemberLog = NodeOptions["wal"];
@@ -41,7 +41,7 @@ export interface Seams {
   /** As whom the flags name this member, when they are held against its directory. */
   readonly self?: (self: InitialMember) => InitialMember;
   /** Asks where another process runs as the same member. */
-  readonly ask?: (ask: AskMembers) => AskMembers;
+  readonly ask?: (ask: FetchMembers) => FetchMembers;
   readonly lessor?: (lessor: Lessor) => Lessor;
   readonly state?: (state: StateMachine) => void;
   readonly notify?: (notify: CommitListener, compactRevision: () => number) => CommitListener;

@@ -1,3 +1,9 @@
+/**
+ * Admission control for peer connections. Raft is only safe if all members belong to the same cluster, keep
+ * their data and run as a single process. The rules in this file check these assumptions against the
+ * handshake, before any Raft message is delivered. ../DESIGN.md explains each rule.
+ */
+
 import type { Clock } from "../../../lib/clock.ts";
 import type { StopReason } from "../../node/index.ts";
 import { clusterVersionText } from "../../state/index.ts";
@@ -26,9 +32,9 @@ export interface Rejection {
 export interface Acceptance {
   readonly isAdmitted: true;
   readonly peer: bigint;
-  /** The open connections to the peer belong to an earlier process and must be closed. */
+  /** True if the open connections to the peer belong to its previous process and must be closed. */
   readonly replacesProcess: boolean;
-  /** URLs at which the peer says that it listens, and which may be dialled. */
+  /** Peer URLs from the peer's handshake that this member may dial. */
   readonly announcedUrls: readonly string[];
 }
 
@@ -36,15 +42,15 @@ export type Verdict = Acceptance | Rejection;
 
 export interface AdmissionOptions {
   readonly identity: PeerIdentity;
-  /** Random name of this process. */
+  /** Random id of this process, which distinguishes it from other incarnations of the same member. */
   readonly process: string;
   readonly serverVersion: string;
   readonly versionKnown: number;
   /** The value of --initial-advertise-peer-urls. */
   readonly ownUrls: readonly string[];
   readonly hasPeerTls: boolean;
-  /** See {@link PeerNetworkOptions.isBegunByFlags}. */
-  readonly isBegunByFlags: boolean;
+  /** See {@link PeerNetworkOptions.isIdFromFlags}. */
+  readonly isIdFromFlags: boolean;
   readonly clock: Pick<Clock, "nowMs">;
   readonly limits: PeerLimits;
   readonly status: () => PeerStatus;
@@ -52,18 +58,26 @@ export interface AdmissionOptions {
   readonly silenceMs: (peer: bigint) => number | undefined;
 }
 
-/** The input of a rule. */
+/** The information about a handshake and about this member that an admission rule evaluates. */
 interface Context {
   readonly options: AdmissionOptions;
   readonly status: PeerStatus;
   readonly peer: Handshake;
   readonly credential: Credential;
-  /** The sender is a member according to the log, the flags of a first start, or the cluster that this member joined. */
+  /**
+   * True if the sender is listed in the Raft log, in the bootstrap flags, or in the membership that this
+   * member joined with.
+   */
   readonly isKnown: boolean;
-  /** This member has no use for an unverified peer: it follows a leader, and is not connected to the sender yet. */
+  /**
+   * True if this member has leader contact and the sender's process is not connected yet. Unverified senders
+   * are then rejected.
+   */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
-  /** The process that this member has a live connection to under the sender's id. */
+  /**
+   * Id of the process that already has a live connection to this member under the sender's member id, if any.
+   */
   readonly liveProcess: string | undefined;
 }
 
@@ -74,7 +88,10 @@ interface Rule {
   readonly message: (context: Context) => string;
 }
 
-/** The rules in the order of evaluation. The table in DESIGN.md has the same rows and gives the reasons. */
+/**
+ * The admission rules, in order of evaluation. The table in ../DESIGN.md lists the same rules and explains
+ * them.
+ */
 export const admissionRules = [
   {
     name: "malformed",
@@ -132,27 +149,27 @@ export const admissionRules = [
     status: 412,
     rejects: isSuperseded,
     message: ({ peer }) =>
-      `member ${hexId(peer.from)} belongs to a cluster that has grown beyond the data directory of this member`,
+      `member ${hexId(peer.from)} was added to the cluster, but this member's log has no record of it; this member's data directory may have been wiped or rolled back`,
   },
   {
     name: "data-lost",
     status: 412,
-    rejects: ({ peer, status: { past } }) =>
-      peer.hasReceiverStarted && past.fingerprintOnDisk === undefined && !past.isRestored,
+    rejects: ({ peer, status: { identityInfo } }) =>
+      peer.hasReceiverStarted && identityInfo.fingerprintOnDisk === undefined && !identityInfo.isRestored,
     message: ({ peer }) =>
-      `member ${hexId(peer.from)} reports that this member has served, but its data is gone`,
+      `member ${hexId(peer.from)} reports that this member was part of the cluster before, but this member has no data; remove it from the cluster and add it again as a new member`,
   },
   {
     name: "fingerprint",
     status: 412,
-    rejects: ({ peer, status: { past } }) => {
-      // A member that has served has the first command on its disk, so the fingerprint is certain before it is committed.
-      const own = peer.hasReceiverStarted ? past.fingerprintOnDisk : past.clusterFingerprint;
+    rejects: ({ peer, status: { identityInfo } }) => {
+      // If this member has served before, the first command is on its disk, so its fingerprint is known even
+      // before that command is replayed.
+      const own = peer.hasReceiverStarted ? identityInfo.fingerprintOnDisk : identityInfo.clusterFingerprint;
       return own === undefined || (own !== "" && peer.fingerprint !== "" && own !== peer.fingerprint);
     },
     message: ({ peer }) =>
-      `member ${hexId(peer.from)} has the data of another cluster with the same ids: one of the two was bootstrapped or ` +
-      "restored again without the other. Stop the member that is wrong, move its data directory aside and start it again",
+      `member ${hexId(peer.from)} has the data of another cluster with the same ids: one of the two members was bootstrapped or restored again without the other. Stop the member that has the wrong data, move its data directory aside and restart it`,
   },
   {
     name: "unknown-member",
@@ -178,19 +195,25 @@ export const admissionRules = [
 export type RuleName = (typeof admissionRules)[number]["name"];
 
 /**
- * Decides which peers this member talks to, and when a handshake proves that this member must stop.
+ * Decides which peers may connect to this member, and whether a handshake proves that this member must stop.
  *
- * Both ends of a connection send a {@link Handshake} and evaluate the other's with {@link admissionRules}. The class does
- * no I/O and sets no timers, so the socket transport and the simulator run the same code.
+ * Both ends of a connection send a {@link Handshake} and evaluate the other's with {@link admissionRules}.
+ * The class does no I/O and sets no timers, so the socket transport and the simulator run the same code.
  */
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #known = new Set<bigint>();
-  /** The process that was last admitted for each peer. */
+  /** Id of the most recently admitted process of each peer. */
   readonly #processes = new Map<bigint, string>();
-  /** When each peer last responded, at one of its member URLs, with a different fingerprint. */
+  /**
+   * Time at which each peer last responded with a different cluster fingerprint from one of its URLs in the
+   * membership.
+   */
   readonly #foreignAtMs = new Map<bigint, number>();
-  /** The first and the latest of each peer's consecutive reports of a duplicate of this process. */
+  /**
+   * For each peer, the times of its first and latest consecutive reports that another process is using this
+   * member's id.
+   */
   readonly #duplicateReports = new Map<bigint, { readonly firstMs: number; readonly lastMs: number }>();
 
   constructor(options: AdmissionOptions) {
@@ -222,13 +245,13 @@ export class Admission {
   /** Returns this member's handshake for a request to `peer`, or for a response with the given rejection. */
   handshakeFor(peer: bigint, rejection?: Rejection): Handshake {
     const { identity, process, serverVersion, versionKnown, ownUrls } = this.#options;
-    const { past, hasLeaderContact } = this.#options.status();
+    const { identityInfo, hasLeaderContact } = this.#options.status();
     const reportsProcess = rejection === undefined || rejection.rule === "duplicate-peer";
     return {
       ...{ clusterId: identity.clusterId, from: identity.memberId, to: peer },
       ...{ serverVersion, versionKnown, peerUrls: ownUrls, process, hasLeaderContact },
-      ...{ fingerprint: past.clusterFingerprint, lastIndex: past.lastIndex },
-      hasReceiverStarted: rejection === undefined && past.hasStarted(peer),
+      ...{ fingerprint: identityInfo.clusterFingerprint, lastIndex: identityInfo.lastIndex },
+      hasReceiverStarted: rejection === undefined && identityInfo.hasStarted(peer),
       connectedProcess: (reportsProcess ? this.#liveProcess(peer) : undefined) ?? "",
     };
   }
@@ -246,7 +269,7 @@ export class Admission {
    * @param isMemberUrl whether the URL is in the membership. Any other address may belong to a different server by now.
    */
   checkResponse(dialled: bigint, peer: Handshake, status: number, isMemberUrl: boolean): Verdict | undefined {
-    // A response from a different member is treated like one from a server that is not a member.
+    // If a different member responds, clear the sender id so that the handshake is rejected as malformed.
     const context = this.#contextOf(peer.from === dialled ? peer : { ...peer, from: 0n }, "member");
     const rejection = this.#rejection(context, isMemberUrl ? "memberUrl" : "otherUrl");
     if (rejection !== undefined) return rejection;
@@ -303,24 +326,28 @@ export class Admission {
     return undefined;
   }
 
-  /** Stops this member once a peer has reported a duplicate for longer than a dead predecessor's connection can last. */
+  /**
+   * Records a peer's report that another process is using this member's id. Returns a reason to stop once the
+   * reports have lasted longer than the stale connection of a crashed predecessor could.
+   */
   #recordDuplicate(peer: bigint): StopReason | undefined {
     const { clock, limits } = this.#options;
     const lastMs = clock.nowMs();
-    const before = this.#duplicateReports.get(peer);
-    const continues = before !== undefined && lastMs - before.lastMs <= limits.duplicateReportGapMsMax;
-    const firstMs = continues ? before.firstMs : lastMs;
+    const previous = this.#duplicateReports.get(peer);
+    const continues = previous !== undefined && lastMs - previous.lastMs <= limits.duplicateReportGapMsMax;
+    const firstMs = continues ? previous.firstMs : lastMs;
     this.#duplicateReports.set(peer, { firstMs, lastMs });
     return lastMs - firstMs >= limits.duplicateReportMsMin ? { kind: "duplicateProcess", peer } : undefined;
   }
 
   /**
-   * Stops this member once a majority of the voters has a different fingerprint. A single voter is never enough: it may
-   * have lost its disk while this member, a learner, has the only copy of the data.
+   * Records that a peer has a different cluster fingerprint, and returns a reason to stop once a majority of
+   * the voters do. A single voter is never enough, because it may have lost its disk while this member, a
+   * learner, has the only copy of the data.
    */
   #recordForeign({ peer, status }: Context): StopReason | undefined {
-    // Until the log is replayed, the membership may hold URLs that members have left.
-    if (!status.past.isReplayed) return undefined;
+    // Until the log is replayed, the membership may contain outdated URLs that now belong to other servers.
+    if (!status.identityInfo.isReplayed) return undefined;
     const { clock, limits, silenceMs } = this.#options;
     const nowMs = clock.nowMs();
     this.#foreignAtMs.set(peer.from, nowMs);
@@ -338,31 +365,37 @@ export class Admission {
 type Source = "request" | "memberUrl" | "otherUrl";
 
 /**
- * Returns whether this member is the only voter of a cluster that has in fact grown. No member can be added without the only
- * voter, so this member has lost or rolled back its data if an added member exists that its log does not mention.
+ * Returns true if this member's log says that it is the only voter, but the sender is a member that the log
+ * does not mention. No member can be added without the only voter, so this member must have lost or rolled
+ * back its data.
  */
-function isSuperseded({ peer, isKnown, options, status: { past } }: Context): boolean {
+function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Context): boolean {
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
-  if (!past.isOnlyVoterWithout(peer.from)) return false;
-  // After --force-new-cluster, which removes members, the sender may be a leftover that this member had not heard of.
-  if (peer.fingerprint === past.fingerprintOnDisk) return peer.hasLeaderContact || !past.hasRemovedMembers;
-  // The sender may also be left over from an earlier cluster. It then has no leader, and the member with the shorter log stops.
-  return options.isBegunByFlags && (peer.hasLeaderContact || peer.lastIndex > past.lastIndex);
+  if (!identityInfo.isOnlyVoterWithout(peer.from)) return false;
+  // --force-new-cluster removes members, so afterwards the sender may be a leftover member that this log
+  // never recorded.
+  if (peer.fingerprint === identityInfo.fingerprintOnDisk)
+    return peer.hasLeaderContact || !identityInfo.hasRemovedMembers;
+  // With a different fingerprint, the sender may be left over from an earlier cluster. If it has no leader,
+  // the longer log wins.
+  return options.isIdFromFlags && (peer.hasLeaderContact || peer.lastIndex > identityInfo.lastIndex);
 }
 
 /**
- * Returns how a member stops when it is reported to be superseded. The sender is not in its log, so the report cannot be
- * verified and only suspends it. The exception is an empty member that trusts every sender, which is the only way for an
- * unknown sender to have the credential of a member.
+ * Returns how this member stops when a sender reports that it is superseded. The sender is not in the log, so
+ * the report cannot be verified and only suspends the member. The exception is an empty member that trusts
+ * every sender, which exits. (An unknown sender only gets the `member` credential if every sender is
+ * trusted.)
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
-  if (credential === "member" && status.past.isEmpty) return { kind: "superseded" };
+  if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };
   return { kind: "suspended", durationMs: options.limits.suspensionMs };
 }
 
 /**
- * Returns whether a member without data stops when it is told that it has served. All members in its flags may have been replaced
- * since, so an unknown sender counts too if it has a leader and the listener trusts every sender.
+ * Returns a reason to stop if a trustworthy sender reports that this member, which has no data, has served
+ * before. All members listed in the flags may have been replaced since, so an unknown sender also counts if
+ * it has a leader and the listener trusts every sender.
  */
 function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
   return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;

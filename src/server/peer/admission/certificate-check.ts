@@ -1,10 +1,12 @@
+/** Determines what a peer's TLS certificate proves about its identity. The admission rules use the result. */
+
 import type { PeerCertificate } from "node:tls";
 import { type TlsSource, validateServerIdentity } from "../../../tls/index.ts";
 import type { Credential } from "./admission.ts";
 
 const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
 
-/** What a certificate of a member may be made out to. */
+/** The member name and peer URLs that a member's certificate may be issued for. */
 export interface CertificateOwner {
   readonly name: string;
   readonly peerUrls: readonly string[];
@@ -24,12 +26,14 @@ export function credentialOf(
   if (tls?.rules.isClientCertRequired !== true || tls.rules.isSanCheckSkipped === true) return "member";
   if (certificate === undefined) return "member";
   const { allowedNames = [], allowedHosts = [] } = tls.rules;
-  // The listener accepts only the certificates on these lists, and the operator has named members there.
+  // If an allowlist is set, the TLS listener has already matched the certificate against it, and the list
+  // names only members.
   const isListed = allowedNames.length + allowedHosts.length > 0;
   const canServe = certificate.ext_key_usage?.includes(SERVER_AUTH_OID) ?? true;
   // With --peer-client-cert-file, members themselves present certificates that are for client authentication only.
   if (!isListed && !canServe && tls.material.dialling === undefined) {
-    // The common name of such a certificate is a user name. A subject alternative name still identifies a member that uses the flag.
+    // The common name of a client-only certificate is a user name, so ignore it. A subject alternative name
+    // can still identify a member that uses --peer-client-cert-file.
     const withoutCommonName = { ...certificate, subject: { ...certificate.subject, CN: "" } };
     return isCertificateOf(withoutCommonName, claimed) ? "member" : "client";
   }
@@ -39,8 +43,9 @@ export function credentialOf(
 }
 
 /**
- * Whether the certificate may be the member's: made out to its name, or to the host of one of its peer URLs, as others that
- * dial it ask for anyway. Where the connection comes from says nothing: there may be a NAT or a proxy between.
+ * Returns true if the certificate is issued for the member's name or for the host of one of its peer URLs.
+ * Members that dial it require that host name anyway. The connection's source address is not checked, because
+ * a NAT or proxy may have changed it.
  */
 export function isCertificateOf(certificate: PeerCertificate, { name, peerUrls }: CertificateOwner): boolean {
   if (name !== "" && certificate.subject?.CN === name) return true;

@@ -1,3 +1,8 @@
+/**
+ * Client for `GET /members` on a peer URL. A starting member uses it to join a cluster, to check its
+ * bootstrap flags, and to detect that it is already running elsewhere.
+ */
+
 import type { IncomingMessage } from "node:http";
 import type { Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
@@ -18,8 +23,9 @@ export interface ClusterMembers {
 }
 
 /**
- * Asks the members of an existing cluster who they are (GET /members), one URL after the other; `timeoutMs` is for
- * each. Throws UsageError, with what each URL answered, when none tells.
+ * Fetches the member list of a running cluster, trying each peer URL in turn with a timeout of `timeoutMs`
+ * each.
+ * @throws UsageError if no URL returns a member list. The message gives the reason for each URL.
  */
 export async function fetchMembers(
   peerUrls: readonly string[],
@@ -37,27 +43,28 @@ export async function fetchMembers(
     }
   }
   throw new UsageError(
-    `no member of the cluster could be asked for its members (${failures.join("; ")})`,
-    "Check that the peer URLs of the cluster are right and that its members run.",
+    `could not fetch the member list from any member of the cluster (${failures.join("; ")})`,
+    "Check that the cluster's peer URLs are correct and that its members are running.",
   );
 }
 
-/** Asks the members at these URLs, one after the other. Rejects when none tells. */
-export type AskMembers = (peerUrls: readonly string[]) => Promise<ClusterMembers>;
+/** Fetches the member list from the first of the peer URLs that responds. Rejects if none does. */
+export type FetchMembers = (peerUrls: readonly string[]) => Promise<ClusterMembers>;
 
 /**
- * Where another process runs as the same member, on a copy of its data: it answers at one of the member's own URLs. To be
- * asked before this one listens.
+ * Detects another process that is running as this member on a copy of its data. Returns the URL, among this
+ * member's own, at which that process responds, or undefined. Call this before opening the peer listeners, or
+ * the member would find itself.
  */
-export async function findTwin(
+export async function findDuplicateProcess(
   { memberId, clusterId }: PeerIdentity,
   clusterFingerprint: string,
   ownUrls: readonly string[],
-  ask: AskMembers,
+  fetch: FetchMembers,
 ): Promise<string | undefined> {
-  const isTwinAt = async (url: string): Promise<boolean> => {
+  const isDuplicateAt = async (url: string): Promise<boolean> => {
     try {
-      const found = await ask([url]);
+      const found = await fetch([url]);
       return (
         found.clusterId === clusterId &&
         found.memberId === memberId &&
@@ -67,16 +74,18 @@ export async function findTwin(
       return false;
     }
   };
-  const answers = await Promise.all(ownUrls.map(isTwinAt));
-  return ownUrls[answers.indexOf(true)];
+  const results = await Promise.all(ownUrls.map(isDuplicateAt));
+  return ownUrls[results.indexOf(true)];
 }
 
-/** What the member at one URL says. Rejects when it does not. */
+/**
+ * Fetches the member list from one peer URL. Rejects on a timeout, a connection error or an invalid response.
+ */
 function fetchFrom(dialer: Dialer, url: string, timeoutMs: number, clock: Clock): Promise<ClusterMembers> {
   return new Promise((resolve, reject) => {
     const request = dialer.request({ url, method: "GET", path: "/members", headers: {} });
     const timer = clock.after(timeoutMs, () =>
-      request.destroy(new Error(`no answer within ${timeoutMs} ms`)),
+      request.destroy(new Error(`no response within ${timeoutMs} ms`)),
     );
     request.on("error", reject);
     request.on("close", () => {
@@ -85,7 +94,7 @@ function fetchFrom(dialer: Dialer, url: string, timeoutMs: number, clock: Clock)
     });
     request.on("response", (response) => {
       response.on("error", reject);
-      readAnswer(response).then(resolve, (error: Error) => {
+      readMembersResponse(response).then(resolve, (error: Error) => {
         reject(error);
         request.destroy();
       });
@@ -94,17 +103,17 @@ function fetchFrom(dialer: Dialer, url: string, timeoutMs: number, clock: Clock)
   });
 }
 
-async function readAnswer(response: IncomingMessage): Promise<ClusterMembers> {
+async function readMembersResponse(response: IncomingMessage): Promise<ClusterMembers> {
   const { clusterId, from, fingerprint } = decodeHandshake(response.headers);
   const parts: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > peerLimits.membersBytesMax) throw new DecodeError("the list of members is too long");
+    if (bytes > peerLimits.membersBytesMax) throw new DecodeError("the member list is too large");
     parts.push(chunk);
   }
-  if (response.statusCode !== 200) throw new DecodeError(`answered ${response.statusCode}`);
-  if (clusterId === 0n) throw new DecodeError("the answer names no cluster");
+  if (response.statusCode !== 200) throw new DecodeError(`unexpected HTTP status ${response.statusCode}`);
+  if (clusterId === 0n) throw new DecodeError("the response has no cluster ID header");
   const members = decodeMembers(Buffer.concat(parts).toString("utf8"));
   return { clusterId, members, memberId: from, clusterFingerprint: fingerprint };
 }

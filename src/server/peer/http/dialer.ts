@@ -1,3 +1,5 @@
+/** The HTTP client for requests to other members' peer URLs. */
+
 import {
   type ClientRequest,
   request as httpRequest,
@@ -8,7 +10,7 @@ import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import type { Socket } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { connectTls, type TlsSource } from "../../../tls/index.ts";
-import { HostLookup } from "./dns-cache.ts";
+import { DnsCache } from "./dns-cache.ts";
 
 export interface DialRequest {
   /** A peer URL: scheme, host and port, or a Unix socket. */
@@ -18,23 +20,29 @@ export interface DialRequest {
   readonly headers: OutgoingHttpHeaders;
 }
 
-const REFUSAL_BYTES_MAX = 1_024;
-const TEXT_PATTERN = /[^\x20-\x7e]+/g;
+const ERROR_BODY_BYTES_MAX = 1_024;
+const NON_PRINTABLE_PATTERN = /[^\x20-\x7e]+/g;
 
-/** Begins HTTP requests to other members, over TLS where their URL says so. Sets no timers: callers do. */
+/**
+ * Starts HTTP requests to other members, using TLS for https and unixs URLs. Callers are responsible for
+ * timeouts.
+ */
 export class Dialer {
   readonly #tls: TlsSource | undefined;
-  readonly #hosts = new HostLookup();
+  readonly #dns = new DnsCache();
 
   constructor(tls: TlsSource | undefined) {
     this.#tls = tls;
   }
 
-  /** Throws Error when the URL cannot be dialled. The caller handles "error", ends the request and limits its time. */
+  /**
+   * Starts a request, and throws if the URL is invalid. The caller must handle the "error" event, end the
+   * request and enforce a timeout.
+   */
   request(options: DialRequest): ClientRequest {
     const { url, method, path, headers } = options;
     const target = parsePeerUrl(url);
-    const common = { ...target.address, method, path, headers, lookup: this.#hosts.lookup };
+    const common = { ...target.address, method, path, headers, lookup: this.#dns.lookup };
     return target.isTls
       ? httpsRequest({ ...common, agent: tlsAgent(this.#tls) })
       : httpRequest({ ...common, agent: false });
@@ -46,7 +54,10 @@ function tlsAgent(tls: TlsSource | undefined): HttpsAgent {
   return Object.assign(new HttpsAgent(), { createConnection });
 }
 
-/** Throws Error: MemberUpdate takes any text for a URL. */
+/**
+ * Parses a peer URL and throws if it is invalid. URLs in the membership can be invalid, because MemberUpdate
+ * accepts any string.
+ */
 function parsePeerUrl(url: string): {
   readonly address: { readonly host: string } & ({ readonly port: number } | { readonly socketPath: string });
   readonly isTls: boolean;
@@ -58,28 +69,31 @@ function parsePeerUrl(url: string): {
   const match = /^(https?):\/\/(\[[0-9a-fA-F:.]{2,45}\]|[\w.-]{1,253}):(\d{1,5})\/?$/.exec(url);
   const port = Number(match?.[3] ?? 0);
   if (match === null || port < 1 || port > 65_535) {
-    throw new Error(`${JSON.stringify(url.slice(0, 200))} is no URL of the form http://HOST:PORT`);
+    throw new Error(`${JSON.stringify(url.slice(0, 200))} is not a URL of the form http://HOST:PORT`);
   }
   const host = (match[2] ?? "").replace(/^\[(.*)\]$/, "$1");
   return { address: { host, port }, isTls: match[1] === "https" };
 }
 
-/** The text of an answer that refuses, in printable characters and cut to a length fit for logs. */
-export function readRefusal(response: IncomingMessage, done: (text: string) => void): void {
+/**
+ * Reads the body of an error response for logging. The text is truncated, and non-printable characters are
+ * replaced by spaces.
+ */
+export function readErrorBody(response: IncomingMessage, done: (text: string) => void): void {
   const parts: Buffer[] = [];
   let bytes = 0;
   let isDone = false;
   const finish = (): void => {
     if (isDone) return;
     isDone = true;
-    const text = Buffer.concat(parts).subarray(0, REFUSAL_BYTES_MAX).toString("latin1");
-    done(text.replaceAll(TEXT_PATTERN, " ").trim());
+    const text = Buffer.concat(parts).subarray(0, ERROR_BODY_BYTES_MAX).toString("latin1");
+    done(text.replaceAll(NON_PRINTABLE_PATTERN, " ").trim());
   };
   response.on("data", (chunk: Buffer) => {
     if (isDone) return;
     parts.push(chunk);
     bytes += chunk.length;
-    if (bytes < REFUSAL_BYTES_MAX) return;
+    if (bytes < ERROR_BODY_BYTES_MAX) return;
     finish();
     response.destroy();
   });

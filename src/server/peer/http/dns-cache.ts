@@ -1,3 +1,13 @@
+/**
+ * Resolves peer host names so that a slow or unreachable DNS server does not stall connections to other
+ * peers.
+ *
+ * The system resolver runs on libuv's thread pool, which also writes the WAL, and a lookup can block a thread
+ * for many seconds. libuv gives lookups at most half of the pool, so disk I/O is safe. This module keeps
+ * hanging lookups from starving the others. It limits concurrency, merges requests for the same name, and
+ * falls back to the last known addresses.
+ */
+
 import { type LookupAddress, type LookupOptions, lookup } from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
 import { type Clock, SystemClock, type Timer } from "../../../lib/clock.ts";
@@ -5,142 +15,153 @@ import { type Clock, SystemClock, type Timer } from "../../../lib/clock.ts";
 type LookupDone = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void;
 export type LookupAll = (hostname: string, options: LookupOptions & { all: true }, done: LookupDone) => void;
 
+/** Maximum number of concurrent lookups, not counting those that are considered hanging. */
+const CONCURRENT_LOOKUPS_MAX = 2;
 /**
- * The system looks names up on threads of the pool that also writes the log, and a name server that is away holds each for
- * many seconds. libuv gives lookups half of the pool, so the disk is safe; these bounds keep names that hang from holding
- * up the others. Few lookups run at a time, and one serves all who ask for the same name.
+ * A lookup that takes longer than this is considered hanging. Other lookups may then start, up to RUNNING_MAX
+ * in total.
  */
-const LOOKUPS_AT_A_TIME = 2;
-/** A lookup that takes longer hangs: others may begin beside it, up to so many in all ... */
 const HANGING_MS = 500;
 const RUNNING_MAX = 4;
-/** ... and from then on only one of the names that hang is looked up at a time. */
-const HANGING_AT_A_TIME = 1;
-/** Who asks waits this long for news where addresses are known from before, and else until the lookup is given up. */
-const PATIENCE_MS = 100;
+/** Maximum number of concurrent lookups of names whose previous lookup hung. */
+const SLOW_LOOKUPS_MAX = 1;
+/**
+ * How long a caller waits for a fresh result before it gets the cached addresses. Without cached addresses,
+ * TIMEOUT_MS applies.
+ */
+const CACHE_FALLBACK_MS = 100;
 const TIMEOUT_MS = 4_000;
-/** Names of which the last addresses are kept: more than a cluster has members. */
-const KNOWN_MAX = 256;
+/** Maximum number of cached host names, which is well above the number of members in a cluster. */
+const CACHED_NAMES_MAX = 256;
 
-interface Asker {
+interface Waiter {
   readonly done: LookupDone;
   readonly timer: Timer;
 }
 
-interface Waiting {
+interface PendingLookup {
   readonly hostname: string;
-  readonly askers: Set<Asker>;
+  readonly waiters: Set<Waiter>;
   isHanging: boolean;
 }
 
-/** Looks host names up for connections: net.connect's `lookup` is `lookup` of this. */
-export class HostLookup {
+/**
+ * A DNS resolver with a fallback cache. Pass its `lookup` property as the `lookup` option of `net.connect`.
+ */
+export class DnsCache {
   readonly #lookupAll: LookupAll;
   readonly #clock: Clock;
-  readonly #running = new Map<string, Waiting>();
-  readonly #queue = new Map<string, Waiting>();
-  /** The last good addresses. */
-  readonly #known = new Map<string, LookupAddress[]>();
-  /** Names whose last lookup took too long. */
+  readonly #running = new Map<string, PendingLookup>();
+  readonly #queue = new Map<string, PendingLookup>();
+  /** Addresses from the last successful lookup of each host name. */
+  readonly #cache = new Map<string, LookupAddress[]>();
+  /** Host names whose last lookup took longer than HANGING_MS. */
   readonly #slow = new Set<string>();
 
-  /** `lookupAll` is for tests; the system's otherwise. */
+  /** Tests can replace the system resolver with `lookupAll`. */
   constructor(lookupAll: LookupAll = lookup, clock: Clock = new SystemClock()) {
     this.#lookupAll = lookupAll;
     this.#clock = clock;
   }
 
   readonly lookup: LookupFunction = (hostname, options, done) => {
-    this.#ask(hostname, (error, addresses) => {
+    this.#resolve(hostname, (error, addresses) => {
       const family = options.family === 4 || options.family === "IPv4" ? 4 : options.family === 6 ? 6 : 0;
-      const fitting = addresses.filter((each) => family === 0 || each.family === family);
-      const [first] = fitting;
+      const matching = addresses.filter((each) => family === 0 || each.family === family);
+      const [first] = matching;
       if (error !== null || first === undefined) {
-        done(error ?? failure("ENOTFOUND", `no address of ${hostname}`), "", 0);
-      } else if (options.all === true) done(null, fitting);
+        done(error ?? failure("ENOTFOUND", `no address found for ${hostname}`), "", 0);
+      } else if (options.all === true) done(null, matching);
       else done(null, first.address, first.family);
     });
   };
 
-  /** The address to listen on: of a name with several, an IPv4 one, as Go's listeners choose. */
+  /**
+   * Resolves the address to listen on. Like Go's listeners, it prefers IPv4 if the host has several
+   * addresses.
+   */
   bindAddress(host: string): Promise<string> {
     if (isIP(host) !== 0) return Promise.resolve(host);
     return new Promise((resolve, reject) => {
-      this.#ask(host, (error, addresses) => {
+      this.#resolve(host, (error, addresses) => {
         const chosen = addresses.find(({ family }) => family === 4) ?? addresses[0];
-        if (error !== null || chosen === undefined) reject(error ?? new Error(`no address of ${host}`));
+        if (error !== null || chosen === undefined)
+          reject(error ?? new Error(`no address found for ${host}`));
         else resolve(chosen.address);
       });
     });
   }
 
-  #ask(hostname: string, done: LookupDone): void {
-    let waiting = this.#running.get(hostname) ?? this.#queue.get(hostname);
-    if (waiting === undefined) {
-      waiting = { hostname, askers: new Set(), isHanging: false };
-      this.#queue.set(hostname, waiting);
+  #resolve(hostname: string, done: LookupDone): void {
+    let pending = this.#running.get(hostname) ?? this.#queue.get(hostname);
+    if (pending === undefined) {
+      pending = { hostname, waiters: new Set(), isHanging: false };
+      this.#queue.set(hostname, pending);
     }
-    const { askers } = waiting;
-    const asker: Asker = {
+    const { waiters } = pending;
+    const waiter: Waiter = {
       done,
-      timer: this.#clock.after(this.#known.has(hostname) ? PATIENCE_MS : TIMEOUT_MS, () => {
-        askers.delete(asker);
-        this.#answer(hostname, done, failure("ETIMEOUT", `looking up ${hostname} takes too long`), []);
+      timer: this.#clock.after(this.#cache.has(hostname) ? CACHE_FALLBACK_MS : TIMEOUT_MS, () => {
+        waiters.delete(waiter);
+        this.#complete(hostname, done, failure("ETIMEOUT", `DNS lookup of ${hostname} timed out`), []);
       }),
     };
-    askers.add(asker);
-    this.#next();
+    waiters.add(waiter);
+    this.#startQueued();
   }
 
-  /** Without news the last good addresses do: the host is probably still there. That a name is gone is news. */
-  #answer(
+  /**
+   * Completes one caller's lookup. After a resolver failure or timeout it uses the cached addresses, since
+   * the host has probably not moved. ENOTFOUND is a definite result and is passed on.
+   */
+  #complete(
     hostname: string,
     done: LookupDone,
     error: NodeJS.ErrnoException | null,
     addresses: LookupAddress[],
   ): void {
-    const known = error === null || error.code === "ENOTFOUND" ? undefined : this.#known.get(hostname);
-    if (known === undefined) done(error, addresses);
-    else done(null, known);
+    const cached = error === null || error.code === "ENOTFOUND" ? undefined : this.#cache.get(hostname);
+    if (cached === undefined) done(error, addresses);
+    else done(null, cached);
   }
 
-  #next(): void {
-    for (const waiting of this.#queue.values()) {
+  #startQueued(): void {
+    for (const pending of this.#queue.values()) {
       const running = [...this.#running.values()];
       const timely = running.filter(({ isHanging }) => !isHanging).length;
-      if (timely >= LOOKUPS_AT_A_TIME || running.length >= RUNNING_MAX) return;
+      if (timely >= CONCURRENT_LOOKUPS_MAX || running.length >= RUNNING_MAX) return;
       const slow = running.filter(({ hostname }) => this.#slow.has(hostname)).length;
-      if (this.#slow.has(waiting.hostname) && slow >= HANGING_AT_A_TIME) continue;
-      this.#queue.delete(waiting.hostname);
-      this.#begin(waiting);
+      if (this.#slow.has(pending.hostname) && slow >= SLOW_LOOKUPS_MAX) continue;
+      this.#queue.delete(pending.hostname);
+      this.#begin(pending);
     }
   }
 
-  #begin(waiting: Waiting): void {
-    const { hostname, askers } = waiting;
-    this.#running.set(hostname, waiting);
+  #begin(pending: PendingLookup): void {
+    const { hostname, waiters } = pending;
+    this.#running.set(hostname, pending);
     const hanging = this.#clock.after(HANGING_MS, () => {
-      waiting.isHanging = true;
+      pending.isHanging = true;
       this.#slow.add(hostname);
-      this.#next();
+      this.#startQueued();
     });
     this.#lookupAll(hostname, { all: true }, (error, addresses) => {
       hanging.cancel();
       this.#running.delete(hostname);
-      if (!waiting.isHanging) this.#slow.delete(hostname);
+      if (!pending.isHanging) this.#slow.delete(hostname);
       if (error === null && addresses.length > 0) this.#remember(hostname, addresses);
-      for (const { done, timer } of askers) {
+      for (const { done, timer } of waiters) {
         timer.cancel();
-        this.#answer(hostname, done, error, error === null ? addresses : []);
+        this.#complete(hostname, done, error, error === null ? addresses : []);
       }
-      this.#next();
+      this.#startQueued();
     });
   }
 
   #remember(hostname: string, addresses: LookupAddress[]): void {
-    if (this.#known.size >= KNOWN_MAX) this.#known.clear();
-    if (this.#slow.size >= KNOWN_MAX) this.#slow.clear();
-    this.#known.set(hostname, addresses);
+    if (this.#cache.size >= CACHED_NAMES_MAX) this.#cache.clear();
+    if (this.#slow.size >= CACHED_NAMES_MAX) this.#slow.clear();
+    this.#cache.set(hostname, addresses);
   }
 }
 

@@ -1,19 +1,27 @@
+/**
+ * Paths and HTTP headers of the peer protocol, including the handshake that members exchange when they
+ * connect.
+ */
+
 import type { IncomingHttpHeaders } from "node:http";
 
-/** The protocol that a stream is upgraded to. */
+/** Value of the Upgrade header that turns an HTTP connection into a Raft message stream. */
 export const STREAM_PROTOCOL = "metastore-raft";
 export const paths = { stream: "/raft/stream", snapshot: "/raft/snapshot" } as const;
-/** "urgent" or "bulk". */
+/** Header that selects the stream's channel, "urgent" or "bulk". */
 export const CHANNEL_HEADER = "x-raft-stream";
 export const CLUSTER_HEADER = "X-Etcd-Cluster-ID";
 export const FROM_HEADER = "X-Server-From";
 export const FINGERPRINT_HEADER = "X-Metastore-Cluster-Mark";
-/** Approximate lower bound of a snapshot's size, in bytes. */
+/** Header that gives an approximate lower bound of a snapshot's size, in bytes. */
 export const SNAPSHOT_BYTES_HEADER = "x-raft-snapshot-bytes";
 
 const PEER_URLS_BYTES_MAX = 1_024;
 
-/** What each end of a connection says about itself. A missing or invalid header reads as 0, "" or false. */
+/**
+ * The identity information that each end of a peer connection sends in HTTP headers. A missing or invalid
+ * header is decoded as 0, "" or false.
+ */
 export interface Handshake {
   readonly clusterId: bigint;
   readonly from: bigint;
@@ -21,22 +29,25 @@ export interface Handshake {
   readonly serverVersion: string;
   /** The newest cluster version that the sender supports. */
   readonly versionKnown: number;
-  /** The URLs that the sender's flags advertise. */
+  /** The sender's --initial-advertise-peer-urls. */
   readonly peerUrls: readonly string[];
-  /** The sender's `IdentityInfo.clusterFingerprint`. */
+  /** The sender's cluster fingerprint, which distinguishes clusters that have the same ids. */
   readonly fingerprint: string;
-  /** The sender knows that the receiver has served before. */
+  /** True if the sender knows that the receiver has run as a member of the cluster before. */
   readonly hasReceiverStarted: boolean;
   readonly lastIndex: number;
   readonly hasLeaderContact: boolean;
-  /** Random name of the sender's process. */
+  /** Random id of the sender's process, which changes at every restart. */
   readonly process: string;
-  /** The process that the sender has a live connection to under the receiver's id. */
+  /**
+   * Id of the process that the sender is already connected to under the receiver's member id, or "" if there
+   * is none.
+   */
   readonly connectedProcess: string;
 }
 
 export function encodeHandshake(handshake: Handshake): Record<string, string> {
-  // Flags may hold characters that a header cannot.
+  // URLs come from flags and may contain characters that are not allowed in a header.
   const urls = handshake.peerUrls.filter((url) => /^[\x21-\x7e]+$/.test(url)).join(",");
   return {
     [CLUSTER_HEADER]: hexId(handshake.clusterId),

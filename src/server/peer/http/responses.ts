@@ -1,30 +1,46 @@
+/** Helpers for building and sending small HTTP responses on the peer port. */
+
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Clock } from "../../../lib/clock.ts";
 
-/** An answer that is known whole. */
-export interface Answer {
+/** An HTTP response whose entire body is in memory. */
+export interface BufferedResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
 }
 
-/** After an answer, a sender that still sends may go on for this long: cut off at once, it would lose the answer. */
+/**
+ * How long a client may keep sending its request body after the response. Closing the connection sooner could
+ * make it lose the response.
+ */
 const UNREAD_BODY_MS = 1_000;
 
-export function jsonAnswer(status: number, body: string, headers: Answer["headers"] = {}): Answer {
+export function jsonResponse(
+  status: number,
+  body: string,
+  headers: BufferedResponse["headers"] = {},
+): BufferedResponse {
   return { status, headers: { ...headers, "Content-Type": "application/json" }, body };
 }
 
-export function textAnswer(status: number, text: string, headers: Answer["headers"] = {}): Answer {
+export function textResponse(
+  status: number,
+  text: string,
+  headers: BufferedResponse["headers"] = {},
+): BufferedResponse {
   return { status, headers: { ...headers, "Content-Type": "text/plain; charset=utf-8" }, body: `${text}\n` };
 }
 
-/** Sends the answer; what the sender goes on to send is thrown away, and its connection is closed when it does not stop. */
+/**
+ * Sends the response and discards any unread request body. Closes the connection if the body does not end
+ * within UNREAD_BODY_MS.
+ */
 export function send(
   request: IncomingMessage,
   response: ServerResponse,
-  { status, headers, body }: Answer,
+  { status, headers, body }: BufferedResponse,
   clock: Clock,
 ): void {
   if (response.headersSent || response.destroyed) return;
@@ -40,8 +56,10 @@ export function send(
   request.once("close", () => timer.cancel());
 }
 
-/** Sends the answer on a socket that the HTTP parser has let go of, and closes it. */
-export function sendRaw(socket: Duplex, { status, headers, body }: Answer): void {
+/**
+ * Writes the response directly to a socket that is detached from Node's HTTP parser, then closes the socket.
+ */
+export function sendRaw(socket: Duplex, { status, headers, body }: BufferedResponse): void {
   const lines = [
     `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ""}`,
     ...Object.entries(headers).map(([name, value]) => `${name}: ${value}`),

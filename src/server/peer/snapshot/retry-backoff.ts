@@ -1,22 +1,23 @@
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { PeerLimits } from "../limits.ts";
 
-interface Pause {
+interface Backoff {
   readonly ms: number;
-  /** Undefined when it is over: the next one is longer. */
+  /** Undefined once the backoff has elapsed. The record is kept so that the next backoff can be doubled. */
   timer: Timer | undefined;
-  /** Whom its end is told. */
-  readonly waiting: (() => void)[];
+  /** Callbacks to call when the backoff ends. */
+  readonly callbacks: (() => void)[];
 }
 
 /**
- * Pauses before the next snapshot to peers that could not keep the last one, as without room on their disk. Raft sends the
- * next as soon as it hears that one has failed, ten times a second: so it hears of that at the end of the pause.
+ * Exponential backoff for snapshots to peers that could not store the previous one, for example because their
+ * disk is full. Raft retries almost as soon as it learns of a failure, about ten times a second, so the
+ * failure report is delayed until the backoff ends.
  */
-export class SnapshotPauses {
+export class RetryBackoff {
   readonly #clock: Clock;
   readonly #limits: PeerLimits;
-  readonly #pauses = new Map<bigint, Pause>();
+  readonly #backoffs = new Map<bigint, Backoff>();
   #isClosed = false;
 
   constructor(clock: Clock, limits: PeerLimits) {
@@ -24,43 +25,52 @@ export class SnapshotPauses {
     this.#limits = limits;
   }
 
-  /** Calls `tell` at the end of a pause, twice as long as the peer's last; answers how long that is. */
-  begin(peer: bigint, tell: () => void): number {
+  /**
+   * Starts a backoff, twice as long as the peer's previous one, and calls `onElapsed` when it ends. Returns
+   * the duration in milliseconds.
+   */
+  begin(peer: bigint, onElapsed: () => void): number {
     const { snapshotRetryMsMin, snapshotRetryMsMax } = this.#limits;
-    const last = this.#pauses.get(peer);
+    const last = this.#backoffs.get(peer);
     const ms = Math.min(last === undefined ? snapshotRetryMsMin : 2 * last.ms, snapshotRetryMsMax);
-    const pause: Pause = { ms, timer: undefined, waiting: [tell] };
-    this.#pauses.set(peer, pause);
-    if (this.#isClosed) tellAll(pause);
-    else pause.timer = this.#clock.after(ms, () => tellAll(pause));
+    const backoff: Backoff = { ms, timer: undefined, callbacks: [onElapsed] };
+    this.#backoffs.set(peer, backoff);
+    if (this.#isClosed) finish(backoff);
+    else backoff.timer = this.#clock.after(ms, () => finish(backoff));
     return ms;
   }
 
-  /** Calls `tell` at the end of the peer's pause; false when it has none now. */
-  join(peer: bigint, tell: () => void): boolean {
-    const pause = this.#pauses.get(peer);
-    if (pause?.timer === undefined) return false;
-    pause.waiting.push(tell);
+  /**
+   * Calls `onElapsed` when the peer's current backoff ends. Returns false, and never calls it, if no backoff
+   * is running.
+   */
+  join(peer: bigint, onElapsed: () => void): boolean {
+    const backoff = this.#backoffs.get(peer);
+    if (backoff?.timer === undefined) return false;
+    backoff.callbacks.push(onElapsed);
     return true;
   }
 
-  /** The peer has taken a snapshot, has come back, or is none any more: its next pause is the first. */
-  forget(peer: bigint): void {
-    const pause = this.#pauses.get(peer);
-    this.#pauses.delete(peer);
-    // Not in this call: who sets the peers is not told of anything before.
-    if (pause?.timer !== undefined) this.#clock.defer(() => tellAll(pause));
+  /**
+   * Ends the peer's backoff and resets it to the minimum. Called when the peer accepts a snapshot, reconnects
+   * or is removed.
+   */
+  reset(peer: bigint): void {
+    const backoff = this.#backoffs.get(peer);
+    this.#backoffs.delete(peer);
+    // Defer the callbacks, because `setPeers` must not call the handler synchronously.
+    if (backoff?.timer !== undefined) this.#clock.defer(() => finish(backoff));
   }
 
-  /** Ends all, and whatever is begun from now on. */
+  /** Ends all running backoffs. Any backoff started later ends immediately. */
   close(): void {
     this.#isClosed = true;
-    for (const pause of this.#pauses.values()) tellAll(pause);
+    for (const backoff of this.#backoffs.values()) finish(backoff);
   }
 }
 
-function tellAll(pause: Pause): void {
-  pause.timer?.cancel();
-  pause.timer = undefined;
-  for (const tell of pause.waiting.splice(0)) tell();
+function finish(backoff: Backoff): void {
+  backoff.timer?.cancel();
+  backoff.timer = undefined;
+  for (const onElapsed of backoff.callbacks.splice(0)) onElapsed();
 }

@@ -7,35 +7,40 @@ import type { Dialer } from "../http/dialer.ts";
 import { hexId, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerObserver } from "../types.ts";
-import { SnapshotPauses } from "./retry-backoff.ts";
+import { RetryBackoff } from "./retry-backoff.ts";
 import { type SnapshotOutcome, SnapshotSender } from "./snapshot-sender.ts";
 
-export interface SnapshotSendsOptions {
+export interface SendSchedulerOptions {
   readonly dialer: Dialer;
   readonly headersFor: (peer: bigint) => OutgoingHttpHeaders;
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly log: Logger;
   readonly observer: PeerObserver;
-  /** Once for each snapshot, never from within send(). */
+  /** Reports the outcome of each snapshot exactly once, and never synchronously from `send()`. */
   readonly onEnd: (peer: bigint, succeeded: boolean) => void;
 }
 
-/** Outgoing snapshots: at most one per peer, and `snapshotSendsMax` in total. */
-export class SnapshotSends {
-  readonly #options: SnapshotSendsOptions;
-  readonly #pauses: SnapshotPauses;
-  readonly #underWay = new Map<bigint, SnapshotSender>();
+/**
+ * Starts and tracks outgoing snapshot transfers. At most one runs per peer, and at most `snapshotSendsMax` in
+ * total.
+ */
+export class SendScheduler {
+  readonly #options: SendSchedulerOptions;
+  readonly #backoff: RetryBackoff;
+  readonly #inFlight = new Map<bigint, SnapshotSender>();
   #onIdle: () => void = () => {};
 
-  constructor(options: SnapshotSendsOptions) {
+  constructor(options: SendSchedulerOptions) {
     this.#options = options;
-    this.#pauses = new SnapshotPauses(options.clock, options.limits);
+    this.#backoff = new RetryBackoff(options.clock, options.limits);
   }
 
   /**
-   * `contentBytes`: as for PeerNetwork.sendSnapshot. `urls` is undefined if the receiver is not a
-   * peer. What cannot be sent now is closed and told as failed; to a peer that could not keep the last one, after a pause.
+   * Starts sending a snapshot. If it cannot be sent now, `state` is closed and a failure is reported, after
+   * the peer's backoff if one is running.
+   * @param contentBytes see `PeerNetwork.sendSnapshot`.
+   * @param urls the receiver's URLs, or undefined if no snapshot may be sent to it.
    */
   send(
     message: Message,
@@ -45,14 +50,15 @@ export class SnapshotSends {
   ): void {
     const { clock, limits, log, dialer, headersFor, observer, onEnd } = this.#options;
     const peer = message.to;
-    const running = this.#underWay.get(peer);
-    // One of an earlier term is refused by its receiver anyway.
-    if (running !== undefined && running.message.term < message.term) running.abort("a newer one is waiting");
-    if (urls !== undefined && this.#pauses.join(peer, () => onEnd(peer, false))) {
+    const running = this.#inFlight.get(peer);
+    // Abort a transfer from an earlier term, which the receiver would reject anyway.
+    if (running !== undefined && running.message.term < message.term)
+      running.abort("a snapshot from a newer term is waiting");
+    if (urls !== undefined && this.#backoff.join(peer, () => onEnd(peer, false))) {
       state.close();
       return;
     }
-    const isFull = running !== undefined || this.#underWay.size >= limits.snapshotSendsMax;
+    const isFull = running !== undefined || this.#inFlight.size >= limits.snapshotSendsMax;
     if (urls === undefined || isFull) {
       state.close();
       clock.defer(() => onEnd(peer, false));
@@ -71,7 +77,7 @@ export class SnapshotSends {
       onSent: (bytes) => observer.sent(peer, bytes),
       onEnd: (outcome) => this.#ended(peer, fields, clock.nowMs() - startMs, outcome),
     });
-    this.#underWay.set(peer, sender);
+    this.#inFlight.set(peer, sender);
     observer.snapshotSendStarted(peer);
     log.info("sending a snapshot to a peer", fields);
     sender.start();
@@ -81,46 +87,50 @@ export class SnapshotSends {
     peer: bigint,
     fields: LogFields,
     durationMs: number,
-    { error, bytes, isPeerUnable }: SnapshotOutcome,
+    { error, bytes, isPeerStorageFailure }: SnapshotOutcome,
   ): void {
     const { log, observer, onEnd } = this.#options;
-    this.#underWay.delete(peer);
-    const tell = (): void => onEnd(peer, error === undefined);
-    const retryMs = isPeerUnable ? this.#pauses.begin(peer, tell) : undefined;
+    this.#inFlight.delete(peer);
+    const report = (): void => onEnd(peer, error === undefined);
+    const retryMs = isPeerStorageFailure ? this.#backoff.begin(peer, report) : undefined;
     observer.snapshotSendEnded(peer, error === undefined, durationMs);
-    const said = { ...fields, bytes, tookMs: Math.round(durationMs) };
+    const resultFields = { ...fields, bytes, tookMs: Math.round(durationMs) };
     if (error === undefined) {
-      log.info("sent a snapshot to a peer", said);
-      this.#pauses.forget(peer);
+      log.info("sent a snapshot to a peer", resultFields);
+      this.#backoff.reset(peer);
     } else {
       observer.sendFailed(peer);
-      const later = retryMs === undefined ? {} : { retryMs };
-      log.warn("a snapshot to a peer failed", { ...said, reason: error.message, ...later });
+      const retryFields = retryMs === undefined ? {} : { retryMs };
+      log.warn("failed to send a snapshot to a peer", {
+        ...resultFields,
+        reason: error.message,
+        ...retryFields,
+      });
     }
-    if (retryMs === undefined) tell();
-    if (this.#underWay.size === 0) this.#onIdle();
+    if (retryMs === undefined) report();
+    if (this.#inFlight.size === 0) this.#onIdle();
   }
 
-  /** A peer that was away may have been started again with room for one. */
-  endPause(peer: bigint): void {
-    this.#pauses.forget(peer);
+  /** Ends the peer's backoff. A peer that reconnects may have been restarted with more disk space. */
+  resetBackoff(peer: bigint): void {
+    this.#backoff.reset(peer);
   }
 
   abort(peer: bigint, reason: string): void {
-    this.endPause(peer);
-    this.#underWay.get(peer)?.abort(reason);
+    this.resetBackoff(peer);
+    this.#inFlight.get(peer)?.abort(reason);
   }
 
-  /** Ends all; resolves when each has been told. */
+  /** Aborts all transfers, and resolves once each has ended. */
   close(reason: string): Promise<void> {
-    this.#pauses.close();
+    this.#backoff.close();
     return new Promise((resolve) => {
-      if (this.#underWay.size === 0) {
+      if (this.#inFlight.size === 0) {
         resolve();
         return;
       }
       this.#onIdle = resolve;
-      for (const sender of this.#underWay.values()) sender.abort(reason);
+      for (const sender of this.#inFlight.values()) sender.abort(reason);
     });
   }
 }

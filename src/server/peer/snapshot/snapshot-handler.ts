@@ -5,12 +5,12 @@ import { DecodeError, isDiskFull } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { PeerHandler } from "../../node/index.ts";
 import { hexId, readCount, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
-import { send, textAnswer } from "../http/responses.ts";
+import { send, textResponse } from "../http/responses.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerObserver } from "../types.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
 
-export interface SnapshotDoorOptions {
+export interface SnapshotHandlerOptions {
   readonly self: bigint;
   readonly clock: Clock;
   readonly limits: PeerLimits;
@@ -18,19 +18,21 @@ export interface SnapshotDoorOptions {
   readonly observer: PeerObserver;
 }
 
-const noRoomText =
-  "no room on the disk for the leader's snapshot: this member stays behind until there is. Free space, or enlarge the disk";
-const noRoomAnswer = "the disk of this member has no room for the snapshot: free space there, or enlarge it";
+const diskFullLogMessage =
+  "not enough disk space for the leader's snapshot; this member cannot catch up until you free space or enlarge the disk";
+const diskFullResponseText =
+  "the receiver does not have enough disk space for the snapshot; free space on it or enlarge its disk";
 
 /**
- * Takes in what peers send to POST /raft/snapshot. One per peer: a newer one takes the place of one that is still
- * under way, which its sender has given up. The answer is 204 only after the member has taken the snapshot.
+ * Handles POST /raft/snapshot. Each peer can have one transfer in flight, and a new transfer aborts the
+ * previous one, which the sender has abandoned. Responds with 204 only after the member has accepted the
+ * snapshot.
  */
-export class SnapshotDoor {
-  readonly #options: SnapshotDoorOptions;
-  readonly #underWay = new Map<SnapshotReceiver, bigint>();
+export class SnapshotHandler {
+  readonly #options: SnapshotHandlerOptions;
+  readonly #inFlight = new Map<SnapshotReceiver, bigint>();
 
-  constructor(options: SnapshotDoorOptions) {
+  constructor(options: SnapshotHandlerOptions) {
     this.#options = options;
   }
 
@@ -41,9 +43,14 @@ export class SnapshotDoor {
     response: ServerResponse,
   ): Promise<void> {
     const { self, clock, limits, log, observer } = this.#options;
-    this.abort((each) => each === peer, "the peer has begun another snapshot");
-    if (this.#underWay.size >= limits.snapshotReceptionsMax) {
-      send(request, response, textAnswer(503, "this member is taking in other snapshots; try again"), clock);
+    this.abort((each) => each === peer, "the peer started another snapshot transfer");
+    if (this.#inFlight.size >= limits.snapshotReceptionsMax) {
+      send(
+        request,
+        response,
+        textResponse(503, "this member is receiving too many snapshots; try again later"),
+        clock,
+      );
       return;
     }
     const receiver = new SnapshotReceiver({
@@ -54,7 +61,7 @@ export class SnapshotDoor {
       limits,
       onReceived: (bytes) => observer.received(peer, bytes),
     });
-    this.#underWay.set(receiver, peer);
+    this.#inFlight.set(receiver, peer);
     observer.snapshotReceiveStarted(peer);
     const startMs = clock.nowMs();
     let failure: Error | undefined;
@@ -70,28 +77,35 @@ export class SnapshotDoor {
       if (error instanceof AssertionError) throw error;
       failure = error instanceof Error ? error : new Error(String(error));
     }
-    this.#underWay.delete(receiver);
+    this.#inFlight.delete(receiver);
     receiver.release();
     observer.snapshotReceiveEnded(peer, failure === undefined, clock.nowMs() - startMs);
     if (failure === undefined) {
-      // Perhaps not all of it was read, when the member did not need it: the rest is not waited for.
+      // If the member did not need the snapshot, part of the body may be unread. Respond without waiting for
+      // it.
       send(request, response, { status: 204, headers: {}, body: "" }, clock);
       return;
     }
     observer.receiveFailed(peer);
-    const hasNoRoom = isDiskFull(failure);
-    log.warn(hasNoRoom ? noRoomText : "a snapshot from a peer was not taken", {
+    const isOutOfSpace = isDiskFull(failure);
+    log.warn(isOutOfSpace ? diskFullLogMessage : "failed to receive a snapshot from a peer", {
       peer: hexId(peer),
       reason: failure.message,
     });
-    const isSendersFault = receiver.problem !== undefined || failure instanceof DecodeError;
-    if (isSendersFault) send(request, response, textAnswer(400, failure.message), clock);
-    else if (hasNoRoom) send(request, response, textAnswer(507, noRoomAnswer), clock);
-    else send(request, response, textAnswer(500, "this member could not take the snapshot"), clock);
+    const isSendersFault = receiver.error !== undefined || failure instanceof DecodeError;
+    if (isSendersFault) send(request, response, textResponse(400, failure.message), clock);
+    else if (isOutOfSpace) send(request, response, textResponse(507, diskFullResponseText), clock);
+    else
+      send(
+        request,
+        response,
+        textResponse(500, "the receiver could not store the snapshot; see its log"),
+        clock,
+      );
   }
 
-  /** Ends those under way from peers that `isMeant` names. */
-  abort(isMeant: (peer: bigint) => boolean, reason: string): void {
-    for (const [receiver, peer] of this.#underWay) if (isMeant(peer)) receiver.abort(reason);
+  /** Aborts the transfers in flight from the peers for which `matches` returns true. */
+  abort(matches: (peer: bigint) => boolean, reason: string): void {
+    for (const [receiver, peer] of this.#inFlight) if (matches(peer)) receiver.abort(reason);
   }
 }

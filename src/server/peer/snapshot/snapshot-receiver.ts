@@ -18,19 +18,19 @@ export interface SnapshotReceiverOptions {
 }
 
 /**
- * One snapshot on its way in. Records are read only when they are asked for, so that the sender waits for a slow
- * disk. Every method throws DecodeError for what is damaged, cut short or not allowed, and when nothing comes for too
- * long; `problem` keeps the first of these.
+ * Reads and verifies one incoming snapshot. Records are read on demand, so a slow disk applies backpressure
+ * to the sender. `message()` and `chunks()` throw DecodeError if the stream is corrupt, truncated, invalid or
+ * stalled. The first such error is kept in `error`.
  */
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   readonly #reader: FrameReader;
   readonly #body: AsyncIterator<Buffer>;
-  /** Payloads that came together; those before #next are done with. */
+  /** Frame payloads decoded from the last read. Those before position #next have been consumed. */
   #payloads: Buffer[] = [];
   #next = 0;
   readonly #digest: Digest = createDigest();
-  #problem: DecodeError | undefined;
+  #error: DecodeError | undefined;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -38,52 +38,57 @@ export class SnapshotReceiver {
     this.#body = options.request.iterator({ destroyOnReturn: false }) as AsyncIterator<Buffer>;
   }
 
-  get problem(): DecodeError | undefined {
-    return this.#problem;
+  get error(): DecodeError | undefined {
+    return this.#error;
   }
 
-  /** The connection is of no more use; who waits for a chunk gets an error. */
+  /** Closes the connection. A pending read fails with `reason`. */
   abort(reason: string): void {
-    this.#problem ??= new DecodeError(reason);
+    this.#error ??= new DecodeError(reason);
     this.#options.request.destroy();
   }
 
-  /** Lets go of the body, so that what is still coming can be thrown away. */
+  /** Stops reading the request body, so that the server can discard the remainder. */
   release(): void {
     this.#body.return?.().catch(() => {});
   }
 
-  /** The message that the snapshot stands for: the first record. */
+  /** Reads the first record, which is the Raft snapshot message. */
   async message(): Promise<Message> {
     const payload = await this.#payload();
-    if (payload === undefined) throw this.#fail("a snapshot has no message");
+    if (payload === undefined) throw this.#fail("the snapshot stream is empty");
     const record = this.#decode(payload);
     const { peer, self } = this.#options;
-    if (record.kind !== "message") throw this.#fail("a snapshot begins with its message");
+    if (record.kind !== "message") throw this.#fail("the snapshot stream does not begin with a Raft message");
     const { message } = record;
     if (message.type !== messageType.snap || message.snapshot === undefined) {
-      throw this.#fail("the message of a snapshot is no snapshot message");
+      throw this.#fail("the snapshot stream begins with a Raft message that is not a snapshot message");
     }
     if (message.from !== peer || message.to !== self) {
-      throw this.#fail(`a snapshot message from ${hexId(message.from)} to ${hexId(message.to)} came here`);
+      throw this.#fail(
+        `the snapshot message has the wrong sender or receiver (from ${hexId(message.from)} to ${hexId(message.to)})`,
+      );
     }
     this.#digest.update(payload);
     return message;
   }
 
-  /** The chunks, to their end; returns only when count, size and digest are right and nothing follows. */
+  /**
+   * Yields the snapshot's chunks. Finishes without an error only if the chunk count, size and SHA-256 digest
+   * match and no data follows.
+   */
   async *chunks(): AsyncGenerator<Uint8Array, void, undefined> {
     let chunks = 0;
     let bytes = 0;
     for (;;) {
       const payload = await this.#payload();
-      if (payload === undefined) throw this.#fail("a snapshot was cut short");
+      if (payload === undefined) throw this.#fail("the snapshot stream is truncated");
       const record = this.#decode(payload);
-      if (record.kind === "message") throw this.#fail("a snapshot holds a second message");
+      if (record.kind === "message") throw this.#fail("the snapshot stream contains a second Raft message");
       if (record.kind === "end") {
         this.#check(record.end, chunks, bytes);
         if ((await this.#payload()) !== undefined)
-          throw this.#fail("something follows the end of a snapshot");
+          throw this.#fail("the snapshot stream has data after its end record");
         return;
       }
       chunks++;
@@ -95,17 +100,19 @@ export class SnapshotReceiver {
 
   #check(end: SnapshotEnd, chunks: number, bytes: number): void {
     if (end.chunks !== chunks || end.bytes !== bytes) {
-      throw this.#fail(`a snapshot of ${end.chunks} chunks, ${end.bytes} bytes came as ${chunks}, ${bytes}`);
+      throw this.#fail(
+        `snapshot size mismatch: expected ${end.chunks} chunks and ${end.bytes} bytes, received ${chunks} chunks and ${bytes} bytes`,
+      );
     }
     if (!Buffer.from(end.sha256).equals(this.#digest.finish())) {
-      throw this.#fail("the digest of a snapshot does not fit what came");
+      throw this.#fail("the snapshot's SHA-256 digest does not match the received data");
     }
   }
 
-  /** The next payload; undefined at the end of the body. */
+  /** Returns the next frame payload, or undefined at the end of the request body. */
   async #payload(): Promise<Buffer | undefined> {
     for (;;) {
-      if (this.#problem !== undefined) throw this.#problem;
+      if (this.#error !== undefined) throw this.#error;
       const payload = this.#payloads[this.#next];
       if (payload !== undefined) {
         this.#next++;
@@ -115,7 +122,7 @@ export class SnapshotReceiver {
       this.#next = 0;
       const chunk = await this.#read();
       if (chunk === undefined) {
-        if (!this.#reader.isBetweenFrames) throw this.#fail("a snapshot was cut short");
+        if (!this.#reader.isBetweenFrames) throw this.#fail("the snapshot stream is truncated");
         return undefined;
       }
       this.#options.onReceived(chunk.length);
@@ -131,13 +138,13 @@ export class SnapshotReceiver {
   async #read(): Promise<Buffer | undefined> {
     const { clock, limits } = this.#options;
     const timer = clock.after(limits.snapshotStallMs, () =>
-      this.abort("nothing of a snapshot came for too long"),
+      this.abort("timed out waiting for snapshot data"),
     );
     try {
       const next = await this.#body.next();
       return next.done === true ? undefined : next.value;
     } catch {
-      throw this.#fail("the connection broke off in the middle of a snapshot");
+      throw this.#fail("the connection was lost during the snapshot transfer");
     } finally {
       timer.cancel();
     }
@@ -153,7 +160,7 @@ export class SnapshotReceiver {
   }
 
   #fail(reason: string): DecodeError {
-    this.#problem ??= new DecodeError(reason);
-    return this.#problem;
+    this.#error ??= new DecodeError(reason);
+    return this.#error;
   }
 }

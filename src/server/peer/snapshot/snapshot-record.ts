@@ -1,3 +1,5 @@
+/** Encodes and decodes the records that make up the body of POST /raft/snapshot (proto/metastore.proto). */
+
 import { Reader, type Writer } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import type { Message } from "../../raft/index.ts";
@@ -11,13 +13,16 @@ export interface SnapshotEnd {
   readonly sha256: Uint8Array;
 }
 
-/** metastorepb.SnapshotRecord: a message first, chunks in between, the end last. */
+/**
+ * One record of a snapshot stream (metastorepb.SnapshotRecord). A stream is the Raft message, then the
+ * chunks, then an end record.
+ */
 export type SnapshotRecord =
   | { readonly kind: "message"; readonly message: Message }
   | { readonly kind: "chunk"; readonly chunk: Uint8Array }
   | { readonly kind: "end"; readonly end: SnapshotEnd };
 
-/** The record in a frame, header included. */
+/** Encodes a record as a complete frame, including the frame header. */
 export function encodeSnapshotRecord(record: SnapshotRecord): Buffer {
   return encodeFramed((writer) => {
     switch (record.kind) {
@@ -33,7 +38,10 @@ export function encodeSnapshotRecord(record: SnapshotRecord): Buffer {
   });
 }
 
-/** A chunk is a view of `payload`. Throws DecodeError, also for a record of no kind. */
+/**
+ * Decodes a record. A chunk shares memory with `payload`. Throws DecodeError if the record is malformed or of
+ * an unknown kind.
+ */
 export function decodeSnapshotRecord(payload: Uint8Array): SnapshotRecord {
   const reader = new Reader(payload);
   const { read } = new MessageReader(peerLimits.entriesPerFrameMax);
@@ -54,7 +62,7 @@ export function decodeSnapshotRecord(payload: Uint8Array): SnapshotRecord {
         reader.skip(tag);
     }
   }
-  if (record === undefined) throw new DecodeError("a snapshot record is of no known kind");
+  if (record === undefined) throw new DecodeError("unknown kind of snapshot record");
   return record;
 }
 

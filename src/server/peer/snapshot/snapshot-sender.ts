@@ -1,18 +1,23 @@
+/** The sending side of a single snapshot transfer (POST /raft/snapshot). */
+
 import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
 import { type Clock, type Timer, yieldToEventLoop } from "../../../lib/clock.ts";
 import { createDigest } from "../../../lib/hash/sha256.ts";
 import type { Message } from "../../raft/index.ts";
 import type { StateSnapshot } from "../../state/index.ts";
-import { type Dialer, readRefusal } from "../http/dialer.ts";
+import { type Dialer, readErrorBody } from "../http/dialer.ts";
 import { paths } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
 import { FRAME_HEADER_BYTES } from "../stream/frame.ts";
 import { encodeSnapshotRecord } from "./snapshot-record.ts";
 
-/** The peer answered that it has the whole snapshot. */
-const TAKEN_STATUS = 204;
-/** It cannot keep one, and has no room for it: the next would end in the same way. */
-const UNABLE_STATUSES: readonly (number | undefined)[] = [500, 507];
+/** HTTP status with which the peer confirms that it has accepted the snapshot. */
+const ACCEPTED_STATUS = 204;
+/**
+ * HTTP statuses that mean the peer could not store the snapshot (507 if its disk is full). An immediate retry
+ * would fail too.
+ */
+const STORAGE_FAILURE_STATUSES: readonly (number | undefined)[] = [500, 507];
 
 export interface SnapshotSenderOptions {
   readonly message: Message;
@@ -23,23 +28,26 @@ export interface SnapshotSenderOptions {
   readonly clock: Clock;
   readonly limits: PeerLimits;
   readonly onSent: (bytes: number) => void;
-  /** Called once, never from within the constructor or start(). `state` is closed by then. */
+  /**
+   * Reports the outcome once, after `state` is closed. Never called synchronously from the constructor or
+   * `start()`.
+   */
   readonly onEnd: (outcome: SnapshotOutcome) => void;
 }
 
 export interface SnapshotOutcome {
   readonly error: Error | undefined;
   readonly bytes: number;
-  /** The peer has said that it cannot keep a snapshot. */
-  readonly isPeerUnable: boolean;
+  /** True if the peer responded that it could not store the snapshot. */
+  readonly isPeerStorageFailure: boolean;
 }
 
-/** The next URL may be tried: this one did not take anything. */
-class NotReached extends Error {}
+/** The peer could not be reached at a URL. No snapshot data was sent, so the next URL can be tried. */
+class UnreachableError extends Error {}
 
 /**
- * One snapshot on its way to one peer, on a connection of its own. Chunks are made only as fast as the peer takes
- * them. However the transfer ends, the state is closed once and the outcome is reported once.
+ * Streams one snapshot to one peer over a dedicated connection. Chunks are produced only as fast as the peer
+ * reads them. However the transfer ends, the state is closed once and the outcome is reported once.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -47,7 +55,7 @@ export class SnapshotSender {
   #request: ClientRequest | undefined;
   #failure: Error | undefined;
   #status: number | undefined;
-  #isInvited = false;
+  #hasContinue = false;
   #isDrained = true;
   #wake: () => void = () => {};
   #bytes = 0;
@@ -63,7 +71,7 @@ export class SnapshotSender {
   }
 
   start(): void {
-    // Not in this call: who asks for a snapshot is not told of its end before.
+    // Defer the transfer, so that the outcome is never reported before `sendSnapshot` returns.
     this.#options.clock.defer(() => {
       this.#run()
         .catch((error: unknown) => (error instanceof Error ? error : new Error(String(error))))
@@ -76,25 +84,25 @@ export class SnapshotSender {
   }
 
   async #run(): Promise<void> {
-    let reached: Error = new Error("the peer has no URL");
+    let lastError: Error = new Error("the peer has no URL");
     for (const url of this.#options.urls) {
       try {
         await this.#connect(url);
         await this.#sendAll();
         return;
       } catch (error) {
-        if (!(error instanceof NotReached) || this.#failure !== undefined) throw error;
-        reached = new Error(`${url}: ${error.message}`);
+        if (!(error instanceof UnreachableError) || this.#failure !== undefined) throw error;
+        lastError = new Error(`${url}: ${error.message}`);
       }
     }
-    throw reached;
+    throw lastError;
   }
 
-  /** Resolves when the peer wants the body. */
+  /** Sends the request headers, and resolves when the peer responds with "100 Continue". */
   async #connect(url: string): Promise<void> {
-    this.#throwIfOver();
+    this.#throwIfFailed();
     const { dialer, headers, limits } = this.#options;
-    let problem: Error | undefined;
+    let connectionError: Error | undefined;
     let request: ClientRequest;
     try {
       request = dialer.request({
@@ -104,11 +112,11 @@ export class SnapshotSender {
         headers: { ...headers, Expect: "100-continue", "Content-Type": "application/octet-stream" },
       });
     } catch (error) {
-      throw new NotReached(error instanceof Error ? error.message : String(error));
+      throw new UnreachableError(error instanceof Error ? error.message : String(error));
     }
     this.#request = request;
     request.on("continue", () => {
-      this.#isInvited = true;
+      this.#hasContinue = true;
       this.#wake();
     });
     request.on("drain", () => {
@@ -117,34 +125,38 @@ export class SnapshotSender {
     });
     request.on("response", (response) => {
       this.#status = response.statusCode;
-      readRefusal(response, (text) => {
+      readErrorBody(response, (text) => {
         const status = response.statusCode ?? 0;
-        if (status !== TAKEN_STATUS) this.#fail(new Error(`the peer answered ${status}: ${text}`));
+        if (status !== ACCEPTED_STATUS)
+          this.#fail(new Error(`the peer responded with status ${status}: ${text}`));
         this.#wake();
       });
     });
-    const onProblem = (error: Error): void => {
-      problem ??= error;
-      if (this.#isInvited) this.#fail(problem);
+    const onConnectionError = (error: Error): void => {
+      connectionError ??= error;
+      if (this.#hasContinue) this.#fail(connectionError);
       this.#wake();
     };
-    request.on("error", onProblem);
-    request.on("close", () => onProblem(new Error("the connection was closed")));
+    request.on("error", onConnectionError);
+    request.on("close", () => onConnectionError(new Error("the connection was closed")));
     request.flushHeaders();
     const isTimely = await this.#until(
-      () => this.#isInvited || problem !== undefined || this.#status !== undefined,
+      () => this.#hasContinue || connectionError !== undefined || this.#status !== undefined,
       limits.dialTimeoutMs,
     );
-    this.#throwIfOver();
-    if (this.#isInvited) return;
+    this.#throwIfFailed();
+    if (this.#hasContinue) return;
     if (this.#status !== undefined) {
-      // An answer without an invitation: its text follows at once, or the connection ends.
-      await this.#until(() => problem !== undefined, limits.dialTimeoutMs);
-      this.#throwIfOver();
-      throw new Error(`the peer answered ${this.#status} before it had the snapshot`);
+      // The peer sent a final status instead of "100 Continue". Wait for the response body or the end of the
+      // connection.
+      await this.#until(() => connectionError !== undefined, limits.dialTimeoutMs);
+      this.#throwIfFailed();
+      throw new Error(`the peer responded with status ${this.#status} before the snapshot was sent`);
     }
     request.destroy();
-    throw new NotReached(isTimely ? (problem?.message ?? "") : "no answer in time");
+    throw new UnreachableError(
+      isTimely ? (connectionError?.message ?? "") : "timed out waiting for a response",
+    );
   }
 
   async #sendAll(): Promise<void> {
@@ -156,9 +168,9 @@ export class SnapshotSender {
     let chunks = 0;
     let bytes = 0;
     for (;;) {
-      const answer = this.#chunks.next();
-      const next = answer instanceof Promise ? await answer : answer;
-      this.#throwIfOver();
+      const result = this.#chunks.next();
+      const next = result instanceof Promise ? await result : result;
+      this.#throwIfFailed();
       if (next.done === true) break;
       digest.update(next.value);
       chunks++;
@@ -172,9 +184,9 @@ export class SnapshotSender {
       );
       this.#request?.end();
     }
-    const isTimely = await this.#until(() => this.#status === TAKEN_STATUS, limits.snapshotAnswerMs);
-    this.#throwIfOver();
-    if (!isTimely) throw new Error("the peer did not say whether it has the snapshot");
+    const isTimely = await this.#until(() => this.#status === ACCEPTED_STATUS, limits.snapshotResponseMs);
+    this.#throwIfFailed();
+    if (!isTimely) throw new Error("timed out waiting for the peer to confirm the snapshot");
   }
 
   /** Writes a frame and resolves once the socket has accepted it. */
@@ -182,7 +194,7 @@ export class SnapshotSender {
     const { clock, limits, onSent } = this.#options;
     // Yield to the event loop after every chunk, so that requests are served during the transfer.
     await yieldToEventLoop(clock);
-    this.#throwIfOver();
+    this.#throwIfFailed();
     if (this.#status !== undefined) return;
     this.#isDrained = this.#request?.write(frame) ?? false;
     this.#bytes += frame.length;
@@ -191,34 +203,36 @@ export class SnapshotSender {
       () => this.#isDrained || this.#status !== undefined,
       limits.snapshotStallMs,
     );
-    this.#throwIfOver();
-    if (!isTimely) throw new Error("the peer took nothing for too long");
+    this.#throwIfFailed();
+    if (!isTimely) throw new Error("timed out waiting for the peer to read snapshot data");
   }
 
-  /** Waits until `isMet`, or something failed, or the time is over: false then. */
+  /**
+   * Waits until `isMet` returns true, the transfer fails or the timeout expires. Returns false on timeout.
+   */
   async #until(isMet: () => boolean, timeoutMs: number): Promise<boolean> {
-    let isLate = false;
+    let hasTimedOut = false;
     const timer: Timer = this.#options.clock.after(timeoutMs, () => {
-      isLate = true;
+      hasTimedOut = true;
       this.#wake();
     });
-    while (!isMet() && !isLate && this.#failure === undefined) {
+    while (!isMet() && !hasTimedOut && this.#failure === undefined) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
     timer.cancel();
-    return !isLate;
+    return !hasTimedOut;
   }
 
   #fail(error: Error): void {
-    // What comes after the peer has said that it has everything changes nothing.
-    if (this.#status === TAKEN_STATUS) return;
+    // Errors no longer matter once the peer has accepted the snapshot.
+    if (this.#status === ACCEPTED_STATUS) return;
     this.#failure ??= error;
     this.#wake();
   }
 
-  #throwIfOver(): void {
+  #throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
@@ -226,7 +240,7 @@ export class SnapshotSender {
     this.#request?.destroy();
     void this.#chunks.return?.();
     this.#options.state.close();
-    const isPeerUnable = UNABLE_STATUSES.includes(this.#status);
-    this.#options.onEnd({ error, bytes: this.#bytes, isPeerUnable });
+    const isPeerStorageFailure = STORAGE_FAILURE_STATUSES.includes(this.#status);
+    this.#options.onEnd({ error, bytes: this.#bytes, isPeerStorageFailure });
   }
 }

@@ -1,12 +1,14 @@
+/** Request/response calls (RPCs) between members, multiplexed over a Raft stream connection. */
+
 import { AssertionError } from "../../../lib/assert.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, type ErrorName, errorTable, RequestError } from "../../../lib/errors.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { CallFrame } from "./frame.ts";
 
-/** The error of a call that the peer has certainly not executed. */
+/** Error code for a call that the peer has certainly not executed. */
 export const NOT_EXECUTED = "timeoutConnectionLost";
-/** The error of a call that the peer may have executed. */
+/** Error code for a call that the peer may or may not have executed. */
 const OUTCOME_UNKNOWN = "timeout";
 
 export interface CallsOptions {
@@ -14,7 +16,7 @@ export interface CallsOptions {
   readonly limits: PeerLimits;
   /** Sends a frame. Returns false if the connection no longer accepts it. */
   readonly write: (frame: CallFrame) => boolean;
-  /** Executes a call of the peer. */
+  /** Executes a call received from the peer. */
   readonly execute: (method: string, body: Uint8Array) => Promise<Uint8Array>;
   /** Reports that `execute` failed with an unexpected error. */
   readonly onFailure: (method: string, error: unknown) => void;
@@ -28,7 +30,7 @@ interface PendingCall {
 /** The remote procedure calls on one connection, in both directions. A response travels on the connection of its request. */
 export class Calls {
   readonly #options: CallsOptions;
-  /** Calls that wait, in order, until fewer than `callsInFlightMax` are in flight. */
+  /** Calls that are queued, in order, until fewer than `callsInFlightMax` are in flight. */
   readonly #waiting = new Map<number, PendingCall>();
   readonly #inFlight = new Map<number, PendingCall>();
   #lastId = 0;
@@ -38,7 +40,9 @@ export class Calls {
     this.#options = options;
   }
 
-  /** See `PeerNetwork.call`. */
+  /**
+   * Calls `method` on the peer and resolves with the response body. See `PeerNetwork.call` for the errors.
+   */
   call(method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const { clock, limits } = this.#options;
     if (body.length > limits.callBytesMax) return Promise.reject(new RequestError("requestTooLarge"));
@@ -74,7 +78,10 @@ export class Calls {
     this.#sendWaiting();
   }
 
-  /** Fails all calls, with `error` if it is given and otherwise according to whether they were sent. */
+  /**
+   * Fails all pending calls with `error`. By default, unsent calls fail as not executed and sent calls fail
+   * with an unknown outcome.
+   */
   abort(error?: ErrorName): void {
     for (const { settle } of this.#waiting.values()) settle(error ?? NOT_EXECUTED);
     for (const { settle } of this.#inFlight.values()) settle(error ?? OUTCOME_UNKNOWN);

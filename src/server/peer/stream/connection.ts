@@ -1,3 +1,5 @@
+/** A single Raft stream connection after the HTTP upgrade. */
+
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { DecodeError } from "../../../lib/errors.ts";
@@ -33,7 +35,10 @@ export interface ConnectionOptions extends UpgradedSocket {
   readonly observer: PeerObserver;
   readonly handler: Pick<PeerHandler, "receive" | "handleCall">;
   readonly onOversized: (message: Message) => void;
-  /** Called once. `isViolation` means that the peer sent something corrupt or forbidden. */
+  /**
+   * Called once when the connection closes. `isViolation` is true if the peer sent corrupt data or violated
+   * the protocol.
+   */
   readonly onClosed: (reason: string, isViolation: boolean) => void;
 }
 
@@ -51,7 +56,7 @@ export class Connection {
   readonly url: string | undefined;
   readonly versionKnown: number;
   readonly sinceMs: number;
-  /** When data last arrived. */
+  /** Time at which data last arrived from the peer. */
   heardMs: number;
   /** Whether a valid frame has arrived, which proves that the connection works. */
   hasWorked = false;
@@ -63,7 +68,7 @@ export class Connection {
   /** Silence is counted in heartbeats, not in time, so that a pause of this process does not close the connection. */
   #silentHeartbeats = 0;
   #pingsSent = 0;
-  /** When the ping was sent that has no response yet. */
+  /** Time at which the outstanding ping was sent, or undefined if there is none. */
   #pingedAtMs: number | undefined;
   #lastPingReceived = 0;
 
@@ -93,7 +98,7 @@ export class Connection {
       socket.on(event, () => this.close("the peer closed the connection"));
   }
 
-  /** Starts to deliver what arrives. */
+  /** Starts reading from the socket and delivering messages to the handler. */
   start(): void {
     const { socket, head } = this.#options;
     if (head.length > 0) this.#onData(head);
@@ -106,7 +111,10 @@ export class Connection {
     return this.#state === "open" && this.#writer.enqueue(message);
   }
 
-  /** Stops delivering, and sends what is queued. The peer then closes the connection. */
+  /**
+   * Begins a graceful shutdown: stops delivering incoming messages and flushes the send queue. The peer then
+   * closes the connection.
+   */
   end(): void {
     if (this.#state !== "open") return;
     this.#state = "ending";
@@ -174,7 +182,8 @@ export class Connection {
       this.#writer.acknowledge(ping);
     }
     if (pong === this.#pingsSent && this.#pingedAtMs !== undefined) {
-      // On the bulk stream the round trip would include the time that entries take.
+      // Measure the round-trip time on the urgent stream only. On the bulk stream it would include the time
+      // spent sending entries.
       if (channel === "urgent") observer.roundTrip(peer, clock.nowMs() - this.#pingedAtMs);
       this.#pingedAtMs = undefined;
     }
@@ -186,9 +195,10 @@ export class Connection {
 /** Throws DecodeError for a message that `peer` may not send to `self` on a stream. */
 function checkMessages(messages: readonly Message[], peer: bigint, self: bigint): void {
   for (const { type, from, to } of messages) {
-    if (to !== self) throw new DecodeError(`a message for member ${hexId(to)} came here`);
+    if (to !== self) throw new DecodeError(`received a message addressed to another member (${hexId(to)})`);
     if (from !== peer && !forwardedTypes.has(type))
-      throw new DecodeError(`a message says that it comes from ${hexId(from)}`);
-    if (type === messageType.snap) throw new DecodeError("a snapshot came without its state");
+      throw new DecodeError(`received a message that claims to be from another member (${hexId(from)})`);
+    if (type === messageType.snap)
+      throw new DecodeError("received a snapshot message on a Raft stream, without the snapshot data");
   }
 }

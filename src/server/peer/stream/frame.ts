@@ -1,33 +1,41 @@
+/**
+ * The framing of peer streams. Each frame is an 8-byte header followed by a protobuf payload
+ * (proto/metastore.proto).
+ */
+
 import { Reader, Writer } from "../../../codec/index.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import { crc32 } from "../../../lib/hash/crc32.ts";
 import type { Message } from "../../raft/index.ts";
 import { MessageReader, writeMessage } from "./message-codec.ts";
 
-/** Length and CRC-32 of the payload, 4 bytes each, little-endian. */
+/** Size of a frame header: the payload's length and CRC-32, 4 bytes each, little-endian. */
 export const FRAME_HEADER_BYTES = 8;
 
-/** metastorepb.PeerFrame. */
+/** The payload of a stream frame (metastorepb.PeerFrame). */
 export interface Frame {
   readonly messages: readonly Message[];
-  /** A number to be given back; 0 when there is none. */
+  /** Sequence number that the receiver echoes in `pong`, or 0 if the frame is not a ping. */
   readonly ping: number;
   readonly pong: number;
   readonly call?: CallFrame;
 }
 
-/** metastorepb.PeerCall: a request if `method` is set, and otherwise the response to the request with the same id. */
+/**
+ * An RPC request if `method` is set, and otherwise the response to the request with the same id
+ * (metastorepb.PeerCall).
+ */
 export interface CallFrame {
   readonly id: number;
   readonly method: string;
   readonly body: Uint8Array;
-  /** The name of a row of `errorTable`, or "" for success. */
+  /** The error code of a failed call (a key of `errorTable`), or "" on success. */
   readonly error: string;
 }
 
 const writer = new Writer();
 
-/** Makes a whole frame of the payload that `write` puts down, header included. */
+/** Returns a complete frame, including the header, whose payload is produced by `write`. */
 export function encodeFramed(write: (writer: Writer) => void): Buffer {
   writer.begin();
   write(writer);
@@ -47,7 +55,10 @@ export function encodeFrame(frame: Frame): Buffer {
   });
 }
 
-/** Throws DecodeError, also for more messages or entries than a frame may hold. */
+/**
+ * Decodes a frame payload. Throws DecodeError if it is malformed or contains more messages or entries than
+ * `bounds` allows.
+ */
 export function decodeFrame(
   payload: Uint8Array,
   bounds: { readonly messagesPerFrameMax: number; readonly entriesPerFrameMax: number },
@@ -63,7 +74,7 @@ export function decodeFrame(
     switch (tag) {
       case 0x0a:
         if (messages.length >= bounds.messagesPerFrameMax) {
-          throw new DecodeError("a frame holds too many messages");
+          throw new DecodeError("a frame contains too many messages");
         }
         messages.push(reader.message(read));
         break;

@@ -1,3 +1,8 @@
+/**
+ * Protobuf encoding of Raft messages for the peer transport (metastorepb.PeerMessage in
+ * proto/metastore.proto).
+ */
+
 import type { Reader, Writer } from "../../../codec/index.ts";
 import { assert } from "../../../lib/assert.ts";
 import { DecodeError } from "../../../lib/errors.ts";
@@ -16,11 +21,14 @@ import {
 
 const EMPTY_BYTES: Uint8Array = Buffer.alloc(0);
 const ENTRY_TYPE_MAX = entryType.confChangeV2;
-/** No cluster has so many, and a few megabytes name millions: to look at them would hold a member, and take its memory. */
+/**
+ * Maximum number of member ids in the snapshot metadata of one frame. A few megabytes could otherwise list
+ * millions of ids, and processing them would block the event loop and exhaust memory.
+ */
 const MEMBERS_MAX = 10_000;
 
-/** What members say to each other; every other type stays within one (raft-core-spec 1.1). */
-const travelling = new Set<number>([
+/** The message types that members send to each other. All other types are local to one member. */
+const peerMessageTypes = new Set<number>([
   messageType.prop,
   messageType.app,
   messageType.appResp,
@@ -37,21 +45,21 @@ const travelling = new Set<number>([
   messageType.preVoteResp,
 ]);
 
-/** Whether messages of this type go from member to member. */
-export function isTravelling(type: number): type is MessageType {
-  return travelling.has(type);
+/** Returns true if messages of this type may be sent between members. */
+export function isPeerMessageType(type: number): type is MessageType {
+  return peerMessageTypes.has(type);
 }
 
-/** About what the message takes in a frame, in bytes. */
+/** Returns the approximate encoded size of the message, in bytes. */
 export function messageBytes(message: Message): number {
   let bytes = 48 + message.context.length;
   for (const entry of message.entries) bytes += entry.data.length + 16;
   return bytes;
 }
 
-/** metastorepb.PeerMessage. The message is of a travelling type: others stay in their member. */
+/** Encodes a Raft message as a metastorepb.PeerMessage. The message must not be of a local type. */
 export function writeMessage(writer: Writer, message: Message): void {
-  assert(isTravelling(message.type), "a message of a local type stays in its member");
+  assert(isPeerMessageType(message.type), "cannot encode a local message for a peer");
   writer.rawBytes(0x62, message.context);
   writer.int64(0x58, message.rejectHint);
   writer.bool(0x50, message.reject);
@@ -69,8 +77,9 @@ export function writeMessage(writer: Writer, message: Message): void {
 type IdReader = (reader: Reader) => bigint;
 
 /**
- * Reads messages of one frame. Entry data, contexts and snapshot data are views of the frame. Throws DecodeError for
- * what is malformed, of a local type, or beyond the number of entries that a frame may hold, or of members that it may name.
+ * Decodes the Raft messages of one frame. Entry data, contexts and snapshot data share memory with the frame.
+ * Throws DecodeError if a message is malformed or of a local type, or if the frame exceeds the limit on
+ * entries or member ids.
  */
 export class MessageReader {
   #entriesLeft: number;
@@ -78,7 +87,7 @@ export class MessageReader {
   readonly #readEntry = (reader: Reader): Entry => readEntry(reader);
   readonly #readId: IdReader = (reader) => {
     this.#membersLeft--;
-    if (this.#membersLeft < 0) throw new DecodeError("a snapshot names too many members");
+    if (this.#membersLeft < 0) throw new DecodeError("a snapshot lists too many members");
     return reader.bigUint64();
   };
   readonly #readSnapshot = (reader: Reader): Snapshot => readSnapshot(reader, this.#readId);
@@ -87,7 +96,7 @@ export class MessageReader {
     this.#entriesLeft = entriesMax;
   }
 
-  /** Long: a variable and a case for each field. */
+  /** Decodes one message. Long: it needs a variable and a case for each field. */
   readonly read = (reader: Reader): Message => {
     let type: number = messageType.hup;
     let to = 0n;
@@ -124,7 +133,7 @@ export class MessageReader {
           break;
         case 0x3a:
           this.#entriesLeft--;
-          if (this.#entriesLeft < 0) throw new DecodeError("a frame holds too many entries");
+          if (this.#entriesLeft < 0) throw new DecodeError("a frame contains too many entries");
           entries.push(reader.message(this.#readEntry));
           break;
         case 0x40:
@@ -146,7 +155,8 @@ export class MessageReader {
           reader.skip(tag);
       }
     }
-    if (!isTravelling(type)) throw new DecodeError(`messages of type ${type} do not travel between members`);
+    if (!isPeerMessageType(type))
+      throw new DecodeError(`message type ${type} is not allowed between members`);
     return {
       type,
       to,
@@ -197,7 +207,7 @@ function readEntry(reader: Reader): Entry {
         reader.skip(tag);
     }
   }
-  if (type < 0 || type > ENTRY_TYPE_MAX) throw new DecodeError(`there are no entries of type ${type}`);
+  if (type < 0 || type > ENTRY_TYPE_MAX) throw new DecodeError(`unknown entry type ${type}`);
   return { term, index, type: type as EntryType, data };
 }
 
@@ -293,7 +303,10 @@ function readConfState(reader: Reader, readId: IdReader): ConfState {
   return { voters, learners, votersOutgoing, learnersNext, autoLeave };
 }
 
-/** The same bits as an int64: a varint does not know the difference. */
+/**
+ * Writes member ids as packed varints. They are converted to int64 first, which has the same encoding as
+ * uint64 for the same bits.
+ */
 function writeIds(writer: Writer, tag: number, ids: readonly bigint[]): void {
   writer.packedBigInt64(
     tag,

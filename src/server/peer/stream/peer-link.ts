@@ -1,3 +1,5 @@
+/** Manages the stream connections to one peer, and chooses the connection for each message. */
+
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";
@@ -35,10 +37,11 @@ export interface PeerLinkOptions {
 }
 
 /**
- * The connections to one peer: for each channel, one that this member dialled and one that the peer dialled.
+ * The connections to one peer. Each channel can have two: one that this member dialled and one that the peer
+ * dialled.
  *
- * Traffic uses the first if it is open and otherwise the second, because an address change or a firewall may allow
- * connections in one direction only.
+ * Outgoing traffic uses the dialled connection if it is open, and otherwise the accepted connection. The
+ * fallback matters because an address change or a firewall may allow connections in one direction only.
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
@@ -47,9 +50,12 @@ export class PeerLink {
   readonly #dialers = new Map<Channel, StreamDialer>();
   readonly #errorsLogged = new Set<string>();
   #memberUrls: readonly string[] = [];
-  /** The URL of the latest successful dial. The membership is often updated before the member actually moves. */
+  /**
+   * The URL of the latest successful dial. It is tried first, because the membership is often updated before
+   * the member actually moves.
+   */
   #reachedUrls: readonly string[] = [];
-  /** Where the peer said that it listens while this member could not reach it. */
+  /** The URLs that the peer announced in its handshake while this member had no dialled connection to it. */
   #announcedUrls: readonly string[] = [];
   #isConnected = false;
   #isClosed = false;
@@ -61,7 +67,10 @@ export class PeerLink {
     this.#options = options;
   }
 
-  /** The URLs that are known to be the peer's, not counting what it has only announced. */
+  /**
+   * The peer's URLs from the membership and from the latest successful dial. URLs that it has only announced
+   * are excluded.
+   */
   get verifiedUrls(): readonly string[] {
     return [...this.#reachedUrls, ...this.#memberUrls];
   }
@@ -71,7 +80,7 @@ export class PeerLink {
     return [...new Set([...this.verifiedUrls, ...this.#announcedUrls])];
   }
 
-  /** Since when both channels have been available without interruption. */
+  /** Time since which both channels have been connected, or undefined if either is down. */
   get connectedSinceMs(): number | undefined {
     const sinceMs = (connection: Connection | undefined): number => connection?.sinceMs ?? Infinity;
     const latestMs = Math.max(
@@ -88,7 +97,7 @@ export class PeerLink {
     return heardMs.length === 0 ? undefined : this.#options.clock.nowMs() - Math.max(...heardMs);
   }
 
-  /** See `PeerNetwork.versionKnown`. */
+  /** The newest cluster version that the peer supports, or undefined if it is not connected. */
   get versionKnown(): number | undefined {
     return this.#isConnected ? this.#connectionFor("bulk")?.versionKnown : undefined;
   }
@@ -112,7 +121,7 @@ export class PeerLink {
     if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
   }
 
-  /** Starts to dial the peer, unless that has already begun. */
+  /** Starts dialling the peer on both channels. Does nothing if dialling has already started. */
   start(): void {
     if (this.#dialers.size > 0) return;
     const { peer, admission, dialer, clock, prng, limits, handler } = this.#options;
@@ -123,7 +132,8 @@ export class PeerLink {
         checkResponse: (url, handshake, status) => this.#checkResponse(url, handshake, status),
         onConnected: (upgraded) => this.attach(upgraded),
         onFailed: (url, reason) => this.#logFailure(channel, url, reason),
-        // A peer that is still connected is not gone, whatever its addresses suggest.
+        // A peer that still has a connection to this member is running, even if all its URLs refuse
+        // connections.
         onGone: () => this.#accepted.size === 0 && handler()?.gone(peer),
       });
       this.#dialers.set(channel, streamDialer);
@@ -144,7 +154,10 @@ export class PeerLink {
     return calls?.call(method, body, timeoutMs) ?? Promise.reject(new RequestError(NOT_EXECUTED));
   }
 
-  /** Takes over an admitted socket. It replaces an earlier one of the same channel and direction. */
+  /**
+   * Takes ownership of an admitted socket, replacing any earlier connection of the same channel and
+   * direction.
+   */
   attach(upgraded: UpgradedSocket): void {
     const { peer, self, clock, limits, log, observer, handler } = this.#options;
     const { channel, url } = upgraded;
@@ -157,7 +170,7 @@ export class PeerLink {
     const connection: Connection = new Connection({
       ...{ ...upgraded, peer, self, clock, limits, log, observer, handler: handler() as PeerHandler },
       onOversized: ({ type, entries }) => {
-        log.error("a message is too large for any frame and was dropped", {
+        log.error("dropped a Raft message that exceeds the frame limits", {
           ...fields,
           type,
           entries: entries.length,
@@ -238,7 +251,7 @@ export class PeerLink {
     const key = `${url} ${reason}`;
     if (this.#errorsLogged.size >= ERRORS_LOGGED_MAX || this.#errorsLogged.has(key)) return;
     this.#errorsLogged.add(key);
-    log.warn("cannot connect to peer; trying again", { peer: hexId(peer), stream, url, reason });
+    log.warn("cannot connect to peer; retrying", { peer: hexId(peer), stream, url, reason });
   }
 
   #reportViolation(reason: string): void {
@@ -246,10 +259,13 @@ export class PeerLink {
     observer.receiveFailed(peer);
     if (clock.nowMs() - this.#violationLoggedMs < VIOLATION_LOG_MS) return;
     this.#violationLoggedMs = clock.nowMs();
-    log.error("closed a stream on which a peer sent what it may not", { peer: hexId(peer), reason });
+    log.error("closed a peer stream after receiving corrupt or invalid data", { peer: hexId(peer), reason });
   }
 
-  /** The report is deferred because the handler may send again. */
+  /**
+   * Reports the peer as unreachable, at most once per `unreachableIntervalMs`. The report is deferred because
+   * the handler may send again.
+   */
   #reportUnreachable(): void {
     const { peer, clock, limits, handler } = this.#options;
     if (this.#isUnreachableDue || this.#isClosed) return;
@@ -264,8 +280,9 @@ export class PeerLink {
 }
 
 /**
- * All of the log on one stream, the empty appends too: one that overtook entries would be taken for a gap. Everything
- * else is small and in a hurry.
+ * Returns the channel for a message. Appends and proposals use "bulk", and all other messages, which are
+ * small and latency-sensitive, use "urgent". Empty appends use "bulk" too, because the follower would see a
+ * gap if one overtook earlier entries.
  */
 function channelOf(message: Message): Channel {
   return message.type === messageType.app || message.type === messageType.prop ? "bulk" : "urgent";

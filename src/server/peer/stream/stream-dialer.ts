@@ -2,7 +2,7 @@ import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { Prng } from "../../../lib/prng.ts";
-import { type Dialer, readRefusal } from "../http/dialer.ts";
+import { type Dialer, readErrorBody } from "../http/dialer.ts";
 import { CHANNEL_HEADER, decodeHandshake, type Handshake, paths, STREAM_PROTOCOL } from "../http/headers.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { Channel } from "../types.ts";
@@ -96,7 +96,9 @@ export class StreamDialer {
       const status = response.statusCode ?? 0;
       // Status 101 without an upgrade is not an acceptance.
       if (status !== 101) checkResponse(url, decodeHandshake(response.headers), status);
-      readRefusal(response, (text) => fail(new Error(`answered ${status}${text === "" ? "" : `: ${text}`}`)));
+      readErrorBody(response, (text) =>
+        fail(new Error(`answered ${status}${text === "" ? "" : `: ${text}`}`)),
+      );
     });
     request.on("upgrade", (response, socket: Socket, head) => {
       socket.on("error", () => {});

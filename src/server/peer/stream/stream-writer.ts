@@ -7,15 +7,16 @@ import { messageBytes } from "./message-codec.ts";
 export interface StreamWriterOptions {
   readonly limits: PeerLimits;
   readonly queueBytesMax: number;
-  /** Bytes of one frame were given to the socket. */
+  /** Called with the size of each frame that is written to the socket. */
   readonly onSent: (bytes: number) => void;
-  /** A message can never be sent: no frame may be so large, or hold so many entries. It is dropped. */
+  /** Called when a message is dropped because it exceeds the frame size or entry limit by itself. */
   readonly onOversized: (message: Message) => void;
 }
 
 /**
- * The sending half of a stream. All messages of one turn leave in one frame and one write. While the socket takes no
- * more, messages wait in a queue that is bounded in bytes and in number; at most one frame is encoded ahead.
+ * The sending half of a stream. Messages that are queued in the same callback are batched into one frame and
+ * one write, up to the frame limits. Under backpressure, messages wait in a queue that is bounded by size and
+ * count, and at most one frame is encoded ahead.
  */
 export class StreamWriter {
   readonly #socket: Duplex;
@@ -23,7 +24,7 @@ export class StreamWriter {
   #queue: Message[] = [];
   #queuedBytes = 0;
   #ping = 0;
-  /** To be given back with the next frame; undefined when nothing is to be acknowledged. */
+  /** Ping number to echo in the next frame, or undefined if no acknowledgement is due. */
   #pong: number | undefined;
   #isBlocked = false;
   #isFlushDue = false;
@@ -46,7 +47,10 @@ export class StreamWriter {
     return this.#queue.length;
   }
 
-  /** Queues the message; false when there is no room. One message has room whatever its size. */
+  /**
+   * Queues a message, and returns false if the queue is full or the stream is ending. An empty queue accepts
+   * a message of any size.
+   */
   enqueue(message: Message): boolean {
     const bytes = messageBytes(message);
     const { queueBytesMax, limits } = this.#options;
@@ -58,26 +62,32 @@ export class StreamWriter {
     return true;
   }
 
-  /** Sends a number to be given back, with the next frame. */
+  /** Sends a ping with the next frame. The peer echoes `number` in its pong. */
   ping(number: number): void {
     this.#ping = number;
     this.#flushSoon();
   }
 
-  /** Says that bytes arrive, and gives the last ping back. Many of them are one, while the other side reads nothing. */
+  /**
+   * Acknowledges incoming data by echoing the latest ping number. Under backpressure, several
+   * acknowledgements are merged into one.
+   */
   acknowledge(pong: number): void {
     this.#pong = pong;
     this.#flushSoon();
   }
 
-  /** Ends the stream once what is queued has left. */
+  /** Ends the stream once all queued messages are written. */
   end(): void {
     if (this.#isEnding) return;
     this.#isEnding = true;
     this.#flush();
   }
 
-  /** A microtask: what the turn still adds joins the same frame, and no pass of the event loop is waited for. */
+  /**
+   * Schedules a flush as a microtask, so that messages queued by the current callback share a frame without
+   * waiting for another event-loop iteration.
+   */
   #flushSoon(): void {
     if (this.#isFlushDue || this.#isBlocked) return;
     this.#isFlushDue = true;
@@ -88,19 +98,20 @@ export class StreamWriter {
   }
 
   #flush(): void {
-    while (!this.#isBlocked && !this.#socket.destroyed && this.#hasNews) this.#writeFrame();
+    while (!this.#isBlocked && !this.#socket.destroyed && this.#hasPendingData) this.#writeFrame();
     if (this.#isEnding && this.#queue.length === 0 && !this.#socket.writableEnded) this.#socket.end();
   }
 
-  get #hasNews(): boolean {
+  get #hasPendingData(): boolean {
     return this.#queue.length > 0 || this.#ping > 0 || this.#pong !== undefined;
   }
 
   #writeFrame(): void {
     const { limits, onSent, onOversized } = this.#options;
-    const messages = this.#take();
+    const messages = this.#takeBatch();
     const [first] = messages;
-    // Several messages together never come near the limits.
+    // Only the first message needs checking, because a batch of several messages always stays within the
+    // limits.
     if (first !== undefined && first.entries.length > limits.entriesPerFrameMax) {
       onOversized(first);
       return;
@@ -116,8 +127,11 @@ export class StreamWriter {
     onSent(frame.length);
   }
 
-  /** The messages of the next frame: as many as the target allows, and at least one. */
-  #take(): readonly Message[] {
+  /**
+   * Removes and returns the messages for the next frame: as many as fit within `frameBytesTarget`, but at
+   * least one.
+   */
+  #takeBatch(): readonly Message[] {
     const { frameBytesTarget, messagesPerFrameMax, entriesPerFrameMax } = this.#options.limits;
     let count = 0;
     let bytes = 0;

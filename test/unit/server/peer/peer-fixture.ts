@@ -202,7 +202,7 @@ export class PeerWorld {
     const network = await createPeerNetwork({
       identity: { memberId: id, clusterId: CLUSTER_ID },
       listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
-      isBegunByFlags: true,
+      isIdFromFlags: true,
       ownUrls: [],
       tls: undefined,
       clock: new SystemClock(),
@@ -214,7 +214,7 @@ export class PeerWorld {
         members: () => members,
         isRemoved: (each) => removedIds.has(each),
         clusterVersion: member.clusterVersion,
-        past: member.past,
+        identityInfo: member.past,
         isHealthy: true,
         hasLeaderContact: member.hasLeaderContact,
       }),

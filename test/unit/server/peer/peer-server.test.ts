@@ -63,7 +63,7 @@ describe("The listener for peers", () => {
     const { url } = await world.member(1n, {
       status: () => ({
         ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
-        ...{ past: unknownIdentityInfo, isHealthy: false, hasLeaderContact: false },
+        ...{ identityInfo: unknownIdentityInfo, isHealthy: false, hasLeaderContact: false },
       }),
     });
     const health = await fetch(`${url}/health`);

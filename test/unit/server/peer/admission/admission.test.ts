@@ -45,7 +45,7 @@ function fixture(past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOpt
       serverVersion: "3.7.0",
       versionKnown: 0,
     },
-    ...{ ownUrls: [], hasPeerTls: false, isBegunByFlags: true, clock, limits: peerLimits },
+    ...{ ownUrls: [], hasPeerTls: false, isIdFromFlags: true, clock, limits: peerLimits },
     ...{ status: () => status, silenceMs: (peer) => silenceMs.get(peer), ...options },
   });
   admission.setPeers([2n, 3n]);
@@ -241,7 +241,7 @@ describe("Peer admission", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
       assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
       assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
-      assert.equal(alone({}, { isBegunByFlags: false })({ fingerprint: "y", lastIndex: 11 }), "fingerprint");
+      assert.equal(alone({}, { isIdFromFlags: false })({ fingerprint: "y", lastIndex: 11 }), "fingerprint");
     });
   });
 

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { unknownIdentityInfo } from "../../../../../src/server/node/index.ts";
-import { fetchMembers, findTwin, peerLimits } from "../../../../../src/server/peer/index.ts";
+import { fetchMembers, findDuplicateProcess, peerLimits } from "../../../../../src/server/peer/index.ts";
 import { CLUSTER_ID, PeerWorld } from "../peer-fixture.ts";
 
 const clock = new SystemClock();
@@ -40,7 +40,7 @@ describe("Asking a cluster for its members", () => {
     const member = await world.member(5n);
     const urls = ["http://127.0.0.1:1", member.url];
     const find = (memberId: bigint, mark: string) =>
-      findTwin({ memberId, clusterId: CLUSTER_ID }, mark, urls, (asked) =>
+      findDuplicateProcess({ memberId, clusterId: CLUSTER_ID }, mark, urls, (asked) =>
         fetchMembers(asked, undefined, 1_000, clock),
       );
     assert.equal(await find(5n, "x"), undefined);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import type { LookupAddress } from "node:dns";
-import { HostLookup, type LookupAll } from "../../../../../src/server/peer/http/dns-cache.ts";
+import { DnsCache, type LookupAll } from "../../../../../src/server/peer/http/dns-cache.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const both: LookupAddress[] = [
@@ -26,7 +26,7 @@ class SlowNames {
   }
 }
 
-function ask(hosts: HostLookup, hostname: string, options: { all?: boolean; family?: number }): unknown[] {
+function ask(hosts: DnsCache, hostname: string, options: { all?: boolean; family?: number }): unknown[] {
   const answers: unknown[] = [];
   hosts.lookup(hostname, options, (error, address, family) => answers.push(error?.code ?? address, family));
   return answers;
@@ -35,7 +35,7 @@ function ask(hosts: HostLookup, hostname: string, options: { all?: boolean; fami
 describe("Looking up the hosts of peers", () => {
   it("asks once for all who want the same name", () => {
     const names = new SlowNames();
-    const hosts = new HostLookup(names.lookupAll);
+    const hosts = new DnsCache(names.lookupAll);
     const first = ask(hosts, "a", { all: true });
     const second = ask(hosts, "a", {});
     const third = ask(hosts, "a", { family: 4 });
@@ -48,7 +48,7 @@ describe("Looking up the hosts of peers", () => {
 
   it("leaves threads for the disk: two lookups at a time, the others in their order", () => {
     const names = new SlowNames();
-    const hosts = new HostLookup(names.lookupAll);
+    const hosts = new DnsCache(names.lookupAll);
     for (const name of ["a", "b", "c", "d", "c"]) ask(hosts, name, {});
     assert.deepEqual(names.asked, ["a", "b"]);
     names.answerFirst();
@@ -59,26 +59,26 @@ describe("Looking up the hosts of peers", () => {
 
   it("says when there is no address", () => {
     const names = new SlowNames();
-    const hosts = new HostLookup(names.lookupAll);
+    const hosts = new DnsCache(names.lookupAll);
     const answer = ask(hosts, "missing", {});
     names.answerFirst();
     assert.equal(answer[0], "ENOTFOUND");
     const none: LookupAll = (_hostname, _options, done) => done(null, []);
-    assert.equal(ask(new HostLookup(none), "a", {})[0], "ENOTFOUND");
+    assert.equal(ask(new DnsCache(none), "a", {})[0], "ENOTFOUND");
   });
 
   it("binds names to IPv4 where they have it, and addresses as they are", async () => {
     const names: LookupAll = (_hostname, _options, done) => done(null, both);
-    const hosts = new HostLookup(names);
+    const hosts = new DnsCache(names);
     assert.equal(await hosts.bindAddress("localhost"), "10.0.0.1");
     assert.equal(await hosts.bindAddress("::1"), "::1");
     const none: LookupAll = (_hostname, _options, done) => done(new Error("broken"), []);
-    await assert.rejects(new HostLookup(none).bindAddress("x"), /broken/);
+    await assert.rejects(new DnsCache(none).bindAddress("x"), /broken/);
   });
   it("does not let names that hang hold up the others, nor each other for ever", () => {
     const clock = new SimClock();
     const names = new SlowNames();
-    const hosts = new HostLookup(names.lookupAll, clock);
+    const hosts = new DnsCache(names.lookupAll, clock);
     for (const name of ["dead-1", "dead-2", "alive"]) ask(hosts, name, {});
     assert.deepEqual(names.asked, ["dead-1", "dead-2"]);
     clock.advance(500);
@@ -94,7 +94,7 @@ describe("Looking up the hosts of peers", () => {
   it("answers with the last good addresses when no news comes, and in the end with an error", () => {
     const clock = new SimClock();
     const names = new SlowNames();
-    const hosts = new HostLookup(names.lookupAll, clock);
+    const hosts = new DnsCache(names.lookupAll, clock);
     ask(hosts, "a", {});
     names.answerFirst();
     const [known, unknown] = [ask(hosts, "a", { family: 4 }), ask(hosts, "b", {})];
@@ -110,7 +110,7 @@ describe("Looking up the hosts of peers", () => {
     let code = "";
     const lookupAll: LookupAll = (_hostname, _options, done) =>
       code === "" ? done(null, both) : done(Object.assign(new Error(code), { code }), []);
-    const hosts = new HostLookup(lookupAll, new SimClock());
+    const hosts = new DnsCache(lookupAll, new SimClock());
     assert.equal(ask(hosts, "a", {})[0], "::1");
     code = "EAI_AGAIN";
     assert.equal(ask(hosts, "a", {})[0], "::1");

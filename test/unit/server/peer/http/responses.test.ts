@@ -3,7 +3,7 @@ import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Duplex } from "node:stream";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
-import { jsonAnswer, send, sendRaw, textAnswer } from "../../../../../src/server/peer/http/responses.ts";
+import { jsonResponse, send, sendRaw, textResponse } from "../../../../../src/server/peer/http/responses.ts";
 import { rawConnection, rawRequest, until } from "../peer-fixture.ts";
 
 describe("Answers to other members", () => {
@@ -18,7 +18,7 @@ describe("Answers to other members", () => {
       request.on("error", () => {});
       send(request, response, answer, new SystemClock());
       // A second answer is one too many, and passed over.
-      send(request, response, textAnswer(500, "again"), new SystemClock());
+      send(request, response, textResponse(500, "again"), new SystemClock());
     });
     server = opened;
     await new Promise<void>((resolve) => opened.listen(0, "127.0.0.1", resolve));
@@ -26,7 +26,7 @@ describe("Answers to other members", () => {
   }
 
   it("carry their type and length, and leave the connection open for the next request", async () => {
-    const url = await answering(jsonAnswer(200, '{"ä":1}', { "X-More": "yes" }));
+    const url = await answering(jsonResponse(200, '{"ä":1}', { "X-More": "yes" }));
     const connection = await rawConnection(url);
     for (let i = 1; i <= 2; i++) {
       connection.socket.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
@@ -49,7 +49,7 @@ describe("Answers to other members", () => {
   });
 
   it("reach a sender that is still sending, who is then cut off", async () => {
-    const url = await answering(textAnswer(412, "not here"));
+    const url = await answering(textResponse(412, "not here"));
     const connection = await rawConnection(url);
     connection.socket.write("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000000\r\n\r\n");
     const feeding = setInterval(() => connection.socket.write(Buffer.alloc(10_000)), 20);
@@ -70,7 +70,7 @@ describe("Answers to other members", () => {
         done();
       },
     });
-    sendRaw(socket, textAnswer(404, "gone", { Allow: "GET" }));
+    sendRaw(socket, textResponse(404, "gone", { Allow: "GET" }));
     await until(() => socket.destroyed, "closed");
     assert.equal(
       Buffer.concat(written).toString(),

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { peerLimits } from "../../../../../src/server/peer/limits.ts";
-import { SnapshotPauses } from "../../../../../src/server/peer/snapshot/retry-backoff.ts";
+import { RetryBackoff } from "../../../../../src/server/peer/snapshot/retry-backoff.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();
   const told: string[] = [];
   const tell = (name: string) => () => void told.push(name);
-  return { clock, told, tell, pauses: new SnapshotPauses(clock, peerLimits) };
+  return { clock, told, tell, pauses: new RetryBackoff(clock, peerLimits) };
 }
 
 describe("The pause before the next snapshot to a peer that could not keep one", () => {
@@ -23,7 +23,7 @@ describe("The pause before the next snapshot to a peer that could not keep one",
       assert.equal(told.length, i + 1);
     }
     assert.deepEqual(lengths, [1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000]);
-    pauses.forget(2n);
+    pauses.reset(2n);
     assert.equal(pauses.begin(2n, tell("anew")), peerLimits.snapshotRetryMsMin);
   });
 
@@ -41,7 +41,7 @@ describe("The pause before the next snapshot to a peer that could not keep one",
   it("ends, and is told once, when the peer leaves or this member closes", () => {
     const { clock, told, tell, pauses } = setUp();
     pauses.begin(2n, tell("left"));
-    pauses.forget(2n);
+    pauses.reset(2n);
     assert.deepEqual(told, [], "not in the same call");
     clock.runDeferred();
     pauses.begin(3n, tell("open"));

@@ -128,6 +128,6 @@ describe("A snapshot on its way in", () => {
     await receiver.message();
     receiver.abort("the sender is no longer a member");
     await assert.rejects(receiver.chunks().next(), /no longer a member/);
-    assert.match(String(receiver.problem), /no longer a member/);
+    assert.match(String(receiver.error), /no longer a member/);
   });
 });

@@ -4,7 +4,7 @@ import { Reader, Writer } from "../../../../../src/codec/index.ts";
 import { AssertionError } from "../../../../../src/lib/assert.ts";
 import { DecodeError } from "../../../../../src/lib/errors.ts";
 import {
-  isTravelling,
+  isPeerMessageType,
   MessageReader,
   messageBytes,
   writeMessage,
@@ -41,8 +41,8 @@ const confStates: fc.Arbitrary<ConfState> = fc.record(
   { voters: ids, learners: ids, votersOutgoing: ids, learnersNext: ids, autoLeave: fc.boolean() },
   plain,
 );
-const travellingTypes = Object.values(messageType).filter((type) => isTravelling(type));
-const localTypes = Object.values(messageType).filter((type) => !isTravelling(type));
+const travellingTypes = Object.values(messageType).filter((type) => isPeerMessageType(type));
+const localTypes = Object.values(messageType).filter((type) => !isPeerMessageType(type));
 
 const messages: fc.Arbitrary<Message> = fc.record(
   {
