@@ -21,7 +21,7 @@ export interface StreamDialerOptions {
   readonly limits: PeerLimits;
   readonly onConnected: (upgraded: UpgradedSocket) => void;
   readonly onFailed: (url: string, reason: string) => void;
-  /** Every URL has refused the connection, so no process listens there. */
+  /** Called when every URL has refused the connection, which means that the peer's process is not running. */
   readonly onGone: () => void;
 }
 
@@ -76,14 +76,16 @@ export class StreamDialer {
     for (const request of requests) request.destroy();
   }
 
-  /** Throws if the URL is invalid. */
+  /** Starts a connection attempt to one URL. Throws if the URL is invalid. */
   #attempt(url: string): void {
     const { dialer, channel, clock, limits, checkResponse, onConnected } = this.#options;
     const upgrade = { Connection: "Upgrade", Upgrade: STREAM_PROTOCOL, [CHANNEL_HEADER]: channel };
     const headers = { ...this.#options.headers(), ...upgrade };
     const request = dialer.request({ url, method: "GET", path: paths.stream, headers });
     this.#attempts.set(url, request);
-    const timer = clock.after(limits.dialTimeoutMs, () => request.destroy(new Error("no response in time")));
+    const timer = clock.after(limits.dialTimeoutMs, () =>
+      request.destroy(new Error("timed out waiting for a response")),
+    );
     /** Returns false if the attempt has already ended or was cancelled. */
     const finish = (): boolean => {
       timer.cancel();
@@ -94,10 +96,10 @@ export class StreamDialer {
     request.on("close", () => fail(new Error("the connection was closed")));
     request.on("response", (response) => {
       const status = response.statusCode ?? 0;
-      // Status 101 without an upgrade is not an acceptance.
+      // A 101 response that Node did not treat as an upgrade must not admit the peer.
       if (status !== 101) checkResponse(url, decodeHandshake(response.headers), status);
       readErrorBody(response, (text) =>
-        fail(new Error(`answered ${status}${text === "" ? "" : `: ${text}`}`)),
+        fail(new Error(`the peer responded with status ${status}${text === "" ? "" : `: ${text}`}`)),
       );
     });
     request.on("upgrade", (response, socket: Socket, head) => {
@@ -125,7 +127,10 @@ export class StreamDialer {
     if (urls().every((each) => this.#refused.has(each))) onGone();
   }
 
-  /** Pauses after each round over all URLs, with exponential backoff and jitter. */
+  /**
+   * Schedules the next attempt. The next URL is tried immediately; after each full round there is an
+   * exponential backoff with jitter.
+   */
   #retryLater(): void {
     const { clock, prng, limits, urls } = this.#options;
     const urlCount = Math.max(1, urls().length);

@@ -357,7 +357,7 @@ describe("Members whose data is not what their flags say", function () {
     await ready(first);
     hosts.push(second);
     spawn("memory", second);
-    await until("the old one has come", 20_000, () => /refused a request/.test(logOf(first)));
+    await until("the old one has come", 20_000, () => /rejected a peer connection/.test(logOf(first)));
     await put(first, "real");
     assert.deepEqual(await keysAt(first), ["base", "real"]);
   });

@@ -29,7 +29,7 @@ function fixture(past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOpt
   const status = {
     ...{ members: () => members, isRemoved: (id: bigint) => removed.has(id) },
     ...{ clusterVersion: 0, isHealthy: true, hasLeaderContact: false },
-    past: {
+    identityInfo: {
       ...unknownIdentityInfo,
       clusterFingerprint: "x",
       fingerprintOnDisk: "x",

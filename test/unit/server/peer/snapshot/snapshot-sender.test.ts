@@ -145,9 +145,9 @@ describe("A snapshot on its way", () => {
     assert.equal(reason, "the peer took nothing for too long");
   });
 
-  it("is given up when no answer follows for snapshotAnswerMs", async () => {
+  it("is given up when no answer follows for snapshotResponseMs", async () => {
     const target = await receiver((request) => request.resume());
-    const member = await sender([target], { snapshotAnswerMs: 100 });
+    const member = await sender([target], { snapshotResponseMs: 100 });
     const { succeeded, reason } = await outcomeOf(member, [Buffer.from("x")]);
     assert.equal(succeeded, false);
     assert.match(reason, /did not say whether/);
