@@ -49,7 +49,7 @@ export const mendedFaults: readonly MendedFault[] = [
   {
     name: "the log goes on after a failed write",
     mutants: [223],
-    broken: /the log is damaged/,
+    broken: /the write-ahead log is corrupt/,
     faults: ["failing disk", "power loss"],
     storage: "memory",
   },

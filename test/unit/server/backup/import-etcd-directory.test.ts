@@ -214,7 +214,7 @@ describe("importEtcdDirectory", function () {
       await assert.rejects(fixture.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
         assert.match(
           error.message,
-          /is a data directory of etcd, and (etcd (is running|has run) on it|its WAL was not written)/,
+          /is an etcd data directory, and (etcd (is running|has run) on it|its WAL was not written)/,
         );
         return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
       });

@@ -123,10 +123,10 @@ describe("DurableState (a member with the disk engine)", function () {
     const open = (meta: Uint8Array | undefined): StateMachine => {
       const state = createState();
       const recovered = { meta, side: [...side.values()], attachments: [] };
-      const describeBy = (given: typeof describe): void => {
+      const setCheckpointSource = (given: typeof describe): void => {
         describe = given;
       };
-      new DurableState(state, { recovered, describeBy } as unknown as DiskEngine).recover();
+      new DurableState(state, { recovered, setCheckpointSource } as unknown as DiskEngine).recover();
       return state;
     };
     const write = (state: StateMachine, command: Command): Uint8Array => {
