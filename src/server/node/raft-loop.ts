@@ -97,6 +97,7 @@ export class RaftLoop {
   #writesAfterSnapshot: Message[] | undefined;
   /** The newest hard state that Raft has produced, whether or not it is durable. */
   #lastHardState: HardState | undefined;
+  /** The highest commit index that is known to be durable. */
   #durableCommit: number;
   /** Index of the last membership change in the log. */
   #changeIndex: number;

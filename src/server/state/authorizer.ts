@@ -6,11 +6,9 @@ import { AuthStore, type Caller, type KeyRange, type KeyRanges } from "../auth/i
 import type { Lessor } from "../lease/index.ts";
 import type { Command } from "./command.ts";
 
-/**
- * Maximum number of leases in the permission cache, and below it of permission sets per lease. A cache that
- * reaches its limit is cleared.
- */
+/** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
 const CACHED_LEASES_MAX = 10_000;
+/** Maximum number of permission sets that are cached for one lease. */
 const WRITERS_PER_LEASE_MAX = 100;
 /** Number of keys that are checked before yielding to the event loop, which takes one or two milliseconds. */
 const KEYS_PER_SLICE = 5_000;

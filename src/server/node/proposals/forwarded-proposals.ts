@@ -17,11 +17,11 @@ import {
 /** Minimum interval between log messages about rejected proposals. */
 const LOG_INTERVAL_MS = 10_000;
 /**
- * Maximum number of cached commands, and below it the maximum total size of their entries. Beyond either
- * limit the cache is cleared and commands are decoded again. Proposals that Raft dropped during a leader
- * change would otherwise stay forever.
+ * Maximum number of cached commands. Beyond it the cache is cleared and commands are decoded again. Proposals
+ * that Raft dropped during a leader change would otherwise stay forever.
  */
 const DECODED_MAX = 4_096;
+/** Maximum total size of the entries whose commands are cached. */
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**

@@ -36,7 +36,7 @@ export interface ProposerOptions {
   readonly incarnation: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
-  /** Returns the highest sequence number of `run` that has been applied, or 0. */
+  /** Returns the highest sequence number of `incarnation` that has been applied, or 0. */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Returns whether authentication is enabled. Commands then carry their caller. */
   readonly isAuthenticated: () => boolean;

@@ -191,7 +191,7 @@ describe("Snapshotter", () => {
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("counts a fixed overhead per entry, so many small entries trigger a snapshot", async () => {
+  it("counts a fixed overhead per entry, so that small entries also trigger a snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(20, 1));
     await settle();
