@@ -35,7 +35,7 @@ export function registerNodeMetrics(
   sources: MetricsSources,
   versions: ReportedVersions,
 ): void {
-  const { node } = sources;
+  const { node, watch, counters, operations } = sources;
   const gauge = (name: string, help: string, pull: Pull, labelNames: readonly string[] = []): void =>
     registry.pulledGauge({ name, help, labelNames }, pull);
 
@@ -99,11 +99,16 @@ export function registerNodeMetrics(
       })),
     ["server_id", "alarm_type"],
   );
-  registerStoreMetrics(registry, sources);
-  registerCounters(registry, sources);
+  registerStoreMetrics(registry, node);
+  if (watch !== undefined) registerWatchMetrics(registry, watch);
+  if (counters !== undefined) {
+    registerInFlightGauges(registry, counters);
+    registerNodeCounters(registry, counters);
+  }
+  if (operations !== undefined) registerOperationCounters(registry, operations);
 }
 
-function registerStoreMetrics(registry: MetricsRegistry, { node, watch }: MetricsSources): void {
+function registerStoreMetrics(registry: MetricsRegistry, node: ServerNode): void {
   const gauge = (name: string, help: string, pull: () => number): void =>
     registry.pulledGauge({ name, help }, pull);
   gauge(
@@ -142,7 +147,11 @@ function registerStoreMetrics(registry: MetricsRegistry, { node, watch }: Metric
     () => node.quotaUsedRatio,
   );
   gauge("metastore_leases", "Number of active leases.", () => node.leaseCount);
-  if (watch === undefined) return;
+}
+
+function registerWatchMetrics(registry: MetricsRegistry, watch: NonNullable<MetricsSources["watch"]>): void {
+  const gauge = (name: string, help: string, pull: () => number): void =>
+    registry.pulledGauge({ name, help }, pull);
   gauge("etcd_debugging_mvcc_watcher_total", "Number of active watchers.", () => watch().watchers);
   gauge("etcd_debugging_mvcc_watch_stream_total", "Number of open watch streams.", () => watch().streams);
   gauge(
@@ -161,91 +170,85 @@ function registerStoreMetrics(registry: MetricsRegistry, { node, watch }: Metric
   );
 }
 
-function registerCounters(registry: MetricsRegistry, { counters, operations }: MetricsSources): void {
+function registerNodeCounters(
+  registry: MetricsRegistry,
+  counters: NonNullable<MetricsSources["counters"]>,
+): void {
   const counter = (name: string, help: string, pull: () => number): void =>
     registry.pulledCounter({ name, help }, pull);
-  if (counters !== undefined) {
-    registerInFlightGauges(registry, counters);
-    counter(
-      "etcd_server_learner_promote_successes",
-      "Number of learners that this member promoted while it was the leader.",
-      () => counters().learnersPromoted,
-    );
-    counter(
-      "etcd_server_proposals_failed_total",
-      "Number of proposals that failed.",
-      () => counters().proposalsFailed,
-    );
-    counter(
-      "etcd_server_read_indexes_failed_total",
-      "Number of ReadIndex requests, which confirm linearizable reads, that failed.",
-      () => counters().readIndexesFailed,
-    );
-    counter(
-      "etcd_server_slow_read_indexes_total",
-      "Number of ReadIndex requests, which confirm linearizable reads, that were slow.",
-      () => counters().readIndexesSlow,
-    );
-    counter(
-      "etcd_server_leader_changes_seen_total",
-      "Number of leader changes that this member has observed.",
-      () => counters().leaderChanges,
-    );
-    counter(
-      "etcd_server_slow_apply_total",
-      "Number of commands that took longer than --warning-apply-duration to apply.",
-      () => counters().slowApplies,
-    );
-    counter(
-      "etcd_debugging_lease_granted_total",
-      "Number of leases granted.",
-      () => counters().leasesGranted,
-    );
-    counter(
-      "etcd_debugging_lease_renewed_total",
-      "Number of lease renewals.",
-      () => counters().leasesRenewed,
-    );
-    counter(
-      "etcd_debugging_lease_revoked_total",
-      "Number of leases revoked.",
-      () => counters().leasesRevoked,
-    );
-    counter(
-      "etcd_debugging_server_lease_expired_total",
-      "Number of leases that expired.",
-      () => counters().leasesExpired,
-    );
-  }
-  if (operations !== undefined) {
-    counter(
-      "etcd_mvcc_range_total",
-      "Number of range operations that this member has executed.",
-      () => operations().ranges,
-    );
-    counter(
-      "etcd_mvcc_put_total",
-      "Number of put operations that this member has executed.",
-      () => operations().puts,
-    );
-    counter(
-      "etcd_mvcc_delete_total",
-      "Number of delete operations that this member has executed.",
-      () => operations().deletes,
-    );
-    counter(
-      "etcd_mvcc_txn_total",
-      "Number of transactions with more than one operation that this member has executed.",
-      () => operations().txns,
-    );
-    registry.pulledGauge(
-      {
-        name: "etcd_debugging_mvcc_total_put_size_in_bytes",
-        help: "Total size of the keys and values of all puts, in bytes.",
-      },
-      () => operations().putBytes,
-    );
-  }
+  counter(
+    "etcd_server_learner_promote_successes",
+    "Number of learners that this member promoted while it was the leader.",
+    () => counters().learnersPromoted,
+  );
+  counter(
+    "etcd_server_proposals_failed_total",
+    "Number of proposals that failed.",
+    () => counters().proposalsFailed,
+  );
+  counter(
+    "etcd_server_read_indexes_failed_total",
+    "Number of ReadIndex requests, which confirm linearizable reads, that failed.",
+    () => counters().readIndexesFailed,
+  );
+  counter(
+    "etcd_server_slow_read_indexes_total",
+    "Number of ReadIndex requests, which confirm linearizable reads, that were slow.",
+    () => counters().readIndexesSlow,
+  );
+  counter(
+    "etcd_server_leader_changes_seen_total",
+    "Number of leader changes that this member has observed.",
+    () => counters().leaderChanges,
+  );
+  counter(
+    "etcd_server_slow_apply_total",
+    "Number of commands that took longer than --warning-apply-duration to apply.",
+    () => counters().slowApplies,
+  );
+  counter("etcd_debugging_lease_granted_total", "Number of leases granted.", () => counters().leasesGranted);
+  counter("etcd_debugging_lease_renewed_total", "Number of lease renewals.", () => counters().leasesRenewed);
+  counter("etcd_debugging_lease_revoked_total", "Number of leases revoked.", () => counters().leasesRevoked);
+  counter(
+    "etcd_debugging_server_lease_expired_total",
+    "Number of leases that expired.",
+    () => counters().leasesExpired,
+  );
+}
+
+function registerOperationCounters(
+  registry: MetricsRegistry,
+  operations: NonNullable<MetricsSources["operations"]>,
+): void {
+  const counter = (name: string, help: string, pull: () => number): void =>
+    registry.pulledCounter({ name, help }, pull);
+  counter(
+    "etcd_mvcc_range_total",
+    "Number of range operations that this member has executed.",
+    () => operations().ranges,
+  );
+  counter(
+    "etcd_mvcc_put_total",
+    "Number of put operations that this member has executed.",
+    () => operations().puts,
+  );
+  counter(
+    "etcd_mvcc_delete_total",
+    "Number of delete operations that this member has executed.",
+    () => operations().deletes,
+  );
+  counter(
+    "etcd_mvcc_txn_total",
+    "Number of transactions with more than one operation that this member has executed.",
+    () => operations().txns,
+  );
+  registry.pulledGauge(
+    {
+      name: "etcd_debugging_mvcc_total_put_size_in_bytes",
+      help: "Total size of the keys and values of all puts, in bytes.",
+    },
+    () => operations().putBytes,
+  );
 }
 
 function registerInFlightGauges(

@@ -88,8 +88,10 @@ export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: L
   );
 }
 
-/** Opens all configured listeners. If one fails, closes the others and rejects. */
-export async function openListeners(options: ListenersOptions): Promise<Listeners> {
+/** Creates the API handlers, limits and audit log that all client listeners share. */
+async function createSharedServices(
+  options: ListenersOptions,
+): Promise<HttpHandlersOptions & { readonly auditLog: AuditLog | undefined }> {
   const { node, config, metrics, tls, tracer, fs, clock, log } = options;
   const { electionTimeoutMs, txnOpsMax } = config;
   const authentication = await readAuthentication(fs, config.authentication);
@@ -102,7 +104,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     requestBytesMax: config.requestSizeBytesMax,
     spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
-  const shared = {
+  return {
     operations,
     methods,
     config,
@@ -114,6 +116,12 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
     clock,
     log,
   };
+}
+
+/** Opens all configured listeners. If one fails, closes the others and rejects. */
+export async function openListeners(options: ListenersOptions): Promise<Listeners> {
+  const shared = await createSharedServices(options);
+  const { operations, auditLog, config, log } = shared;
   const httpHandlers = new HttpHandlers(shared);
   const sharedHttp =
     config.clientHttpListeners.length === 0 ? httpHandlers.open("client", undefined) : undefined;

@@ -172,7 +172,7 @@ export const tlsFlags: readonly FlagSpec[] = [
     support: "supported",
     help:
       "Do not check that a connecting peer's certificate is valid for that peer's host. Any certificate " +
-      "from the peer CA can then act as any member.",
+      "from the peer CA can then impersonate every member.",
   },
   {
     name: "self-signed-cert-validity",
