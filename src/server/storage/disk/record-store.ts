@@ -181,7 +181,7 @@ export class RecordStore {
 
   async load(readSet: readonly PrefetchRequest[]): Promise<number> {
     const share = this.#options.readBytesMax * LAYER_SHARE;
-    // The previous command may have returned before its incremental write was ended. Wait for that first.
+    // An incremental write must end before the next command is loaded.
     await this.#incrementalWritesEnded?.promise;
     while (this.#active.sizeBytes > Math.min(LAYER_BYTES_MAX, share)) await this.flush(false);
     const { loaded, count } = await this.#read(readSet, this.#loadBudget(), true);

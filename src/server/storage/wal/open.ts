@@ -86,7 +86,7 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
   }
   const repaired = repairOf(recovered, last.path);
   if (repaired !== undefined) options.log.warn(repaired);
-  const marks = replay.snapshots.map(({ metadata, segmentSequence }) => ({
+  const snapshots = replay.snapshots.map(({ metadata, segmentSequence }) => ({
     index: metadata.index,
     segmentSequence,
   }));
@@ -95,7 +95,7 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
     segments: [...segments],
     hardState,
     lastIndex,
-    snapshots: marks,
+    snapshots: snapshots,
   });
   return { wal, hardState, entries, snapshotRecord, repaired };
 }
