@@ -1,9 +1,11 @@
+/** Parses the arguments of the `add-nodes` trace command. */
+
 import { type ConfState, emptyConfState, type Snapshot } from "../../src/server/raft/index.ts";
 import type { Argument } from "./directives.ts";
 import { emptySnapshot, type TraceConfig } from "./trace-node.ts";
 
-/** What `add-nodes` says of the members that it adds (datadriven-format section 2). */
-export interface Addition {
+/** The number, initial snapshot and Raft settings of the members that `add-nodes` adds. */
+export interface AddNodesArgs {
   readonly count: number;
   readonly snapshot: Snapshot;
   readonly config: TraceConfig;
@@ -11,13 +13,13 @@ export interface Addition {
 
 function readNumber(argument: Argument): number {
   const value = Number(argument.values[0]);
-  if (!Number.isSafeInteger(value)) throw new Error(`${argument.key} wants a number`);
+  if (!Number.isSafeInteger(value)) throw new Error(`${argument.key} must be a number`);
   return value;
 }
 
 export function readFlag(argument: Argument): boolean {
   const [value] = argument.values;
-  if (value !== "true" && value !== "false") throw new Error(`${argument.key} wants true or false`);
+  if (value !== "true" && value !== "false") throw new Error(`${argument.key} must be true or false`);
   return value === "true";
 }
 
@@ -39,8 +41,8 @@ const configReaders: Readonly<Record<string, (argument: Argument) => TraceConfig
   "read-only": (argument) => ({ readOnly: argument.values[0] === "lease-based" ? "leaseBased" : "safe" }),
 };
 
-/** Throws Error for what it does not know. */
-export function readAddition(args: readonly Argument[]): Addition {
+/** Parses the arguments of `add-nodes`. Throws on an unknown or invalid argument. */
+export function parseAddNodesArgs(args: readonly Argument[]): AddNodesArgs {
   let config: TraceConfig = {};
   let state: ConfState = emptyConfState;
   let index = 0;

@@ -1,3 +1,5 @@
+/** Parses the notation for configuration changes in trace files. */
+
 import {
   type ConfChange,
   type ConfChangeSingle,
@@ -21,7 +23,9 @@ const transitions = new Map([
   ["explicit", confChangeTransition.jointExplicit],
 ]);
 
-/** `v1 l2 r3 u4`. Throws Error. */
+/**
+ * Parses a list such as `v1 l2 r3 u4` (add voter, add learner, remove, update). Throws on an invalid token.
+ */
 export function readChanges(input: string): ConfChangeSingle[] {
   const tokens = input.split(/\s+/).filter((token) => token !== "");
   return tokens.map((token) => {
@@ -32,7 +36,7 @@ export function readChanges(input: string): ConfChangeSingle[] {
   });
 }
 
-/** The change of `propose-conf-change`. Throws Error. */
+/** Parses the arguments and input of a `propose-conf-change` directive. Throws if they are invalid. */
 export function readConfChange(directive: Directive): ConfChange | ConfChangeV2 {
   const changes = readChanges(directive.input);
   const context = new Uint8Array(0);

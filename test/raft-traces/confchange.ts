@@ -6,8 +6,11 @@ import { readFlag } from "./add-nodes.ts";
 import { readChanges } from "./conf-change-input.ts";
 import type { Directive } from "./directives.ts";
 
-/** Membership changes alone (datadriven-format section 8). One per file. */
-export class ConfChanges {
+/**
+ * Runs the trace files that test `Changer` in isolation (`simple`, `enter-joint` and `leave-joint`). Each
+ * file gets its own instance.
+ */
+export class ConfChangeRunner {
   #membership: Membership = { config: emptyTrackerConfig, progress: new Map() };
   #lastIndex = 0;
 

@@ -1,29 +1,34 @@
-/** The file format of data-driven tests (datadriven-format section 1). */
+/**
+ * Parses and formats trace files. They use the format of github.com/cockroachdb/datadriven, as the tests of
+ * etcd-io/raft do.
+ */
+
+/** One argument of a directive's command. */
 export interface Argument {
   readonly key: string;
-  /** One per value: none in `key`, one empty in `key=`, several in `key=(a,b)`. */
+  /** The argument's values. `key` has none, `key=` has one empty value, and `key=(a,b)` has two. */
   readonly values: readonly string[];
 }
 
 export interface Directive {
   readonly command: string;
   readonly args: readonly Argument[];
-  /** What stands before the line of dashes, trimmed. */
+  /** The text between the command and the `----` separator, trimmed. */
   readonly input: string;
-  /** Ends with a line break, unless it is empty. */
+  /** The expected output. It ends with a newline unless it is empty. */
   readonly expected: string;
-  /** Line of the command, from 1. */
+  /** Line number of the command, starting at 1. */
   readonly line: number;
-  /** Lines from the command to the line of dashes, that one included, as they stand in the file. */
+  /** The original lines from the command up to and including the separator. */
   readonly head: readonly string[];
 }
 
-/** A file: directives, and between them the lines that say nothing to the machine. */
+/** A part of a trace file: either a directive, or a comment or blank line. */
 export type Section = { readonly text: string } | { readonly directive: Directive };
 
 const SEPARATOR = "----";
 
-/** Throws Error with the number of a line that does not fit. */
+/** Splits a trace file into sections. Throws an error with the line number if the file is malformed. */
 export function parseDirectives(text: string): Section[] {
   const lines = text.split("\n");
   if (lines.at(-1) === "") lines.pop();
@@ -47,7 +52,7 @@ export function parseDirectives(text: string): Section[] {
     const head = lines.slice(start, at);
     const output: string[] = [];
     if (lines[at] === SEPARATOR) {
-      // Blank lines belong to the output: it ends with two lines of dashes and a blank one.
+      // A doubled separator starts output that may contain blank lines. Another doubled separator ends it.
       at++;
       while (!(lines[at] === SEPARATOR && lines[at + 1] === SEPARATOR)) {
         if (at >= lines.length) throw new Error(`line ${start + 1}: the output has no end`);
@@ -99,7 +104,7 @@ function parseArguments(text: string, line: number): Argument[] {
   return args;
 }
 
-/** Where the parenthesis that opens at `open` is closed; -1: nowhere. */
+/** Returns the position of the parenthesis that closes the one at `open`, or -1 if there is none. */
 function closingAt(text: string, open: number): number {
   let depth = 0;
   for (let at = open; at < text.length; at++) {
@@ -125,7 +130,7 @@ function splitList(text: string): string[] {
   return values;
 }
 
-/** The file with these outputs in place of the expected ones. */
+/** Formats a trace file, replacing each directive's expected output with the result of `outputOf`. */
 export function formatDirectives(
   sections: readonly Section[],
   outputOf: (directive: Directive) => string,

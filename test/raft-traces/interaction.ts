@@ -7,7 +7,7 @@ import {
   stepError,
 } from "../../src/server/raft/index.ts";
 import { makeMessage } from "../../src/server/raft/messages.ts";
-import { readAddition } from "./add-nodes.ts";
+import { parseAddNodesArgs } from "./add-nodes.ts";
 import { readConfChange } from "./conf-change-input.ts";
 import type { Directive } from "./directives.ts";
 import { parseLevel, TraceOutput } from "./output.ts";
@@ -20,8 +20,8 @@ interface Recipient {
 }
 
 /**
- * Members, the messages between them, and the directives that move them (datadriven-format sections 2 and 3). One
- * per file.
+ * Runs an interaction trace, whose directives drive a set of Raft nodes and deliver the messages between
+ * them. Corresponds to `rafttest.InteractionEnv` in etcd-io/raft. Each file gets its own instance.
  */
 export class Interaction {
   readonly #nodes: TraceNode[] = [];
@@ -49,13 +49,13 @@ export class Interaction {
         this.#node(optionOf(directive, "from")).raw.transferLeader(BigInt(optionOf(directive, "to"))),
     ],
   ] satisfies [string, (directive: Directive) => void][]);
-  /** Those whose first argument is a node. */
+  /** The commands whose first argument is a node id. */
   readonly #nodeCommands: ReadonlyMap<string, (node: TraceNode, directive: Directive) => void> = new Map([
     ["campaign", ({ raw }) => raw.campaign()],
-    ["propose", ({ raw }, { args }) => refuseDropped(raw.propose(Buffer.from(args[1]?.key ?? "")))],
+    ["propose", ({ raw }, { args }) => throwIfDropped(raw.propose(Buffer.from(args[1]?.key ?? "")))],
     [
       "propose-conf-change",
-      ({ raw }, directive) => refuseDropped(raw.proposeConfChange(readConfChange(directive))),
+      ({ raw }, directive) => throwIfDropped(raw.proposeConfChange(readConfChange(directive))),
     ],
     [
       "read-index",
@@ -94,14 +94,15 @@ export class Interaction {
     ],
   ] satisfies [string, (node: TraceNode, directive: Directive) => void][]);
 
-  /** Throws AssertionError where the core does. */
+  /** Runs a directive and returns its output. An AssertionError from the Raft core is rethrown. */
   run(directive: Directive): string {
     const output = this.#output;
     output.clear();
     try {
       this.#handle(directive);
     } catch (error) {
-      // What went wrong in the trace is output like any other; a core that stops is not.
+      // A plain Error comes from the trace itself and becomes output. Any other error is a failure of the
+      // Raft core.
       if (!(error instanceof Error) || error.constructor !== Error) throw error;
       return output.isQuiet ? error.message : output.text + error.message;
     }
@@ -131,7 +132,7 @@ export class Interaction {
   }
 
   #addNodes(directive: Directive): void {
-    const { count, snapshot, config } = readAddition(directive.args);
+    const { count, snapshot, config } = parseAddNodesArgs(directive.args);
     for (let i = 0; i < count; i++) {
       this.#nodes.push(new TraceNode(this.#nodes.length + 1, snapshot, config, this.#output.logger));
     }
@@ -141,7 +142,9 @@ export class Interaction {
     for (let i = 0; i < count; i++) node.raw.tick();
   }
 
-  /** One node: its output alone; several: each under a header. */
+  /**
+   * Runs `work` for each node in the arguments. If there are several nodes, each node's output gets a header.
+   */
   #forEach({ args }: Directive, header: string, work: (node: TraceNode) => void): void {
     const nodes = args.map(({ key }) => this.#node(key));
     for (const node of nodes) {
@@ -210,7 +213,7 @@ export class Interaction {
     if (this.#deliver(recipients, matches) === 0) this.#output.line("no messages");
   }
 
-  /** Returns how many messages there were. */
+  /** Delivers or drops the matching messages for each recipient, and returns their number. */
   #deliver(recipients: readonly Recipient[], matches: (message: Message) => boolean): number {
     let count = 0;
     for (const { id, isDropped } of recipients) {
@@ -232,7 +235,7 @@ export class Interaction {
     return count;
   }
 
-  /** Works until nothing is left to do. */
+  /** Processes Readys, messages and storage work until the nodes are idle. */
   #stabilize({ args }: Directive): void {
     const output = this.#output;
     const levelBefore = output.level;
@@ -244,7 +247,7 @@ export class Interaction {
     output.level = levelBefore;
   }
 
-  /** False: there was nothing to do. */
+  /** Runs one round of `stabilize`. Returns false if there was nothing to do. */
   #stabilizeOnce(nodes: readonly TraceNode[]): boolean {
     let hasWorked = false;
     const during = (node: TraceNode, header: string, work: () => void) => {
@@ -311,18 +314,21 @@ function optionOf({ args }: Directive, key: string): string {
   return value;
 }
 
-function refuseDropped(isTaken: boolean): void {
+function throwIfDropped(isTaken: boolean): void {
   if (!isTaken) throw new Error(stepError.proposalDropped);
 }
 
-/** MsgAppResp is appResp in our table. */
+/** Converts an etcd message type name to its key in `messageType`, for example MsgAppResp to appResp. */
 function typeKey(name: string): keyof typeof messageType {
   const key = name.replace(/^Msg(.)/, (_, letter: string) => letter.toLowerCase());
   if (!(key in messageType)) throw new Error(`unknown message type ${name}`);
   return key as keyof typeof messageType;
 }
 
-/** Between a member and its own storage: never lost. */
+/**
+ * Returns true for a message from a node to itself or between a node and its storage. These messages are
+ * never dropped.
+ */
 function isLocal({ from, to }: Message): boolean {
   const isThread = (id: bigint) => id === LOCAL_APPEND || id === LOCAL_APPLY;
   return from === to || isThread(from) || isThread(to);

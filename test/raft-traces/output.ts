@@ -1,16 +1,21 @@
+/** Captures the output of trace directives, filtered by log level. */
+
 import type { RaftLogger } from "../../src/server/raft/index.ts";
 
 const levels = ["DEBUG", "INFO", "WARN", "ERROR", "FATAL", "NONE"] as const;
 export type LogLevel = (typeof levels)[number];
 
-/** Throws Error for a level that there is not. */
+/** Parses a log level, ignoring case. Throws if the level is unknown. */
 export function parseLevel(text: string): LogLevel {
   const level = levels.find((known) => known === text.toUpperCase());
   if (level === undefined) throw new Error(`log levels must be one of [${levels.join(" ")}], not ${text}`);
   return level;
 }
 
-/** What a directive prints: the driver's own lines and, where they occur, those of the core (section 5). */
+/**
+ * Collects the output of one directive: the runner's own lines, interleaved with the log lines of the Raft
+ * core.
+ */
 export class TraceOutput {
   #text = "";
   level: LogLevel = "DEBUG";
@@ -42,7 +47,7 @@ export class TraceOutput {
     this.print(`${text}\n`);
   }
 
-  /** What `work` prints, each line two places to the right. */
+  /** Runs `work` and indents everything it prints by two spaces. */
   indented(work: () => void): void {
     const before = this.#text;
     this.#text = "";

@@ -18,7 +18,7 @@ import {
   type Snapshot,
 } from "../../src/server/raft/index.ts";
 
-/** What the traces show of a Ready and of messages (datadriven-format section 4). */
+/** Formats Readys, messages and entries exactly as the traces of etcd-io/raft show them. */
 
 const entryNames = {
   [entryType.normal]: "EntryNormal",
@@ -56,7 +56,7 @@ const escapes = new Map([
   ["\v", "\\v"],
 ]);
 
-/** Go's %q of bytes. */
+/** Quotes bytes like Go's %q verb. */
 export function quote(data: Uint8Array): string {
   let text = "";
   for (let at = 0; at < data.length; ) {
@@ -71,7 +71,10 @@ function byteHex(byte: number): string {
   return byte.toString(16).padStart(2, "0");
 }
 
-/** The character at `at` and its bytes; undefined for a byte that begins none. */
+/**
+ * Decodes the UTF-8 character at `at` and returns it with its length in bytes. The character is undefined if
+ * the bytes are invalid.
+ */
 function runeAt(data: Uint8Array, at: number): [string | undefined, number] {
   for (let length = 1; length <= 4 && at + length <= data.length; length++) {
     try {
@@ -80,7 +83,7 @@ function runeAt(data: Uint8Array, at: number): [string | undefined, number] {
         length,
       ];
     } catch {
-      // Not a whole character: one byte more may make it one.
+      // The bytes so far are not a complete character, so try one more byte.
     }
   }
   return [undefined, 1];
@@ -103,7 +106,7 @@ function printTarget(id: bigint): string {
   return hex(id);
 }
 
-/** `indent` stands before all lines but the first. */
+/** Formats a message. `indent` is prepended to every line except the first. */
 export function printMessage(message: Message, indent = ""): string {
   const { type, from, to, entries, hardState, snapshot, responses } = message;
   const term = hardState?.term ?? message.term;
@@ -136,7 +139,7 @@ function printHardState({ term, vote, commit }: HardState): string {
   return `HardState Term:${term}${vote === NONE ? "" : ` Vote:${vote}`} Commit:${commit}`;
 }
 
-/** Ends with a line break, unless there is nothing in it. */
+/** Formats a Ready. The text ends with a newline unless the Ready is empty. */
 export function printReady(ready: Ready): string {
   const { softState, hardState, readStates, entries, snapshot, committedEntries, messages } = ready;
   const lines: string[] = [];

@@ -5,7 +5,10 @@ import type { Directive } from "./directives.ts";
 
 const resultNames = { won: "VoteWon", lost: "VoteLost", pending: "VotePending" };
 
-/** Quorums alone (datadriven-format section 9). What the two ways to the same answer give is compared on the way. */
+/**
+ * Runs a `committed` or `vote` directive, which tests the quorum calculations in isolation. Also checks that
+ * equivalent configurations give the same result.
+ */
 export function runQuorum({ command, args }: Directive): string {
   const valuesOf = (key: string) => args.find((argument) => argument.key === key)?.values;
   const incoming = (valuesOf("cfg") ?? []).map((id) => BigInt(id));
@@ -20,7 +23,11 @@ export function runQuorum({ command, args }: Directive): string {
   if (command === "vote") {
     const votes = (id: bigint) => (values.has(id) ? values.get(id) === "y" : undefined);
     const result = jointVote(incoming, outgoing, votes);
-    assert.equal(jointVote(outgoing, incoming, votes), result, "the halves of a joint quorum are equal");
+    assert.equal(
+      jointVote(outgoing, incoming, votes),
+      result,
+      "swapping the halves of a joint configuration must not change the result",
+    );
     return resultNames[result];
   }
   if (command !== "committed") throw new Error(`unknown command ${command}`);
@@ -37,21 +44,35 @@ function committedOf(
   const committed = (one: readonly bigint[], other: readonly bigint[], of = acked) =>
     jointIndex(one, other, (id) => of.get(id));
   const index = committed(incoming, outgoing);
-  assert.equal(committed(outgoing, incoming), index, "the halves of a joint quorum are equal");
+  assert.equal(
+    committed(outgoing, incoming),
+    index,
+    "swapping the halves of a joint configuration must not change the result",
+  );
   if (outgoing.length === 0) {
-    assert.equal(committed(incoming, incoming), index, "joint with itself a quorum is itself");
+    assert.equal(
+      committed(incoming, incoming),
+      index,
+      "a configuration joined with itself must give the same result",
+    );
   }
   for (const [id, own] of acked) {
-    // What a voter has beyond the committed index, or below it, does not matter.
+    // Lowering a voter's index must not change the result, unless it crosses the committed index.
     const lowered = new Map(acked);
     if (own > index) lowered.set(id, index);
     else if (own < index) lowered.set(id, 0);
-    assert.equal(committed(incoming, outgoing, lowered), index, `the index without the rest of voter ${id}`);
+    assert.equal(
+      committed(incoming, outgoing, lowered),
+      index,
+      `lowering the index of voter ${id} must not change the result`,
+    );
   }
   return index;
 }
 
-/** A bar for each voter: how many have less than it. */
+/**
+ * Draws a bar chart of the voters' indexes. The length of a bar is the number of voters with a lower index.
+ */
 function describe(ids: readonly bigint[], acked: ReadonlyMap<bigint, number>): string {
   if (ids.length === 0) return "<empty majority quorum>";
   const count = ids.length;

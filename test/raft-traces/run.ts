@@ -1,5 +1,8 @@
-// Runs data-driven traces of the Raft core (test/raft-traces/README.md beside this file).
-// Usage: npm run test:raft-traces -- [--update] DIR...   Ends with 1 when a file failed, with 64 when called wrongly.
+// Runs data-driven traces against the Raft core (see README.md in this folder).
+//
+// Usage: npm run test:raft-traces -- [--update] DIR...
+//
+// Exits with 1 if a trace fails, and with 64 on a usage error.
 import { runTraces } from "./run-traces.ts";
 
 const args = process.argv.slice(2);
@@ -9,5 +12,5 @@ if (places.length === 0 || args.some((argument) => argument.startsWith("--") && 
   process.stderr.write("usage: npm run test:raft-traces -- [--update] DIR...\n");
   process.exitCode = 64;
 } else {
-  process.exitCode = runTraces(places, { isUpdate, say: (line) => process.stdout.write(`${line}\n`) });
+  process.exitCode = runTraces(places, { isUpdate, print: (line) => process.stdout.write(`${line}\n`) });
 }

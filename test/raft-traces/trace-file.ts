@@ -1,6 +1,8 @@
+/** Runs one trace file and compares the actual output of each directive with the expected output. */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ConfChanges } from "./confchange.ts";
+import { ConfChangeRunner } from "./confchange.ts";
 import { type Directive, formatDirectives, parseDirectives } from "./directives.ts";
 import { Interaction } from "./interaction.ts";
 import { runQuorum } from "./quorums.ts";
@@ -12,9 +14,9 @@ export interface TraceDifference {
 
 export interface TraceResult {
   readonly directives: number;
-  /** The first directive that printed something else than the file says; undefined: all printed what it says. */
+  /** The first directive whose output differs from the expected output, or undefined if all match. */
   readonly difference: TraceDifference | undefined;
-  /** The file with what was printed. */
+  /** The text of the file with the actual output in place of the expected output. */
   readonly rewritten: string;
 }
 
@@ -23,19 +25,19 @@ type Runner = (directive: Directive) => string;
 const quorumCommands: ReadonlySet<string> = new Set(["committed", "vote"]);
 const confChangeCommands: ReadonlySet<string> = new Set(["simple", "enter-joint", "leave-joint"]);
 
-/** The commands of a file tell what it is about. */
+/** Selects the quorum, configuration change or interaction runner, based on the commands in the file. */
 function runnerFor(directives: readonly Directive[]): Runner {
   const only = (commands: ReadonlySet<string>) => directives.every(({ command }) => commands.has(command));
   if (only(quorumCommands)) return runQuorum;
   if (only(confChangeCommands)) {
-    const changes = new ConfChanges();
+    const changes = new ConfChangeRunner();
     return (directive) => changes.run(directive);
   }
   const interaction = new Interaction();
   return (directive) => interaction.run(directive);
 }
 
-/** All files below, in order of their paths. */
+/** Returns the sorted paths of all .txt files in the folder and its subfolders. */
 export function traceFilesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() && entry.name.endsWith(".txt"))
@@ -43,7 +45,7 @@ export function traceFilesBelow(folder: string): string[] {
     .sort();
 }
 
-/** Runs a file in a fresh environment. Throws Error for a file that does not parse. */
+/** Runs a trace file in a fresh environment. Throws if the file is malformed. */
 export function runTraceFile(path: string): TraceResult {
   const sections = parseDirectives(readFileSync(path, "utf8"));
   const directives = sections.flatMap((section) => ("directive" in section ? [section.directive] : []));
@@ -59,7 +61,7 @@ export function runTraceFile(path: string): TraceResult {
   return { directives: directives.length, difference, rewritten };
 }
 
-/** A core that stops prints why, as a panic would, and the file goes on to differ. */
+/** Runs a directive. If the Raft core throws, the error becomes the output, formatted like a Go panic. */
 function outputOf(run: Runner, directive: Directive): string {
   try {
     return run(directive);
@@ -72,7 +74,7 @@ function withLineBreak(text: string): string {
   return text === "" || text.endsWith("\n") ? text : `${text}\n`;
 }
 
-/** The lines of both, those that only one has marked: `-` expected, `+` printed. */
+/** Formats a difference as a diff, with `-` for expected lines and `+` for actual lines. */
 export function describeDifference({ directive, actual }: TraceDifference): string {
   const expectedLines = directive.expected.split("\n").slice(0, -1);
   const actualLines = actual.split("\n").slice(0, -1);

@@ -1,3 +1,5 @@
+/** A single Raft node in an interaction trace. */
+
 import { silentLogger } from "../../src/lib/logger.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { asV2, confChangeOf } from "../../src/server/raft/confchange/conf-change.ts";
@@ -26,7 +28,7 @@ export const emptySnapshot: Snapshot = {
 
 export type TraceConfig = Partial<RaftConfig>;
 
-/** One member of a trace: a core, its storage, and the work that its storage threads have before them. */
+/** A RawNode with in-memory storage, and the queues of its simulated append and apply threads. */
 export class TraceNode {
   readonly id: number;
   readonly raw: RawNode;
@@ -35,7 +37,9 @@ export class TraceNode {
   readonly appendWork: Message[] = [];
   readonly applyWork: Message[] = [];
   hardState: HardState = emptyHardState;
-  /** What this member has applied, entry by entry; a snapshot that it sends is the last of them. */
+  /**
+   * The state after each applied entry. The last element is the snapshot that this node sends to its peers.
+   */
   readonly history: Snapshot[];
   #snapshotIndex: number;
 
@@ -68,7 +72,10 @@ export class TraceNode {
     });
   }
 
-  /** Throws Error when storage cannot take it. */
+  /**
+   * Writes a hard state and either entries or a snapshot to storage. Throws if given both, or if the snapshot
+   * is not newer.
+   */
   append(hardState: HardState | undefined, entries: readonly Entry[], snapshot: Snapshot | undefined): void {
     if (hardState !== undefined) this.hardState = hardState;
     if (snapshot !== undefined) {

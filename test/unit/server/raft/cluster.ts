@@ -1,3 +1,7 @@
+/**
+ * An in-memory Raft cluster for unit tests. The test controls every tick, disk write and message delivery.
+ */
+
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
@@ -22,15 +26,15 @@ import {
 } from "../../../../src/server/raft/index.ts";
 import { validateMessage } from "../../../../src/server/raft/message-validation.ts";
 
-/** What a member keeps over a crash: what it has made durable. */
+/** The durable state of a test member, which survives a crash. */
 interface Disk {
   hardState: HardState;
-  /** Where the log begins, and the state up to there: the texts applied. */
+  /** The snapshot that precedes the log. Its state is the list of texts applied up to `index`. */
   snapshot: { index: number; term: number; confState: ConfState; texts: readonly string[] };
   entries: Entry[];
 }
 
-/** A member that keeps the contract of RawNode by hand: writes become durable when the test says so. */
+/** A test member that drives a RawNode. Its writes become durable only when the test calls `sync()`. */
 export class TestMember {
   readonly id: bigint;
   readonly #config: Partial<RaftConfig>;
@@ -44,13 +48,13 @@ export class TestMember {
   isUp = true;
   /** Writes that are not durable yet. */
   appends: Message[] = [];
-  /** Texts of all normal entries applied, from the first index on. */
+  /** The data of every non-empty normal entry applied so far, as text. This is the member's state machine. */
   texts: string[] = [];
   appliedIndex = 0;
   appliedTerm = 0;
   confState: ConfState = emptyConfState;
   reads: ReadState[] = [];
-  /** None can be opened at the moment. */
+  /** If true, storage reports that no snapshot is available. */
   isSnapshotUnavailable = false;
 
   constructor(id: bigint, config: Partial<RaftConfig>) {
@@ -59,7 +63,7 @@ export class TestMember {
     this.start();
   }
 
-  /** From what the disk has. */
+  /** Starts or restarts the member from its durable state. */
   start(): void {
     const { snapshot, hardState, entries } = this.#disk;
     this.stable = new MemoryLog(() => (this.isSnapshotUnavailable ? undefined : this.openSnapshot()));
@@ -94,7 +98,7 @@ export class TestMember {
     };
   }
 
-  /** Keeps what is applied in a snapshot and drops the log before it. */
+  /** Takes a snapshot at the applied index and drops the log entries that it covers. */
   compact(): void {
     const { snapshot } = this.#disk;
     if (this.appliedIndex <= snapshot.index) return;
@@ -108,7 +112,7 @@ export class TestMember {
     this.#disk.entries = this.#disk.entries.filter((entry) => entry.index > this.appliedIndex);
   }
 
-  /** Takes every Ready; returns the messages for others. */
+  /** Processes all pending Readys and returns the messages for other members. */
   collect(): Message[] {
     const out: Message[] = [];
     while (this.raw.hasReady()) {
@@ -125,7 +129,7 @@ export class TestMember {
 
   #apply(message: Message): void {
     for (const entry of message.entries) {
-      assert.equal(entry.index, this.appliedIndex + 1, "entries are applied in order, each once");
+      assert.equal(entry.index, this.appliedIndex + 1, "entries must be applied in order and exactly once");
       this.appliedIndex = entry.index;
       this.appliedTerm = entry.term;
       if (entry.type !== entryType.normal) {
@@ -137,7 +141,7 @@ export class TestMember {
     for (const response of message.responses) this.raw.step(response);
   }
 
-  /** Makes the oldest write durable; returns the answers for others. */
+  /** Makes the oldest pending write durable and returns its responses for other members. */
   sync(): Message[] {
     const message = this.appends.shift();
     if (message === undefined) return [];
@@ -169,20 +173,20 @@ export class TestMember {
     this.stable.append(entries);
   }
 
-  /** Everything that was not durable is lost. */
+  /** Stops the member. All state that is not durable is lost when it restarts. */
   crash(): void {
     this.isUp = false;
   }
 }
 
-/** Members and a network between them that does nothing by itself. */
+/** A set of test members and a network that only delivers messages when the test requests it. */
 export class TestCluster {
   readonly members = new Map<bigint, TestMember>();
   readonly #config: Partial<RaftConfig>;
   messages: Message[] = [];
-  /** Members that neither send nor receive. */
+  /** Members that are partitioned from all others. */
   readonly isolated = new Set<bigint>();
-  /** Leader of each term, for ever. */
+  /** The leader seen in each term, kept to check that no term has two leaders. */
   readonly #leaders = new Map<number, bigint>();
 
   constructor(count: number, config: Partial<RaftConfig> = {}) {
@@ -195,7 +199,7 @@ export class TestCluster {
     this.settle();
   }
 
-  /** A member that knows nothing yet. */
+  /** Adds a member with an empty log, without changing the cluster's configuration. */
   add(id: bigint): TestMember {
     const member = new TestMember(id, this.#config);
     this.members.set(id, member);
@@ -214,7 +218,7 @@ export class TestCluster {
     this.messages.push(...member.collect());
     if (!member.raw.isLeader) return;
     const known = this.#leaders.get(member.raw.term);
-    assert.ok(known === undefined || known === member.id, `two leaders of term ${member.raw.term}`);
+    assert.ok(known === undefined || known === member.id, `two leaders in term ${member.raw.term}`);
     this.#leaders.set(member.raw.term, member.id);
   }
 
@@ -229,14 +233,18 @@ export class TestCluster {
     if (this.isolated.has(message.to) || this.isolated.has(message.from)) return;
     if (message.type === messageType.prop || message.type === messageType.readIndex)
       assert.equal(message.term, 0);
-    assert.equal(validateMessage(target.raw.state, message), undefined, "what sound members send is taken");
+    assert.equal(
+      validateMessage(target.raw.state, message),
+      undefined,
+      "a message from a correct member must pass validation",
+    );
     target.raw.receive(message);
     if (message.type === messageType.snap)
       this.members.get(message.from)?.raw.reportSnapshot(message.to, true);
     this.collect(target);
   }
 
-  /** All writes and messages, until there is nothing left to do. */
+  /** Completes writes and delivers messages until the cluster is idle. */
   settle(): void {
     for (let round = 0; round < 10_000; round++) {
       for (const member of this.up) this.collect(member);
@@ -246,7 +254,7 @@ export class TestCluster {
       if (message !== undefined) this.deliver(message);
       if (writer === undefined && message === undefined) return;
     }
-    assert.fail("the cluster does not come to rest");
+    assert.fail("the cluster did not become idle");
   }
 
   tick(count = 1): void {
@@ -261,7 +269,7 @@ export class TestCluster {
     return leaders.sort((left, right) => right.raw.term - left.raw.term)[0];
   }
 
-  /** Ticks until there is a leader that all others follow. */
+  /** Ticks until there is a leader that all reachable members follow, and returns it. */
   elect(): TestMember {
     for (let i = 0; i < 200; i++) {
       const leader = this.leader;
@@ -279,9 +287,9 @@ export class TestCluster {
   }
 
   propose(text: string, via = this.elect()): boolean {
-    const isTaken = via.raw.propose(Buffer.from(text));
+    const isAccepted = via.raw.propose(Buffer.from(text));
     this.settle();
-    return isTaken;
+    return isAccepted;
   }
 
   changeMembers(input: string, via = this.elect()): ConfState {

@@ -27,8 +27,8 @@ function start(config: Partial<RaftConfig>): RawNode {
   });
 }
 
-describe("The settings of a member's consensus", () => {
-  it("are refused when they cannot work", () => {
+describe("RaftConfig", () => {
+  it("rejects invalid settings", () => {
     for (const [config, text] of [
       [{ id: 0n }, /must not be 0/],
       [{ id: LOCAL_APPEND }, /local target/],
@@ -44,7 +44,7 @@ describe("The settings of a member's consensus", () => {
     start({ readOnly: "leaseBased", checkQuorum: true, inflightBytesMax: 10, maxSizePerMessage: 10 });
   });
 
-  it("send the core's lines to the member's log, and make no debug line that nobody wants", () => {
+  it("forwards Raft log lines to the member's logger, and does not format debug lines if debug is disabled", () => {
     const lines: string[] = [];
     const note = (text: string): void => {
       lines.push(text);
@@ -54,7 +54,9 @@ describe("The settings of a member's consensus", () => {
     const levels = ["debug", "detail", "info", "warn", "error"] as const;
     for (const level of levels) logger[level](() => level);
     assert.deepEqual(lines, levels);
-    createRaftLogger({ ...log, isDebugEnabled: false }).debug(() => assert.fail("made for nobody"));
+    createRaftLogger({ ...log, isDebugEnabled: false }).debug(() =>
+      assert.fail("a disabled debug line was formatted"),
+    );
     createRaftLogger({ ...log, isDebugEnabled: true }).debug(() => "wanted");
     assert.equal(lines.at(-1), "wanted");
   });

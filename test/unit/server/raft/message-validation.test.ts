@@ -16,7 +16,10 @@ const END = Number.MAX_SAFE_INTEGER;
 const nothing = new Uint8Array(0);
 const entry = (index: number, term: number) => ({ index, term, type: 0 as const, data: nothing });
 
-/** Numbers around those that the members have, and around the ends of what a number can be. */
+/**
+ * Generates small numbers near the members' real terms and indexes, and large numbers near the safe integer
+ * limit.
+ */
 const number = fc.oneof(fc.nat(12), fc.constantFrom(2 ** 32, 2 ** 52, END - 2 ** 32, END - 1, END));
 const bytes = fc.constantFrom(nothing, new Uint8Array(3), new Uint8Array(8).fill(255), new Uint8Array(12));
 const ids = fc.array(fc.constantFrom(0n, 1n, 2n, 3n, 9n), { maxLength: 4 });
@@ -44,8 +47,8 @@ const hostile = fc.record({
   }),
 });
 
-describe("Messages of other members that raft refuses", () => {
-  it("are all those over which it would end: whatever comes, a member goes on", () => {
+describe("Raft message validation", () => {
+  it("keeps a member from crashing on arbitrary peer messages", () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 300);
     const schedule = fc.array(
       fc.oneof({ weight: 4, arbitrary: hostile }, { weight: 1, arbitrary: fc.nat(12) }),
@@ -68,7 +71,8 @@ describe("Messages of other members that raft refuses", () => {
                 makeMessage({ ...(fields as Partial<Message>), type: fields.type, to: 1n, snapshot }),
               );
             } catch (error) {
-              // A leader says that this member has lost what it had acknowledged: that alone ends it.
+              // The only permitted fatal error is a heartbeat that shows the member has lost acknowledged
+              // entries.
               if (!(error instanceof StorageFailure) || fields.type !== messageType.heartbeat) throw error;
               const { log } = target.raw.state;
               assert.ok(fields.commit > log.lastIndex() || fields.logTerm !== log.term(fields.commit));
@@ -79,48 +83,51 @@ describe("Messages of other members that raft refuses", () => {
             target.collect();
             target.sync();
           }
-          assert.ok(target.raw.term >= term && Number.isSafeInteger(target.raw.term + 1), "terms go on");
+          assert.ok(
+            target.raw.term >= term && Number.isSafeInteger(target.raw.term + 1),
+            "the term must not decrease or overflow",
+          );
         }
       }),
       { numRuns: runs },
     );
   });
 
-  it("are named, each for its reason", () => {
+  it("gives a specific reason for each kind of invalid message", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const { state } = leader.raw;
     const { term } = state;
     const last = state.log.lastIndex();
     const from = leader.id === 2n ? 3n : 2n;
-    const object = (type: MessageType, fields: Partial<Message>): string =>
+    const reasonFor = (type: MessageType, fields: Partial<Message>): string =>
       validateMessage(state, makeMessage({ type, from, to: leader.id, term, ...fields })) ?? "";
     const { app, appResp, heartbeat, prop, readIndex, vote, snap, hup, storageAppendResp } = messageType;
-    assert.match(object(vote, { from: 0n }), /from no member/);
-    assert.match(object(vote, { from: leader.id }), /from this member/);
-    assert.match(object(vote, { term: 0 }), /no term/);
-    assert.match(object(vote, { term: term + 2 ** 32 + 1 }), /out of reach/);
-    assert.match(object(vote, { term: END }), /out of reach/);
-    assert.match(object(prop, { entries: [entry(0, 0)] }), /has no term/);
-    assert.match(object(prop, { term: 0 }), /proposes nothing/);
-    assert.match(object(readIndex, { term: 0 }), /speaks of no read/);
-    assert.match(object(app, { index: 3, logTerm: 1, entries: [entry(5, 1)] }), /do not follow/);
-    assert.match(object(app, { index: 3, logTerm: 2, entries: [entry(4, 1)] }), /fall/);
-    assert.match(object(app, { index: 3, logTerm: 1, entries: [entry(4, term + 1)] }), /of the future/);
-    assert.match(object(heartbeat, { commit: END }), /nobody has sent/);
-    assert.match(object(appResp, { index: last + 1 }), /nobody has sent/);
-    assert.match(object(snap, {}), /without one/);
-    for (const type of [hup, storageAppendResp]) assert.match(object(type, {}), /within a member/);
+    assert.match(reasonFor(vote, { from: 0n }), /not a valid member id/);
+    assert.match(reasonFor(vote, { from: leader.id }), /this member's own id/);
+    assert.match(reasonFor(vote, { term: 0 }), /no term/);
+    assert.match(reasonFor(vote, { term: term + 2 ** 32 + 1 }), /too far ahead/);
+    assert.match(reasonFor(vote, { term: END }), /too far ahead/);
+    assert.match(reasonFor(prop, { entries: [entry(0, 0)] }), /must not have a term/);
+    assert.match(reasonFor(prop, { term: 0 }), /proposal has no entries/);
+    assert.match(reasonFor(readIndex, { term: 0 }), /exactly one entry/);
+    assert.match(reasonFor(app, { index: 3, logTerm: 1, entries: [entry(5, 1)] }), /not consecutive/);
+    assert.match(reasonFor(app, { index: 3, logTerm: 2, entries: [entry(4, 1)] }), /terms decrease/);
+    assert.match(reasonFor(app, { index: 3, logTerm: 1, entries: [entry(4, term + 1)] }), /too high/);
+    assert.match(reasonFor(heartbeat, { commit: END }), /beyond the end of the log/);
+    assert.match(reasonFor(appResp, { index: last + 1 }), /beyond the end of the log/);
+    assert.match(reasonFor(snap, {}), /has no snapshot/);
+    for (const type of [hup, storageAppendResp]) assert.match(reasonFor(type, {}), /type is local/);
     const membersOf = (voters: bigint[], learners: bigint[]): string => {
       const confState = { ...emptyConfState, voters, learners };
-      return object(snap, { snapshot: { metadata: { index: 9, term, confState }, data: nothing } });
+      return reasonFor(snap, { snapshot: { metadata: { index: 9, term, confState }, data: nothing } });
     };
-    assert.match(membersOf([1n, 2n], [2n]), /members that cannot be/);
-    assert.match(membersOf([], []), /members that cannot be/);
+    assert.match(membersOf([1n, 2n], [2n]), /membership is invalid/);
+    assert.match(membersOf([], []), /membership is invalid/);
     assert.equal(membersOf([1n, 2n], [3n]), "");
   });
 
-  it("are not those that show a loss: a member that lacks what it had acknowledged ends, and never votes for others that lack it", () => {
+  it("stops a member if a heartbeat commits an index beyond the end of its log", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const follower = cluster.member(leader.id === 1n ? 2 : 1);
@@ -135,17 +142,19 @@ describe("Messages of other members that raft refuses", () => {
       });
     follower.raw.receive(heartbeat({ commit: last }));
     follower.raw.receive(heartbeat({ commit: last + 1, term: leader.raw.term - 1 }));
-    assert.equal(follower.raw.state.log.committed, last, "leaders of the past show nothing");
+    assert.equal(follower.raw.state.log.committed, last, "a heartbeat from an earlier term must be ignored");
     const memberAddedSince = 9n;
     for (const from of [leader.id, memberAddedSince]) {
       assert.throws(() => follower.raw.receive(heartbeat({ commit: last + 1, from })), {
         name: "StorageFailure",
-        message: new RegExp(`has lost entries of its log: it ends at ${last}, .* of ${last + 1}$`),
+        message: new RegExp(
+          `has lost entries of its log: the log ends at index ${last}, .* acknowledged index ${last + 1} to leader ${from}$`,
+        ),
       });
     }
   });
 
-  it("are not those that show a loss behind which the log is longer: the entry that was acknowledged is another one there", () => {
+  it("stops a member if a heartbeat commits an entry that has a different term in its log", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const follower = cluster.member(leader.id === 1n ? 2 : 1);
@@ -158,11 +167,13 @@ describe("Messages of other members that raft refuses", () => {
     follower.raw.receive(heartbeat);
     assert.throws(() => follower.raw.receive({ ...heartbeat, logTerm: term + 1, term: term + 1 }), {
       name: "StorageFailure",
-      message: new RegExp(`its entry ${commit} is of term ${term}, .* of that of term ${term + 1}$`),
+      message: new RegExp(
+        `its entry ${commit} has term ${term}, .* that entry with term ${term + 1} to leader ${leader.id}$`,
+      ),
     });
   });
 
-  it("cost a moment, however many members a snapshot names", () => {
+  it("validates a snapshot that lists 40,000 members in under a second", () => {
     const target = new TestCluster(3).member(1);
     const ids = Array.from({ length: 40_000 }, (_, i) => BigInt(i + 1));
     const half = ids.length / 2;

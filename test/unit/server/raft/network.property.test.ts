@@ -3,7 +3,7 @@ import fc from "fast-check";
 import type { Message } from "../../../../src/server/raft/index.ts";
 import { TestCluster, type TestMember } from "./cluster.ts";
 
-/** What may happen next; the numbers choose a member or a message. */
+/** One step of a random schedule. `choice` selects the member or message that the step acts on. */
 const step = fc.record({
   kind: fc.constantFrom(
     ...([
@@ -36,7 +36,7 @@ const step = fc.record({
 
 interface Expected {
   readonly reads: Map<string, number>;
-  /** Term and text by index, as somebody has applied them first. */
+  /** The highest commit index seen on any member so far. */
   readonly committedMax: { index: number };
 }
 
@@ -44,7 +44,7 @@ function pick<T>(from: readonly T[], choice: number): T | undefined {
   return from[choice % Math.max(1, from.length)];
 }
 
-/** Every prefix that a member has applied is a prefix of what another has. */
+/** Asserts that every member's applied entries are a prefix of the longest applied sequence. */
 function checkAgreement(cluster: TestCluster): void {
   const lists = [...cluster.members.values()].map(({ texts }) => texts).sort((a, b) => a.length - b.length);
   const longest = lists.at(-1)!;
@@ -53,10 +53,10 @@ function checkAgreement(cluster: TestCluster): void {
 
 function checkReads(member: TestMember, expected: Expected): void {
   for (const { index, context } of member.reads) {
-    const asked = expected.reads.get(Buffer.from(context).toString());
+    const committedAtRequest = expected.reads.get(Buffer.from(context).toString());
     assert.ok(
-      asked !== undefined && index >= asked,
-      `a read at ${index} that came when ${asked} was committed`,
+      committedAtRequest !== undefined && index >= committedAtRequest,
+      `a read got index ${index}, but index ${committedAtRequest} was already committed when it was requested`,
     );
   }
   member.reads = [];
@@ -73,7 +73,7 @@ function act(cluster: TestCluster, expected: Expected, kind: string, choice: num
     const message = takeMessage();
     if (message !== undefined) cluster.deliver(message);
   } else if (kind === "run") {
-    // Things go well for a while.
+    // Run without faults for a while.
     for (let i = 0; i < choice % 20; i++) {
       for (const each of cluster.up) cluster.sync(each);
       const message = cluster.messages.shift();
@@ -140,7 +140,7 @@ function runSchedule(
     }
     checkAgreement(cluster);
   }
-  // Whatever has happened, with all of them back they agree and go on.
+  // Once all faults are healed, the members must converge and commit a new entry.
   cluster.isolated.clear();
   for (const member of cluster.members.values()) if (!member.isUp) member.start();
   cluster.settle();
@@ -154,8 +154,8 @@ function runSchedule(
   for (const { texts } of cluster.up) assert.deepEqual(texts, leader.texts);
 }
 
-describe("Three members over a network and disks that do anything", () => {
-  it("never disagree, never answer a stale read, and go on when they are left in peace", () => {
+describe("A three-member Raft cluster under random network and disk faults", () => {
+  it("never diverges, never serves a stale read, and makes progress once the faults stop", () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 60);
     const config = fc.record({
       preVote: fc.boolean(),

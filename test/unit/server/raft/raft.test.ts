@@ -19,7 +19,10 @@ import { type MessageFields, makeMessage } from "../../../../src/server/raft/mes
 
 const NO_CONTEXT = new Uint8Array(0);
 
-/** Member 1 of 1, 2 and 3, whose log ends at 10 in term 1; the test plays the others. */
+/**
+ * Creates member 1 of a cluster with voters 1, 2 and 3. Its log ends at index 10 in term 1. The test acts as
+ * the other members.
+ */
 function setUp(config: Partial<RaftConfig> = {}) {
   const stable = new MemoryLog();
   stable.reset(10, 1);
@@ -42,7 +45,10 @@ function setUp(config: Partial<RaftConfig> = {}) {
   });
   const receive = (fields: MessageFields) =>
     raw.tryStep(makeMessage({ to: 1n, from: 2n, term: raw.term, ...fields }));
-  /** Takes all that is ready, writes and applies it at once, and returns what goes to others. */
+  /**
+   * Processes all pending Readys, completing writes and applies immediately. Returns the messages for other
+   * members.
+   */
   const collect = (): Message[] => {
     const out: Message[] = [];
     while (raw.hasReady()) {
@@ -67,8 +73,8 @@ function setUp(config: Partial<RaftConfig> = {}) {
   return { raw, stable, lines, receive, collect, lead };
 }
 
-describe("What a member takes from others", () => {
-  it("is no message that only it and its storage may send", () => {
+describe("Raft: incoming messages", () => {
+  it("rejects local message types from a peer", () => {
     const { raw, receive } = setUp();
     for (const type of [
       messageType.hup,
@@ -82,7 +88,7 @@ describe("What a member takes from others", () => {
     assert.equal(raw.role, role.follower);
   });
 
-  it("is no answer of a stranger", () => {
+  it("rejects a response from a member that is not in the configuration", () => {
     const { raw, receive, collect } = setUp();
     raw.campaign();
     collect();
@@ -90,13 +96,13 @@ describe("What a member takes from others", () => {
     assert.equal(raw.role, role.candidate);
   });
 
-  it("is no proposal that nobody can take", () => {
+  it("drops a forwarded proposal if there is no leader", () => {
     const { receive } = setUp();
     const entries = [{ term: 0, index: 0, type: entryType.normal, data: Buffer.from("a") }];
     assert.equal(receive({ type: messageType.prop, term: 0, entries }), stepError.proposalDropped);
   });
 
-  it("is no malformed membership change, and no proposal of nothing at all", () => {
+  it("drops a proposal with a malformed configuration change, and throws on an empty proposal", () => {
     const { raw, lines, receive, lead } = setUp();
     lead();
     const last = raw.lastIndex;
@@ -112,7 +118,7 @@ describe("What a member takes from others", () => {
     assert.throws(() => receive({ type: messageType.prop, term: 0, entries: [] }), /empty MsgProp/);
   });
 
-  it("is every entry of a proposal of several, a membership change among them in its place", () => {
+  it("appends every entry of a batched proposal, replacing a premature configuration change with an empty entry", () => {
     const { raw, stable, receive, collect, lead } = setUp();
     lead();
     receive({ type: messageType.appResp, index: 11 });
@@ -131,7 +137,7 @@ describe("What a member takes from others", () => {
     );
   });
 
-  it("is no commit index beyond its log: entries that it answered for would be lost", () => {
+  it("throws if a heartbeat's commit index is beyond the end of the log", () => {
     const { receive } = setUp();
     assert.throws(
       () => receive({ type: messageType.heartbeat, term: 1, commit: 11 }),
@@ -139,7 +145,7 @@ describe("What a member takes from others", () => {
     );
   });
 
-  it("is no snapshot without content, and no read answer of another form than its own", () => {
+  it("ignores a snapshot message without a snapshot, and a malformed read index response", () => {
     const { raw, lines, receive } = setUp();
     receive({ type: messageType.snap, term: 1 });
     assert.equal(raw.committed, 10);
@@ -148,7 +154,7 @@ describe("What a member takes from others", () => {
     assert.equal(raw.ready().readStates.length, 0);
   });
 
-  it("is nothing that its role has no use for", () => {
+  it("ignores messages that do not apply to its role", () => {
     const { raw, receive, collect, lead } = setUp();
     receive({ type: messageType.appResp, index: 10 });
     receive({ type: messageType.voteResp });
@@ -167,20 +173,20 @@ describe("What a member takes from others", () => {
   });
 });
 
-/** Entries from 11 on, one for each term. */
+/** Returns one entry for each given term, starting at index 11. */
 function tail(...terms: number[]) {
   return terms.map((term, i) => ({ term, index: 11 + i, type: entryType.normal, data: Buffer.from("a") }));
 }
 
-describe("Logs that have parted", () => {
-  it("are compared by term: a follower hints at the last place that may match the leader's", () => {
+describe("Raft: divergent logs", () => {
+  it("makes a follower hint at the last index whose term may match the leader's log", () => {
     const { receive, collect } = setUp();
     receive({ type: messageType.app, term: 3, index: 10, logTerm: 1, entries: tail(1, 3, 3, 3) });
     collect();
     receive({ type: messageType.app, term: 4, index: 14, logTerm: 2 });
-    const [refusal] = collect();
+    const [rejection] = collect();
     assert.deepEqual(
-      [refusal?.reject, refusal?.index, refusal?.rejectHint, refusal?.logTerm],
+      [rejection?.reject, rejection?.index, rejection?.rejectHint, rejection?.logTerm],
       [true, 14, 11, 1],
     );
     receive({ type: messageType.app, term: 4, index: 20, logTerm: 4 });
@@ -188,7 +194,7 @@ describe("Logs that have parted", () => {
     assert.deepEqual([short?.index, short?.rejectHint, short?.logTerm], [20, 14, 3]);
   });
 
-  it("are compared by term: a leader skips all of its own that is above the term hinted at", () => {
+  it("makes a leader skip its entries whose term is higher than the hinted term", () => {
     const { raw, receive, collect, lead } = setUp();
     receive({ type: messageType.app, term: 3, index: 10, logTerm: 1, entries: tail(1, 3, 3) });
     collect();
@@ -196,13 +202,13 @@ describe("Logs that have parted", () => {
     receive({ type: messageType.appResp, reject: true, index: 13, rejectHint: 13, logTerm: 2 });
     const [probe] = collect();
     assert.deepEqual([probe?.index, probe?.logTerm, probe?.entries.length], [11, 1, 3]);
-    // Without a term to compare with, it goes on from the place alone.
+    // If the hint has no term, the leader continues from the hinted index.
     receive({ type: messageType.appResp, reject: true, index: 11, rejectHint: 10 });
     assert.equal(collect()[0]?.index, 10);
     assert.equal(raw.role, role.leader);
   });
 
-  it("end the sending ahead of answers when a peer refuses what it should have", () => {
+  it("returns from pipelining to probing when a peer rejects an append", () => {
     const { raw, receive, collect, lead } = setUp();
     lead();
     collect();
@@ -212,7 +218,7 @@ describe("Logs that have parted", () => {
     const peer = () => raw.status().peers.find(({ id }) => id === 2n);
     assert.deepEqual([peer()?.state, peer()?.next], ["replicate", 14]);
     receive({ type: messageType.appResp, reject: true, index: 11, rejectHint: 9 });
-    assert.equal(peer()?.state, "replicate", "an answer that was overtaken");
+    assert.equal(peer()?.state, "replicate", "a stale rejection must be ignored");
     receive({ type: messageType.appResp, reject: true, index: 13, rejectHint: 10 });
     assert.deepEqual([peer()?.state, peer()?.next, peer()?.isPaused], ["probe", 12, true]);
     assert.deepEqual(
@@ -221,7 +227,7 @@ describe("Logs that have parted", () => {
     );
   });
 
-  it("do not let an old write speak for entries that were replaced and replaced back", () => {
+  it("ignores the completion of an old write if its entries were overwritten and then restored", () => {
     const { raw, receive, collect } = setUp();
     const append = (term: number, entryTerm: number): Message => {
       receive({ type: messageType.app, term, index: 10, logTerm: 1, entries: tail(entryTerm) });
@@ -232,13 +238,17 @@ describe("Logs that have parted", () => {
     append(3, 3);
     append(4, 2);
     for (const response of first.responses) if (response.to === 1n) raw.step(response);
-    assert.equal(raw.state.log.unstable.length, 1, "the write of the third is still under way");
+    assert.equal(
+      raw.state.log.unstable.length,
+      1,
+      "the entry must stay unstable while the third write is in flight",
+    );
     collect();
   });
 });
 
-describe("A member alone with its timers", () => {
-  it("campaigns after one to two election timeouts, drawn anew from its own randomness", () => {
+describe("Raft: timers", () => {
+  it("campaigns after a random delay of one to two election timeouts", () => {
     const needed = new Set<number>();
     for (let seed = 1; seed <= 50; seed++) {
       const { raw } = setUp({ prng: createPrng(seed) });
@@ -247,10 +257,10 @@ describe("A member alone with its timers", () => {
       assert.ok(ticks >= 10 && ticks < 20, `${ticks} ticks, seed ${seed}`);
       needed.add(ticks);
     }
-    assert.ok(needed.size > 5, "the timeouts differ");
+    assert.ok(needed.size > 5, "the timeouts must vary with the seed");
   });
 
-  it("sends heartbeats every heartbeatTicks while it leads", () => {
+  it("sends heartbeats every heartbeatTicks as the leader", () => {
     const { raw, collect, lead } = setUp({ heartbeatTicks: 3 });
     lead();
     const beats: number[] = [];
@@ -261,20 +271,20 @@ describe("A member alone with its timers", () => {
     assert.deepEqual(beats, [3, 6, 9]);
   });
 
-  it("steps down when it hears of no quorum for an election timeout, and sends no more heartbeats", () => {
+  it("steps down if it has not heard from a quorum for an election timeout", () => {
     const { raw, receive, collect, lead } = setUp({ checkQuorum: true });
     lead();
     receive({ type: messageType.heartbeatResp });
     collect();
     for (let tick = 0; tick < 10; tick++) raw.tick();
-    assert.equal(raw.role, role.leader, "one of two others is enough");
+    assert.equal(raw.role, role.leader, "one of the two followers is enough for a quorum");
     for (let tick = 0; tick < 10; tick++) raw.tick();
     assert.deepEqual([raw.role, raw.leader, raw.isLeader], [role.follower, 0n, false]);
   });
 });
 
-describe("A new member", () => {
-  it("starts from where the application says that it has applied, within what is committed", () => {
+describe("Raft: startup and status", () => {
+  it("resumes from the configured applied index, which must not exceed the commit index", () => {
     const stable = new MemoryLog();
     stable.append(
       [1, 2, 3].map((index) => ({ term: 1, index, type: entryType.normal, data: Buffer.from("a") })),
@@ -289,21 +299,21 @@ describe("A new member", () => {
     assert.throws(() => setUp({ stableLog: stable, hardState, applied: 3 }), /out of range/);
   });
 
-  it("takes a snapshot's word over a hard state that is older", () => {
+  it("uses the snapshot's index if the hard state has a lower commit index", () => {
     assert.equal(setUp({ hardState: { term: 1, vote: 0n, commit: 3 } }).raw.committed, 10);
     assert.throws(() => setUp({ hardState: { term: 1, vote: 0n, commit: 11 } }), /entries were lost/);
   });
 
-  it("is seeded with members once, on an empty log", () => {
+  it("bootstraps only with at least one member and an empty log", () => {
     const join = { type: confChangeType.addNode, nodeId: 1n, context: NO_CONTEXT };
     const { raw } = setUp({ stableLog: new MemoryLog(), confState: emptyConfState });
-    assert.throws(() => raw.bootstrap([]), /needs members/);
+    assert.throws(() => raw.bootstrap([]), /at least one member/);
     raw.bootstrap([join]);
     assert.deepEqual(raw.ready().hardState, { term: 1, vote: 0n, commit: 1 });
     assert.throws(() => raw.bootstrap([join]), /an empty log/);
   });
 
-  it("tells its whole state to whoever asks, of its peers only when it leads", () => {
+  it("reports its status, and includes peer progress only as the leader", () => {
     const { raw, lead } = setUp();
     assert.deepEqual(raw.status().peers, []);
     lead();
@@ -330,20 +340,20 @@ describe("A new member", () => {
   });
 });
 
-describe("Synchronous storage writes", () => {
-  it("take the next Ready only when the one before is advanced, and asynchronous ones know no advance", () => {
+describe("Raft: synchronous storage writes", () => {
+  it("requires advance() between Readys, and forbids it with asynchronous writes", () => {
     const { raw } = setUp({ asyncStorageWrites: false });
     raw.campaign();
     raw.ready();
-    assert.throws(() => raw.ready(), /was not advanced/);
+    assert.throws(() => raw.ready(), /before advance\(\)/);
     raw.advance();
     raw.advance();
     assert.throws(() => setUp().raw.advance(), /AsyncStorageWrites/);
   });
 });
 
-describe("A member that breaks its own rules", () => {
-  it("stops before it sends a vote without a term, a term where none belongs, or a message to itself", () => {
+describe("RaftState.send", () => {
+  it("throws on a vote without a term, an append with a preset term, or a self-addressed append", () => {
     const { state } = setUp().raw;
     assert.throws(
       () => state.send({ type: messageType.vote, to: 2n }),

@@ -18,7 +18,7 @@ import {
 
 const ID = 7n;
 
-/** A caller that keeps the contract by hand: what is appended becomes durable only when the test says so. */
+/** Drives a single RawNode. Appended entries become durable only when the test calls `sync()`. */
 class Caller {
   readonly stable = new MemoryLog();
   readonly applied: Entry[] = [];
@@ -51,7 +51,7 @@ class Caller {
     });
   }
 
-  /** Takes every Ready; appends wait in pendingAppends. */
+  /** Processes all pending Readys, queuing the writes in `pendingAppends`. */
   collect(): void {
     while (this.raw.hasReady()) {
       const ready = this.raw.ready();
@@ -106,7 +106,7 @@ describe("RawNode with one voter", () => {
     assert.deepEqual([caller.hardState.term, caller.hardState.vote], [2, ID]);
   });
 
-  it("elects itself by ticks alone", () => {
+  it("elects itself after an election timeout", () => {
     const caller = new Caller();
     for (let i = 0; i < 20; i++) caller.raw.tick();
     caller.drain();
@@ -125,7 +125,7 @@ describe("RawNode with one voter", () => {
     assert.deepEqual(caller.appliedData(), ["a"]);
   });
 
-  it("takes proposals while a write is under way and commits them in order", () => {
+  it("accepts proposals while a write is in flight, and commits them in order", () => {
     const caller = new Caller();
     caller.raw.campaign();
     caller.drain();
@@ -141,7 +141,7 @@ describe("RawNode with one voter", () => {
     assert.deepEqual(caller.appliedData(), ["a", "b", "c"]);
   });
 
-  it("drops a proposal without a leader, and one beyond the uncommitted budget", () => {
+  it("drops a proposal if there is no leader or if it exceeds uncommittedBytesMax", () => {
     const caller = new Caller({ uncommittedBytesMax: 10 });
     assert.equal(caller.raw.propose(Buffer.from("early")), false);
     caller.raw.campaign();
@@ -168,7 +168,7 @@ describe("RawNode with one voter", () => {
     assert.deepEqual(caller.reads[1], { context: "3", index: caller.raw.committed });
   });
 
-  it("commits after a restart what was durable but not known to be committed", () => {
+  it("commits an entry after a restart if it was durable but not yet known to be committed", () => {
     const caller = new Caller();
     caller.raw.campaign();
     caller.drain();
@@ -185,15 +185,15 @@ describe("RawNode with one voter", () => {
     assert.equal(caller.raw.term, 3);
   });
 
-  it("refuses to start when the log is shorter than what was committed", () => {
+  it("fails to start if the commit index is beyond the end of the log", () => {
     const caller = new Caller();
     caller.raw.campaign();
     caller.drain();
     caller.hardState = { term: 2, vote: ID, commit: 99 };
-    assert.throws(() => caller.start(), /commits 99/);
+    assert.throws(() => caller.start(), /commit index 99/);
   });
 
-  it("turns a membership change that comes too early into an empty entry", () => {
+  it("replaces a configuration change with an empty entry while another change is pending", () => {
     const caller = new Caller();
     caller.raw.campaign();
     caller.drain();
@@ -210,7 +210,7 @@ describe("RawNode with one voter", () => {
     );
   });
 
-  it("hands out no more than the apply budget before the caller has applied", () => {
+  it("limits the committed entries being applied to applyBytesMax", () => {
     const caller = new Caller({ applyBytesMax: 100 });
     caller.raw.campaign();
     caller.drain();

@@ -5,8 +5,8 @@ import { TestCluster } from "./cluster.ts";
 
 const production = { preVote: true, checkQuorum: true } as const;
 
-describe("Three members", () => {
-  it("elect one leader, and all apply what it commits, in order", () => {
+describe("A three-member Raft cluster", () => {
+  it("elects a leader and applies its entries in order on every member", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     for (let i = 0; i < 20; i++) assert.equal(cluster.propose(`${i}`, leader), true);
@@ -14,7 +14,7 @@ describe("Three members", () => {
     assert.equal(leader.texts.length, 20);
   });
 
-  it("take proposals at any member and pass them to the leader", () => {
+  it("forwards a follower's proposal to the leader", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     const follower = cluster.up.find(({ id }) => id !== leader.id)!;
@@ -22,7 +22,7 @@ describe("Three members", () => {
     for (const { texts } of cluster.up) assert.deepEqual(texts, ["via a follower"]);
   });
 
-  it("pass what one turn proposes on in as few messages as hold 64 of them each, in order", () => {
+  it("batches forwarded proposals in order, up to 64 per message, if coalesceAppends is on", () => {
     for (const [coalesceAppends, counts] of [
       [true, [64, 36]],
       [false, Array.from({ length: 100 }, () => 1)],
@@ -43,7 +43,7 @@ describe("Three members", () => {
     }
   });
 
-  it("pass no proposals on where that is switched off", () => {
+  it("drops a follower's proposal if forwarding is disabled", () => {
     const cluster = new TestCluster(3, { disableProposalForwarding: true });
     const leader = cluster.elect();
     const follower = cluster.up.find(({ id }) => id !== leader.id)!;
@@ -52,14 +52,14 @@ describe("Three members", () => {
     assert.deepEqual(follower.texts, ["via the leader"]);
   });
 
-  it("go on without one of them, and bring it up to date when it is back", () => {
+  it("makes progress while the leader is partitioned, and catches that member up afterwards", () => {
     const cluster = new TestCluster(3, production);
     const first = cluster.elect();
     cluster.isolated.add(first.id);
     const second = cluster.elect();
     assert.notEqual(second.id, first.id);
     for (let i = 0; i < 10; i++) assert.equal(cluster.propose(`${i}`, second), true);
-    // Cut off, the old leader takes a proposal that nobody hears of, and steps down.
+    // The partitioned old leader never commits this proposal, and steps down.
     first.raw.propose(Buffer.from("lost"));
     cluster.tick(25);
     assert.equal(first.raw.isLeader, false);
@@ -70,7 +70,7 @@ describe("Three members", () => {
     assert.equal(second.texts.includes("lost"), false);
   });
 
-  it("are not disturbed by one that was cut off and comes back", () => {
+  it("keeps its leader and term when a partitioned follower rejoins", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     const { term } = leader.raw;
@@ -82,7 +82,7 @@ describe("Three members", () => {
     assert.deepEqual([cluster.leader?.id, leader.raw.term, away.raw.leader], [leader.id, term, leader.id]);
   });
 
-  it("send a snapshot to one that needs entries which are dropped", () => {
+  it("sends a snapshot to a follower that needs compacted entries", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     const away = cluster.up.find(({ id }) => id !== leader.id)!;
@@ -92,12 +92,12 @@ describe("Three members", () => {
     cluster.isolated.clear();
     cluster.tick(30);
     assert.deepEqual(away.texts, leader.texts);
-    assert.equal(away.stable.firstIndex() > 2, true, "its log begins behind a snapshot");
+    assert.equal(away.stable.firstIndex() > 2, true, "the follower's log must start after a snapshot");
     cluster.propose("after", leader);
     assert.equal(away.texts.at(-1), "after");
   });
 
-  it("wait with a snapshot that cannot be opened at the moment", () => {
+  it("retries sending a snapshot that is temporarily unavailable", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     const away = cluster.up.find(({ id }) => id !== leader.id)!;
@@ -113,7 +113,7 @@ describe("Three members", () => {
     assert.deepEqual(away.texts, leader.texts);
   });
 
-  it("keep all they have acknowledged over crashes of all of them", () => {
+  it("keeps all committed entries when every member crashes", () => {
     const cluster = new TestCluster(3, production);
     cluster.propose("a");
     const leader = cluster.elect();
@@ -127,7 +127,7 @@ describe("Three members", () => {
     for (const { texts } of cluster.up) assert.deepEqual(texts, ["a", "b", "c"]);
   });
 
-  it("hand leadership over, also to one that is behind, and back", () => {
+  it("transfers leadership to a lagging follower and back", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     const target = cluster.up.find(({ id }) => id !== leader.id)!;
@@ -138,13 +138,13 @@ describe("Three members", () => {
     assert.equal(leader.raw.status().leadTransferee, target.id);
     cluster.settle();
     assert.equal(cluster.elect().id, target.id);
-    // A follower passes the wish on.
+    // A follower forwards the transfer request to the leader.
     cluster.member(leader.id).raw.transferLeader(leader.id);
     cluster.settle();
     assert.equal(cluster.elect().id, leader.id);
   });
 
-  it("confirm reads at any member, at an index no older than what was committed when they came", () => {
+  it("gives every member a read index that is at least the commit index at the time of the request", () => {
     const cluster = new TestCluster(3, production);
     const leader = cluster.elect();
     cluster.propose("a", leader);
@@ -157,7 +157,7 @@ describe("Three members", () => {
     }
   });
 
-  it("confirm no read of a leader that was replaced and does not know it", () => {
+  it("does not confirm reads on a deposed leader", () => {
     const cluster = new TestCluster(3, production);
     const old = cluster.elect();
     cluster.isolated.add(old.id);
@@ -170,7 +170,7 @@ describe("Three members", () => {
     assert.deepEqual(old.reads, []);
   });
 
-  it("grow to five and shrink again, by single changes and by joint ones", () => {
+  it("grows to five members by single changes and shrinks by a joint change", () => {
     const cluster = new TestCluster(3, production);
     cluster.add(4n);
     cluster.add(5n);
@@ -186,13 +186,17 @@ describe("Three members", () => {
     cluster.changeMembers(`r${others[0]!.id} r${others[1]!.id}`, leader);
     cluster.tick(3);
     assert.equal(leader.confState.voters.length, 3);
-    assert.deepEqual(leader.confState.votersOutgoing, [], "it has left the joint configuration by itself");
+    assert.deepEqual(
+      leader.confState.votersOutgoing,
+      [],
+      "the joint configuration must be left automatically",
+    );
     cluster.isolated.add(others[0]!.id).add(others[1]!.id);
     cluster.propose("c", leader);
     assert.equal(leader.texts.at(-1), "c");
   });
 
-  it("elect another leader when theirs is removed", () => {
+  it("elects a new leader after the leader is removed", () => {
     const cluster = new TestCluster(3, { ...production, stepDownOnRemoval: true });
     const leader = cluster.elect();
     cluster.changeMembers(`r${leader.id}`, leader);
@@ -204,7 +208,7 @@ describe("Three members", () => {
     assert.deepEqual(next.texts, ["a"]);
   });
 
-  it("send one append to each peer for all that was proposed between two Readys", () => {
+  it("sends each peer one append for all proposals between two Readys", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     for (let i = 0; i < 100; i++) leader.raw.propose(Buffer.from(`${i}`));
@@ -218,11 +222,11 @@ describe("Three members", () => {
     assert.deepEqual(
       write?.responses.map(({ type }) => type),
       [messageType.appResp, messageType.storageAppendResp],
-      "its own acknowledgement is one as well",
+      "the leader must acknowledge its own entries only once",
     );
   });
 
-  it("tell the commit index to peers that have nothing new to get, once per Ready", () => {
+  it("sends a new commit index once per Ready to peers that need no entries", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const { term } = leader.raw;

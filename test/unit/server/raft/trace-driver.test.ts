@@ -20,8 +20,8 @@ function directivesOf(text: string): Directive[] {
   return parseDirectives(text).flatMap((section) => ("directive" in section ? [section.directive] : []));
 }
 
-describe("The trace driver", () => {
-  it("reads commands, arguments of all shapes, input and output", () => {
+describe("The Raft trace runner", () => {
+  it("parses commands, every form of argument, input and expected output", () => {
     const text = `# comment
 
 add-nodes 3 voters=(1, 2,3) empty= nested=(a,(b,c)) \\
@@ -61,14 +61,14 @@ third
     );
   });
 
-  it("refuses a file that does not parse", () => {
+  it("rejects a malformed trace file", () => {
     assert.throws(() => parseDirectives("campaign 1\n"), /line 1: no ----/);
     assert.throws(() => parseDirectives("a (\n----\n----\nb\n"), /line 1: the output has no end/);
     assert.throws(() => parseDirectives("a b=(c\n----\n"), /line 1: unbalanced/);
     assert.deepEqual(directivesOf("a b=()\n----\n")[0]?.args, [{ key: "b", values: [] }]);
   });
 
-  it("quotes bytes as Go does", () => {
+  it("quotes bytes like Go's %q", () => {
     const bytes = (...parts: (string | number)[]): Uint8Array =>
       Buffer.concat(
         parts.map((part) => (typeof part === "string" ? Buffer.from(part) : Buffer.from([part]))),
@@ -79,7 +79,7 @@ third
     assert.equal(quote(bytes(0xe6, 0x97)), '"\\xe6\\x97"');
   });
 
-  it("tells where a trace differs, and rewrites it", () => {
+  it("reports where the output differs from a trace, and rewrites the trace", () => {
     const text =
       "add-nodes 1 voters=(1) index=5\n----\nINFO something else\nINFO 1 became follower at term 0\n";
     const { difference, rewritten } = run(text);
@@ -91,7 +91,7 @@ third
     assert.equal(run(rewritten).difference, undefined);
   });
 
-  it("prints mistakes in a trace as output, also where all else is silent", () => {
+  it("prints errors in a trace as output, even at log level none", () => {
     const text = `log-level none
 ----
 ok
@@ -114,11 +114,11 @@ unknown argument colour
 
 add-nodes 1 prevote=maybe
 ----
-prevote wants true or false
+prevote must be true or false
 
 add-nodes 1 inflight=many
 ----
-inflight wants a number
+inflight must be a number
 
 dance 1
 ----
@@ -173,13 +173,13 @@ ok
     assert.ok(difference === undefined, difference && describeDifference(difference));
   });
 
-  it("shows a core that stops as a panic, and goes on to the next file", () => {
+  it("prints a failed assertion in the Raft core as a panic", () => {
     const text =
       "add-nodes 1 voters=(1) index=2 inflight=0\n----\npanic: max inflight messages must be greater than 0\n";
     assert.equal(run(text).difference, undefined);
   });
 
-  it("tells quorums and membership changes from interactions by their commands", () => {
+  it("selects the quorum, configuration change or interaction runner from a file's commands", () => {
     assert.equal(run("vote cfg=(1) votes=(y)\n----\nVoteWon\n").difference, undefined);
     assert.equal(run("simple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n").difference, undefined);
     assert.equal(
@@ -190,25 +190,25 @@ ok
     assert.equal(run("leave-joint\nv1\n----\nthis command takes no input\n").difference, undefined);
   });
 
-  it("counts what passed, failed and was skipped, and says why", () => {
+  it("counts passed, failed and skipped traces, and prints the reasons", () => {
     const lines: string[] = [];
-    const say = (line: string): void => {
+    const print = (line: string): void => {
       lines.push(line);
     };
     writeFileSync(join(folder, "trace.txt"), "campaign 1\n----\nok\n");
     writeFileSync(join(folder, "broken.txt"), "campaign 1\n");
     writeFileSync(join(folder, "right.txt"), "vote cfg=(1) votes=(n)\n----\nVoteLost\n");
-    assert.equal(runTraces([folder, join(folder, "absent")], { isUpdate: false, say }), 1);
+    assert.equal(runTraces([folder, join(folder, "absent")], { isUpdate: false, print }), 1);
     assert.equal(lines.at(-1), "1 passed, 2 failed, 1 skipped");
     assert.match(lines.join("\n"), /absent: there is no such folder/);
     assert.match(lines.join("\n"), /- ok\n {4}\+ there is no node 1/);
     rmSync(join(folder, "broken.txt"));
-    assert.equal(runTraces([folder], { isUpdate: true, say }), 0);
+    assert.equal(runTraces([folder], { isUpdate: true, print }), 0);
     assert.match(readFileSync(join(folder, "trace.txt"), "utf8"), /there is no node 1/);
-    assert.equal(runTraces([join(folder, "trace.txt")], { isUpdate: false, say }), 0);
+    assert.equal(runTraces([join(folder, "trace.txt")], { isUpdate: false, print }), 0);
     assert.equal(lines.at(-1), "1 passed, 0 failed, 0 skipped");
     for (const name of ["trace.txt", "right.txt"]) rmSync(join(folder, name));
-    assert.equal(runTraces([folder], { isUpdate: false, say }), 0);
+    assert.equal(runTraces([folder], { isUpdate: false, print }), 0);
     assert.equal(lines.at(-1), "0 passed, 0 failed, 1 skipped");
   });
 });

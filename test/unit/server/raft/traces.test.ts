@@ -9,7 +9,7 @@ const root = fileURLToPath(new URL("../../../../", import.meta.url));
 const ours = join(root, "test/raft-traces/testdata");
 const publicTraces = process.env["METASTORE_RAFT_TRACES"] ?? join(root, "..", "shared", "raft", "testdata");
 
-function pass(folder: string): void {
+function defineTraceTests(folder: string): void {
   for (const path of traceFilesBelow(folder)) {
     it(relative(folder, path).replace(/\.txt$/, ""), () => {
       const { difference } = runTraceFile(path);
@@ -18,10 +18,10 @@ function pass(folder: string): void {
   }
 }
 
-describe("Our own traces pass byte for byte:", () => pass(ours));
+describe("MetaStore's Raft traces match byte for byte:", () => defineTraceTests(ours));
 
-describe("The public traces of Raft pass byte for byte:", () => {
-  if (existsSync(publicTraces)) pass(publicTraces);
+describe("The traces of etcd-io/raft match byte for byte:", () => {
+  if (existsSync(publicTraces)) defineTraceTests(publicTraces);
   else {
     it("all files", function () {
       skip(

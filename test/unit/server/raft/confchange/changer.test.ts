@@ -39,8 +39,8 @@ const action = fc.oneof(
   fc.record({ kind: fc.constant("leaveJoint" as const) }),
 );
 
-describe("A membership", () => {
-  it("is the same when it is restored from what a snapshot says of it, after any changes", () => {
+describe("Changer and restoreMembership", () => {
+  it("restores the same membership from its ConfState after any sequence of changes", () => {
     fc.assert(
       fc.property(fc.array(action, { maxLength: 20 }), (actions) => {
         let membership = of({ voters: [1n] });
@@ -70,15 +70,15 @@ describe("A membership", () => {
     );
   });
 
-  it("restores whatever order its ids come in, and refuses what describes no membership", () => {
+  it("restores a ConfState with ids in any order, and rejects an inconsistent ConfState", () => {
     assert.deepEqual(of({ voters: [3n, 1n, 2n], learners: [9n, 5n] }).config.incoming, [1n, 2n, 3n]);
     assert.deepEqual(of({}).config, emptyTrackerConfig);
-    assert.throws(() => of({ voters: [1n], learnersNext: [2n] }), /not the one given/);
-    assert.throws(() => of({ voters: [1n, 2n], learners: [2n] }), /not the one given/);
-    assert.throws(() => of({ voters: [1n], autoLeave: true }), /not the one given/);
+    assert.throws(() => of({ voters: [1n], learnersNext: [2n] }), /differs from the given ConfState/);
+    assert.throws(() => of({ voters: [1n, 2n], learners: [2n] }), /differs from the given ConfState/);
+    assert.throws(() => of({ voters: [1n], autoLeave: true }), /differs from the given ConfState/);
   });
 
-  it("changes one voter at a time without a joint configuration", () => {
+  it("allows a simple change to alter at most one voter", () => {
     const three = of({ voters: [1n, 2n, 3n] });
     const changer = new Changer(three, 10, limits);
     assert.throws(
@@ -100,10 +100,10 @@ describe("A membership", () => {
     ]);
     assert.deepEqual(changed.config.incoming, [1n, 2n, 3n, 4n]);
     assert.deepEqual(changed.config.learners, [5n, 6n]);
-    assert.deepEqual(three.config.incoming, [1n, 2n, 3n], "the one before is as it was");
+    assert.deepEqual(three.config.incoming, [1n, 2n, 3n], "the original membership must be unchanged");
   });
 
-  it("begins a new peer at the last entry, heard of just now, and at the first of an empty log", () => {
+  it("starts a new peer as recently active, with next at the last index (or 1 for an empty log)", () => {
     for (const [lastIndex, next] of [
       [10, 10],
       [0, 1],
@@ -116,7 +116,7 @@ describe("A membership", () => {
     }
   });
 
-  it("keeps a voter of the outgoing half as a voter until that half is gone", () => {
+  it("keeps a demoted or removed voter until the joint configuration is left", () => {
     const joint = new Changer(of({ voters: [1n, 2n] }), 10, limits).enterJoint(true, [
       change("addLearnerNode", 2n),
       change("addNode", 3n),
@@ -142,7 +142,7 @@ describe("A membership", () => {
     assert.equal(new Changer(removed, 10, limits).leaveJoint().progress.has(2n), false);
   });
 
-  it("is refused by everything when it contradicts itself", () => {
+  it("throws if the existing membership violates an invariant", () => {
     const voter = newProgress(1n, 1, limits);
     const learner = Object.assign(newProgress(2n, 1, limits), { isLearner: true });
     const progress = new Map([

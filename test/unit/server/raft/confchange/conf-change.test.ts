@@ -17,8 +17,8 @@ import {
   leavesJoint,
 } from "../../../../../src/server/raft/confchange/conf-change.ts";
 
-describe("A membership change as bytes", () => {
-  it("comes back as it was, whatever it holds and wherever in a buffer it lies", () => {
+describe("ConfChange encoding", () => {
+  it("round-trips any change at any buffer offset", () => {
     fc.assert(
       fc.property(
         fc.constantFrom(...Object.values(confChangeType)),
@@ -36,7 +36,7 @@ describe("A membership change as bytes", () => {
     );
   });
 
-  it("has its type first, then the id with its highest byte first, then the context", () => {
+  it("encodes the type, then the big-endian node id, then the context", () => {
     const encoded = encodeConfChange({
       type: confChangeType.addLearnerNode,
       nodeId: 0x0102_0304_0506_0708n,
@@ -48,7 +48,7 @@ describe("A membership change as bytes", () => {
     );
   });
 
-  it("refuses what is too short and types it does not know", () => {
+  it("rejects truncated input and unknown change types", () => {
     const whole = encodeConfChange({ type: confChangeType.addNode, nodeId: 1n, context: new Uint8Array(0) });
     for (let length = 0; length < whole.length; length++) {
       assert.throws(() => decodeConfChange(whole.subarray(0, length)), DecodeError);
@@ -79,8 +79,8 @@ const changesV2 = fc
     }),
   );
 
-describe("A joint membership change as bytes", () => {
-  it("comes back as it was, whatever it holds and wherever in a buffer it lies", () => {
+describe("ConfChangeV2", () => {
+  it("round-trips any change at any buffer offset", () => {
     fc.assert(
       fc.property(changesV2, fc.nat(20), (change, offset) => {
         const encoded = encodeConfChangeV2(change);
@@ -92,14 +92,14 @@ describe("A joint membership change as bytes", () => {
     );
   });
 
-  it("has no bytes at all when it only leaves the joint configuration", () => {
+  it("encodes a change that only leaves the joint configuration as zero bytes", () => {
     const leave: ConfChangeV2 = { transition: 0, changes: [], context: new Uint8Array(0) };
     assert.equal(encodeConfChangeV2(leave).length, 0);
     assert.equal(leavesJoint(decodeConfChangeV2(new Uint8Array(0))), true);
     assert.equal(encodeConfChangeV2({ ...leave, transition: 1 }).length, 5);
   });
 
-  it("refuses what is too short and values it does not know", () => {
+  it("rejects truncated input, unknown transitions and change types, and a wrong change count", () => {
     const changes = [{ type: confChangeType.removeNode, nodeId: 7n }];
     const whole = encodeConfChangeV2({ transition: 2, changes, context: new Uint8Array(0) });
     for (let length = 1; length < whole.length; length++) {
@@ -110,7 +110,7 @@ describe("A joint membership change as bytes", () => {
     assert.throws(() => decodeConfChangeV2(whole.map((byte, at) => (at === 1 ? 255 : byte))), DecodeError);
   });
 
-  it("goes through a joint configuration for more than one change, or when it says so", () => {
+  it("uses joint consensus for several changes, or if the transition requests it", () => {
     const one = { type: confChangeType.addNode, nodeId: 1n };
     const context = new Uint8Array(0);
     const of = (transition: ConfChangeV2["transition"], count: number): ConfChangeV2 => ({

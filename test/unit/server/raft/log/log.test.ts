@@ -11,7 +11,7 @@ import {
 import { RaftLog } from "../../../../../src/server/raft/log/log.ts";
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
-/** What an entry counts beside its data. */
+/** Size that `entryBytes` adds to an entry's data. */
 const ENTRY_OVERHEAD_BYTES = 16;
 
 function entries(from: number, to: number, term: number, dataBytes = 10): Entry[] {
@@ -27,13 +27,15 @@ function indexes(list: readonly Entry[]): number[] {
   return list.map((entry) => entry.index);
 }
 
-/** `durable` entries of term 1 in storage, behind them `tail` ones of term 2 that are not. */
+/**
+ * Creates a log with `durable` entries of term 1 in storage, followed by `tail` unstable entries of term 2.
+ */
 function setUp(durable: number, tail: number, applyBytesMax = 1_000_000) {
   const stable = new MemoryLog();
   stable.append(entries(1, durable, 1));
   const log = new RaftLog(stable, applyBytesMax, createRaftLogger(silentLogger));
   log.append(entries(durable + 1, durable + tail, 2));
-  /** What the caller does once a write is durable. */
+  /** Simulates a completed write of the entries up to index `to`. */
   const persist = (to: number): void => {
     stable.append(log.slice(stable.lastIndex() + 1, to + 1, NO_LIMIT));
     log.unstable.stableTo(log.term(to)!, to);
@@ -42,7 +44,7 @@ function setUp(durable: number, tail: number, applyBytesMax = 1_000_000) {
 }
 
 describe("RaftLog", () => {
-  it("begins where storage ends, with nothing known to be committed but what a snapshot holds", () => {
+  it("starts at the end of storage, with only the snapshot considered committed", () => {
     const stable = new MemoryLog();
     stable.reset(10, 3);
     stable.append(entries(11, 12, 4));
@@ -52,7 +54,7 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, false);
   });
 
-  it("knows the terms of both of its parts, and none beyond them", () => {
+  it("returns the terms of stable and unstable entries, and undefined beyond the end", () => {
     const { log } = setUp(3, 2);
     assert.deepEqual(
       [0, 1, 3, 4, 5, 6].map((index) => log.term(index)),
@@ -61,7 +63,7 @@ describe("RaftLog", () => {
     assert.equal(log.lastTerm(), 2);
   });
 
-  it("hands each entry out for persisting once", () => {
+  it("returns each entry for persisting only once", () => {
     const { log } = setUp(2, 2);
     assert.deepEqual(indexes(log.unstable.nextEntries()), [3, 4]);
     assert.equal(log.unstable.hasNextEntries(), true);
@@ -73,7 +75,7 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, true);
   });
 
-  it("keeps what follows a durable entry in its tail, and does not hand it out again", () => {
+  it("keeps later entries unstable after a partial write, without returning them for persisting again", () => {
     const { log, persist } = setUp(2, 3);
     log.unstable.acceptInProgress();
     persist(4);
@@ -84,13 +86,13 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, false);
   });
 
-  it("counts what became durable as handed out, even when it was not", () => {
+  it("does not return durable entries for persisting, even if they were never marked as in progress", () => {
     const { log, persist } = setUp(2, 2);
     persist(4);
     assert.equal(log.unstable.hasNextEntries(), false);
   });
 
-  it("ignores a write that ended for entries of another term, and for those that are durable already", () => {
+  it("ignores stableTo for an entry that has another term, is missing, or is already durable", () => {
     const { log } = setUp(2, 2);
     log.unstable.stableTo(1, 4);
     log.unstable.stableTo(2, 9);
@@ -98,7 +100,7 @@ describe("RaftLog", () => {
     assert.deepEqual(indexes(log.unstable.nextEntries()), [3, 4]);
   });
 
-  it("refuses a gap and entries below what is committed", () => {
+  it("rejects an append that leaves a gap or overwrites committed entries", () => {
     const { log } = setUp(2, 2);
     assert.throws(() => log.append(entries(6, 6, 2)), /leaves a gap/);
     log.commitTo(4);
@@ -107,7 +109,7 @@ describe("RaftLog", () => {
     assert.equal(log.lastIndex(), 4);
   });
 
-  it("never takes a commit back, and refuses one beyond its end", () => {
+  it("never lowers the commit index, and throws if it is beyond the end of the log", () => {
     const { log } = setUp(2, 2);
     log.commitTo(3);
     log.commitTo(1);
@@ -115,7 +117,7 @@ describe("RaftLog", () => {
     assert.throws(() => log.commitTo(5), /corrupted, truncated, or lost/);
   });
 
-  it("commits by counting only entries of the leader's own term", () => {
+  it("advances the commit index in maybeCommit only to an entry of the leader's term", () => {
     const { log } = setUp(2, 2);
     assert.equal(log.maybeCommit(2, 2), false);
     assert.equal(log.maybeCommit(2, 5), false);
@@ -125,7 +127,7 @@ describe("RaftLog", () => {
     assert.equal(log.maybeCommit(2, 3), false);
   });
 
-  it("hands out to apply what is committed and durable, and nothing else", () => {
+  it("returns only entries that are both committed and durable for applying", () => {
     const { log, persist } = setUp(2, 2);
     assert.deepEqual(log.nextCommitted(false), []);
     log.commitTo(4);
@@ -136,7 +138,7 @@ describe("RaftLog", () => {
     assert.deepEqual(indexes(log.nextCommitted(false)), [3]);
   });
 
-  it("hands out no more to apply while what is being applied is at its budget", () => {
+  it("returns no more entries for applying while the apply budget is used up", () => {
     const each = 10 + ENTRY_OVERHEAD_BYTES;
     const { log } = setUp(10, 0, 3 * each);
     log.commitTo(10);
@@ -151,7 +153,7 @@ describe("RaftLog", () => {
     assert.equal(log.applying, 3);
   });
 
-  it("refuses to hear of entries applied out of order", () => {
+  it("throws if the applied index moves backwards or beyond the commit index", () => {
     const { log } = setUp(4, 0);
     log.commitTo(3);
     log.appliedTo(2, 0);
@@ -160,7 +162,7 @@ describe("RaftLog", () => {
     assert.throws(() => log.appliedTo(4, 0), /out of range/);
   });
 
-  it("reads any range across its two parts within the bytes allowed, and at least one entry", () => {
+  it("slices any range of stable and unstable entries within the size limit, returning at least one entry", () => {
     const each = 10 + ENTRY_OVERHEAD_BYTES;
     fc.assert(
       fc.property(
@@ -183,20 +185,20 @@ describe("RaftLog", () => {
     );
   });
 
-  it("takes entries behind a place that matches, and replaces what differs from there on", () => {
+  it("appends only after a matching previous entry, and replaces conflicting entries", () => {
     const { log } = setUp(3, 2);
-    assert.equal(log.maybeAppend(4, 1, entries(5, 5, 3), 0), undefined, "another term at 4");
-    assert.equal(log.maybeAppend(6, 2, [], 0), undefined, "nothing at 6");
+    assert.equal(log.maybeAppend(4, 1, entries(5, 5, 3), 0), undefined, "entry 4 has a different term");
+    assert.equal(log.maybeAppend(6, 2, [], 0), undefined, "entry 6 does not exist");
     assert.equal(log.maybeAppend(4, 2, entries(5, 7, 3), 6), 7);
     assert.deepEqual([log.lastIndex(), log.term(5), log.committed], [7, 3, 6]);
-    // An old message, all of whose entries are here, cuts nothing off.
+    // A stale append whose entries are all present does not truncate the log.
     assert.equal(log.maybeAppend(4, 2, entries(5, 5, 3), 9), 5);
     assert.deepEqual([log.lastIndex(), log.committed], [7, 6]);
     assert.throws(() => log.maybeAppend(4, 2, entries(5, 5, 9), 0), /conflict with committed entry/);
     assert.equal(log.maybeAppend(2, 1, entries(3, 3, 1), 0), 3);
   });
 
-  it("finds where another log may match by its terms", () => {
+  it("finds the last index that may match another log with findConflictByTerm", () => {
     const stable = new MemoryLog();
     stable.reset(10, 1);
     const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));
@@ -208,12 +210,12 @@ describe("RaftLog", () => {
     assert.deepEqual(find(14, 5), [14, 4]);
     assert.deepEqual(find(14, 3), [12, 2]);
     assert.deepEqual(find(14, 1), [10, 1]);
-    assert.deepEqual(find(14, 0), [9, 0], "what is compacted is unknown, and may match");
-    assert.deepEqual(find(20, 4), [20, 0], "so may what is not there yet");
+    assert.deepEqual(find(14, 0), [9, 0], "a compacted entry has an unknown term and may match");
+    assert.deepEqual(find(20, 4), [20, 0], "an entry beyond the end has an unknown term and may match");
     assert.deepEqual(find(0, 4), [0, 0]);
   });
 
-  it("is up to date compared with a log of a higher last term, or of the same and no longer one", () => {
+  it("considers another log up to date if its last term is higher, or equal and the log is at least as long", () => {
     const { log } = setUp(2, 2);
     assert.deepEqual(
       [
@@ -227,7 +229,7 @@ describe("RaftLog", () => {
     );
   });
 
-  it("begins anew behind a snapshot, and applies nothing until it is installed", () => {
+  it("restarts after a restored snapshot, and applies nothing until the snapshot is installed", () => {
     const { log, stable } = setUp(2, 2);
     const metadata = { index: 20, term: 5, confState: emptyConfState };
     log.restore({ metadata, data: new Uint8Array(0) });
@@ -239,7 +241,7 @@ describe("RaftLog", () => {
     log.append(entries(21, 21, 5));
     log.commitTo(21);
     assert.equal(log.hasNextCommitted(true), false);
-    assert.equal(log.snapshot()?.metadata.index, 20, "newer than what storage has");
+    assert.equal(log.snapshot()?.metadata.index, 20, "the unstable snapshot takes precedence over storage's");
     stable.reset(20, 5);
     log.unstable.stableSnapshotTo(20);
     log.appliedTo(20, 0);
@@ -249,7 +251,7 @@ describe("RaftLog", () => {
     assert.throws(() => log.slice(21, 23, NO_LIMIT), /out of bound/);
   });
 
-  it("finds a membership change among many entries", () => {
+  it("finds a configuration change in a range that needs several scan batches", () => {
     const stable = new MemoryLog();
     stable.append(entries(1, 30, 1, 100_000));
     stable.append([{ term: 1, index: 31, type: entryType.confChange, data: new Uint8Array(9) }]);

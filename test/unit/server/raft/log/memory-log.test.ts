@@ -11,7 +11,7 @@ function entries(from: number, to: number, term: number): Entry[] {
 }
 
 describe("MemoryLog", () => {
-  it("replaces a conflicting tail", () => {
+  it("replaces conflicting entries at the end of the log", () => {
     const log = new MemoryLog();
     log.append(entries(1, 5, 1));
     log.append(entries(3, 4, 2));
@@ -19,7 +19,7 @@ describe("MemoryLog", () => {
     assert.deepEqual([log.term(2), log.term(3), log.term(5)], [1, 2, undefined]);
   });
 
-  it("leaves slices it has handed out as they were", () => {
+  it("does not modify slices that it returned earlier", () => {
     const log = new MemoryLog();
     log.append(entries(1, 3, 1));
     const slice = log.entries(1, 4, 1000);
@@ -30,7 +30,7 @@ describe("MemoryLog", () => {
     );
   });
 
-  it("keeps the term of the last entry it has dropped", () => {
+  it("keeps the term of the last compacted entry", () => {
     const log = new MemoryLog();
     log.append(entries(1, 5, 3));
     log.compact(4);
@@ -42,7 +42,7 @@ describe("MemoryLog", () => {
     assert.throws(() => log.entries(5, 7, 10), /ends at 5/);
   });
 
-  it("ignores entries that a snapshot covers and refuses a gap", () => {
+  it("ignores entries that the snapshot covers, and rejects a gap", () => {
     const log = new MemoryLog();
     log.reset(10, 2);
     log.append(entries(8, 9, 2));
@@ -60,7 +60,7 @@ describe("MemoryLog", () => {
     assert.equal(log.entries(1, 6, 1000).length, 5);
   });
 
-  it("knows what its entries take, whatever becomes of them, and lets the oldest go beyond a bound", () => {
+  it("tracks the size of its entries, and trims the oldest entries to a size limit", () => {
     const log = new MemoryLog();
     log.append(entries(1, 10, 1));
     assert.equal(log.sizeBytes, 100);
@@ -78,13 +78,13 @@ describe("MemoryLog", () => {
     assert.equal(log.sizeBytes, 0);
   });
 
-  it("asks its owner for a snapshot, and has none by itself", () => {
+  it("gets snapshots from the callback, and has none without a callback", () => {
     const snapshot = { metadata: { index: 1, term: 1, confState: emptyConfState }, data: new Uint8Array(0) };
     assert.equal(new MemoryLog().snapshot(), undefined);
     assert.equal(new MemoryLog(() => snapshot).snapshot(), snapshot);
   });
 
-  it("has the term of nothing that it does not hold", () => {
+  it("returns undefined for the term of an index before the snapshot or after the last entry", () => {
     const log = new MemoryLog();
     log.reset(10, 2);
     log.append(entries(11, 12, 3));

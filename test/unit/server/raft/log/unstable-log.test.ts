@@ -30,8 +30,8 @@ function setUp(offset = 5) {
   return { log, lines, indexes };
 }
 
-describe("The unstable log", () => {
-  it("knows its end, and nothing when it is empty", () => {
+describe("UnstableLog", () => {
+  it("returns the last index and terms of its entries, or undefined if it is empty", () => {
     const { log } = setUp();
     assert.deepEqual([log.lastIndex(), log.term(4), log.term(5)], [undefined, undefined, undefined]);
     log.truncateAndAppend(entries(5, 6, 1));
@@ -39,7 +39,7 @@ describe("The unstable log", () => {
     assert.throws(() => log.truncateAndAppend(entries(9, 9, 1)), /leaves a gap/);
   });
 
-  it("hands out each entry once, and again when it was replaced", () => {
+  it("returns each entry for persisting once, and returns its replacement after a truncation", () => {
     const { log, lines, indexes } = setUp();
     log.truncateAndAppend(entries(5, 8, 1));
     log.acceptInProgress();
@@ -55,7 +55,7 @@ describe("The unstable log", () => {
     assert.match(lines.at(-1)!, /replace the unstable entries from index 3/);
   });
 
-  it("drops what is durable, unless it was replaced since", () => {
+  it("drops entries that have become durable, unless they were replaced during the write", () => {
     const { log, lines } = setUp();
     log.truncateAndAppend(entries(5, 7, 2));
     log.stableTo(1, 6);
@@ -67,7 +67,7 @@ describe("The unstable log", () => {
     assert.deepEqual([log.offset, log.length, log.offsetInProgress], [7, 1, 7]);
   });
 
-  it("holds a snapshot until it is installed, and no write of entries before it counts", () => {
+  it("keeps a snapshot until it is installed, and ignores stableTo for the snapshot's index", () => {
     const { log, lines } = setUp();
     log.truncateAndAppend(entries(5, 7, 1));
     log.restore(snapshot(20, 3));
@@ -86,6 +86,10 @@ describe("The unstable log", () => {
     assert.equal(log.snapshot, undefined);
     log.stableSnapshotTo(20);
     log.restore(snapshot(30, 3));
-    assert.equal(log.nextSnapshot()?.metadata.index, 30, "the next one is handed out too");
+    assert.equal(
+      log.nextSnapshot()?.metadata.index,
+      30,
+      "a later snapshot must be returned for persisting too",
+    );
   });
 });

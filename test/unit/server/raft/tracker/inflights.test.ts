@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { Inflights } from "../../../../../src/server/raft/tracker/inflights.ts";
 
-describe("The appends on their way to a peer", () => {
-  it("are as many as were added and not freed, oldest first", () => {
+describe("Inflights", () => {
+  it("matches a model under any sequence of adds and frees", () => {
     const action = fc.record({ free: fc.boolean(), amount: fc.nat(100) });
     fc.assert(
       fc.property(fc.array(action, { maxLength: 300, size: "max" }), (actions) => {
@@ -28,7 +28,7 @@ describe("The appends on their way to a peer", () => {
     );
   });
 
-  it("are limited by count, and by bytes so that one append may cross the limit", () => {
+  it("enforces the count limit, and lets one append exceed the byte limit", () => {
     const inflights = new Inflights(2, 100);
     inflights.add(1, 99);
     assert.equal(inflights.isFull, false);
@@ -36,16 +36,16 @@ describe("The appends on their way to a peer", () => {
     assert.equal(inflights.isFull, true);
     assert.throws(() => inflights.add(3, 1), /Full inflights/);
     inflights.freeThrough(1);
-    assert.deepEqual([inflights.count, inflights.isFull], [1, true], "by bytes");
+    assert.deepEqual([inflights.count, inflights.isFull], [1, true], "the window must be full by size");
     inflights.freeThrough(2);
     inflights.add(3, 1);
     inflights.add(4, 1);
-    assert.equal(inflights.isFull, true, "by count");
+    assert.equal(inflights.isFull, true, "the window must be full by count");
     inflights.clear();
     assert.deepEqual([inflights.count, inflights.isFull], [0, false]);
   });
 
-  it("are freed up to an index that none of them ends at", () => {
+  it("frees appends up to an index that falls inside an append", () => {
     const inflights = new Inflights(300, Number.POSITIVE_INFINITY);
     for (let i = 1; i <= 200; i++) inflights.add(i * 10, 1);
     inflights.freeThrough(5);

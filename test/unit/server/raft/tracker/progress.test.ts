@@ -9,8 +9,8 @@ function progress(fields: Partial<Progress> = {}, inflightMax = 3): Progress {
   });
 }
 
-describe("The progress of a peer", () => {
-  it("begins a probe behind what the peer is known to have, or behind the snapshot it was sent", () => {
+describe("Progress", () => {
+  it("starts probing after the match index, or after the pending snapshot", () => {
     const behind = progress({ state: progressState.replicate, sentCommit: 5 });
     behind.becomeProbe();
     assert.deepEqual([behind.state, behind.next, behind.sentCommit], ["probe", 4, 3]);
@@ -21,14 +21,14 @@ describe("The progress of a peer", () => {
     assert.deepEqual([sent.next, sent.pendingSnapshot, sent.isPaused], [11, 0, false]);
   });
 
-  it("replicates from what the peer is known to have, with nothing in flight", () => {
+  it("starts replicating after the match index, with an empty in-flight window", () => {
     const peer = progress({ isFlowPaused: true });
     peer.inflights.add(5, 1);
     peer.becomeReplicate();
     assert.deepEqual([peer.next, peer.inflightCount, peer.isPaused], [4, 0, false]);
   });
 
-  it("sends ahead while it replicates, until the window is full", () => {
+  it("pipelines appends in the replicate state until the window is full", () => {
     const peer = progress({}, 2);
     peer.becomeReplicate();
     peer.sentEntries(3, 30);
@@ -39,7 +39,7 @@ describe("The progress of a peer", () => {
     assert.deepEqual([peer.next, peer.isPaused, peer.isInflightFull], [8, true, true]);
   });
 
-  it("waits for an answer to a probe with entries, not to one without, and sends nothing beside a snapshot", () => {
+  it("pauses after a non-empty probe but not an empty one, and throws on an append in the snapshot state", () => {
     const peer = progress();
     peer.sentEntries(0, 0);
     assert.equal(peer.isPaused, false);
@@ -49,7 +49,7 @@ describe("The progress of a peer", () => {
     assert.throws(() => peer.sentEntries(1, 10), /StateSnapshot/);
   });
 
-  it("learns what the peer has, and forgets none of it", () => {
+  it("advances the match index on an acknowledgement, and never lowers it", () => {
     const peer = progress({ isFlowPaused: true });
     assert.equal(peer.maybeUpdate(3), false);
     assert.equal(peer.isPaused, true);
@@ -59,24 +59,24 @@ describe("The progress of a peer", () => {
     assert.deepEqual([peer.match, peer.next], [9, 10]);
   });
 
-  it("goes back on a refusal, which a later answer may have overtaken", () => {
+  it("lowers next on a rejection, and ignores stale rejections", () => {
     const replicating = progress({ state: progressState.replicate, next: 9, sentCommit: 8 });
-    assert.equal(replicating.maybeDecreaseTo(3, 3), false, "known to match");
+    assert.equal(replicating.maybeDecreaseTo(3, 3), false, "index 3 is already known to match");
     assert.equal(replicating.maybeDecreaseTo(5, 0), true);
     assert.deepEqual([replicating.next, replicating.sentCommit], [4, 3]);
 
     const probing = progress({ next: 10, sentCommit: 9, isFlowPaused: true });
-    assert.equal(probing.maybeDecreaseTo(8, 7), false, "an answer to an earlier probe");
+    assert.equal(probing.maybeDecreaseTo(8, 7), false, "the rejection belongs to an earlier probe");
     assert.equal(probing.isPaused, true);
     assert.equal(probing.maybeDecreaseTo(9, 6), true);
     assert.deepEqual([probing.next, probing.sentCommit, probing.isPaused], [7, 6, false]);
     assert.equal(probing.maybeDecreaseTo(6, 20), true);
-    assert.equal(probing.next, 6, "never forward");
+    assert.equal(probing.next, 6, "a rejection must not raise next");
     assert.equal(probing.maybeDecreaseTo(5, 0), true);
-    assert.equal(probing.next, 4, "never before what is known to match");
+    assert.equal(probing.next, 4, "next must stay above the match index");
   });
 
-  it("knows whether a commit index would tell the peer something it can use", () => {
+  it("reports whether sending a commit index could advance the peer's commit index", () => {
     const peer = progress({ next: 6, sentCommit: 4 });
     assert.deepEqual(
       [peer.canBumpCommit(4), peer.canBumpCommit(5), peer.canBumpCommit(9)],
@@ -86,7 +86,7 @@ describe("The progress of a peer", () => {
     assert.equal(peer.canBumpCommit(9), false, "the peer does not have entry 6");
   });
 
-  it("is copied with its window shared and all else its own", () => {
+  it("clones all fields but shares the in-flight window", () => {
     const peer = progress({ isLearner: true, isRecentlyActive: true, sentCommit: 2, isFlowPaused: true });
     const copy = peer.clone();
     assert.deepEqual({ ...copy }, { ...peer });
@@ -95,7 +95,7 @@ describe("The progress of a peer", () => {
     assert.equal(copy.inflights, peer.inflights);
   });
 
-  it("starts over for a new leader", () => {
+  it("returns to the probe state on reset, keeping only the learner flag", () => {
     const peer = progress({ isRecentlyActive: true, isLearner: true, sentCommit: 4 });
     peer.becomeReplicate();
     peer.sentEntries(1, 1);

@@ -11,7 +11,7 @@ const voters = fc.uniqueArray(fc.bigInt({ min: 1n, max: 9n }), { maxLength: 7 })
 const acked = fc.dictionary(fc.constantFrom(..."123456789"), fc.nat(20));
 const votes = fc.dictionary(fc.constantFrom(..."123456789"), fc.boolean());
 
-/** The definition, counted out: the highest index that more than half of the voters have. */
+/** Brute-force reference implementation: returns the highest index that more than half of the voters have. */
 function slowIndex(ids: readonly bigint[], indexOf: (id: bigint) => number): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
   for (let index = 20; index > 0; index--) {
@@ -20,8 +20,8 @@ function slowIndex(ids: readonly bigint[], indexOf: (id: bigint) => number): num
   return 0;
 }
 
-describe("A quorum", () => {
-  it("has reached what more than half of the voters have, in both halves", () => {
+describe("Quorum calculations", () => {
+  it("returns the highest index that a majority of each voter set has reached", () => {
     fc.assert(
       fc.property(voters, voters, acked, (incoming, outgoing, known) => {
         const indexOf = (id: bigint) => known[`${id}`];
@@ -32,7 +32,7 @@ describe("A quorum", () => {
     );
   });
 
-  it("is won by more than half, lost when these cannot come together any more, in both halves", () => {
+  it("wins a vote with a majority of each voter set, and loses it once either majority is impossible", () => {
     fc.assert(
       fc.property(voters, voters, votes, (incoming, outgoing, given) => {
         const voteOf = (id: bigint) => given[`${id}`];
