@@ -171,7 +171,7 @@ function listen(server: Server, path: string): Promise<void> {
   return new Promise((resolve, reject) => {
     // The listener stays, so that a failed accept(2) is ignored. The probing process has its result by then.
     server.on("error", reject);
-    // Any user who can reach the directory must be able to probe the socket.
+    // Every user with access to the directory must be able to probe the socket.
     server.listen({ path, writableAll: true }, resolve);
   });
 }
