@@ -1,4 +1,4 @@
-/** How often each kind of thing happened. */
+/** Counts injected faults and other notable events by kind, for the report of a simulation. */
 export class FaultCounts {
   readonly #counts = new Map<string, number>();
 
@@ -14,7 +14,7 @@ export class FaultCounts {
     for (const [kind, count] of other.entries()) this.add(kind, count);
   }
 
-  /** In order of kind. */
+  /** Returns the counts, sorted by kind. */
   entries(): [string, number][] {
     return [...this.#counts].sort(([left], [right]) => (left < right ? -1 : 1));
   }

@@ -1,3 +1,8 @@
+/**
+ * Builds the bootstrap flags of simulated members, and runs the production code that decides how a member
+ * starts.
+ */
+
 import {
   type ClusterStart,
   decideClusterStart,
@@ -13,7 +18,7 @@ export function peerUrlOf(id: bigint): string {
   return `http://m${id}:2380`;
 }
 
-/** Which host that is. */
+/** Returns the id of the host that the first URL names, or 0 if it names none. */
 export function idAt([url = ""]: readonly string[]): bigint {
   return BigInt(/m(\d+):/.exec(url)?.[1] ?? 0);
 }
@@ -22,7 +27,7 @@ function initialMember(id: bigint): InitialMember {
   return { name: `m${id}`, peerUrls: [peerUrlOf(id)] };
 }
 
-/** What a member is started with, as its operator should. */
+/** Returns the correct bootstrap flags for a member. */
 export function flagsOf(
   id: bigint,
   members: readonly bigint[],
@@ -33,8 +38,8 @@ export function flagsOf(
 }
 
 /**
- * Whom the first members of a cluster take themselves for follows from their flags. In this world the ids are short, for
- * whoever reads a trace: they stand for the long ones, which the production code sees.
+ * Maps between the ids of the founding members and short ids. Production code derives long ids from the
+ * flags; the simulation uses short ones to keep traces readable.
  */
 export class FirstMembers {
   readonly #short = new Map<bigint, bigint>();
@@ -50,7 +55,10 @@ export class FirstMembers {
     this.#clusterId = clusterIdOf([...this.#long.values()]);
   }
 
-  /** How a member without data begins. Throws UsageError as the server does. */
+  /**
+   * Decides how a member with an empty data directory starts. Throws `UsageError` in the same cases as the
+   * server.
+   */
   async decide(
     initial: InitialMembers,
     ask: (peerUrls: readonly string[]) => Promise<RemoteCluster>,

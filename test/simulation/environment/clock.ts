@@ -7,7 +7,10 @@ interface Alarm {
   readonly fn: () => void;
 }
 
-/** A clock that stands still until the test moves it; timers and deferred work run in a fixed order. */
+/**
+ * A manual clock for tests. Time passes only when the test advances it. Timers and deferred callbacks run in
+ * a deterministic order.
+ */
 export class SimClock implements Clock {
   #nowMs = 0;
   #sequence = 0;
@@ -34,7 +37,7 @@ export class SimClock implements Clock {
     this.#deferred.push(fn);
   }
 
-  /** Runs what was deferred, including what that defers in turn. */
+  /** Runs all deferred callbacks, including the ones that are deferred while doing so. */
   runDeferred(): void {
     while (this.#deferred.length > 0) {
       const batch = this.#deferred;
@@ -43,12 +46,15 @@ export class SimClock implements Clock {
     }
   }
 
-  /** Time that a computation takes: nothing else runs meanwhile, and timers are late. */
+  /**
+   * Moves time forward without running timers, to model a blocking computation. Timers that become due fire
+   * late.
+   */
   moveBy(durationMs: number): void {
     this.#nowMs += durationMs;
   }
 
-  /** Moves time on, running timers at their moment in order of time, then of creation. */
+  /** Advances time and runs the timers that become due, ordered by due time and then by creation. */
   advance(durationMs: number): void {
     const untilMs = this.#nowMs + durationMs;
     this.runDeferred();

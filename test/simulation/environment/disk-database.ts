@@ -1,3 +1,7 @@
+/**
+ * An in-memory replacement for RocksDB that injects crashes and I/O failures, for testing the disk engine.
+ */
+
 import { assert } from "../../../src/lib/assert.ts";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import { type ByteString, fromBytes, toBytes } from "../../../src/lib/bytes.ts";
@@ -13,16 +17,19 @@ import type {
 } from "../../../src/server/storage/disk/database.ts";
 import type { CrashMode } from "./disk.ts";
 
-/** A clear happens in pieces of so many keys, between which a crash may come. */
+/** Number of keys that `clear()` deletes atomically. A crash can occur between two such batches. */
 const CLEAR_PIECE_KEYS = 3;
 
 export interface SimDiskDatabaseOptions {
   readonly seed: number;
-  /** The operation (write, clear, compact), counted from 1, that begins and never ends; nothing happens after it. */
+  /**
+   * Number of the operation (write, clear or compact, counted from 1) at which the database crashes. That
+   * operation never completes, and later ones have no effect.
+   */
   readonly crashAt?: number;
-  /** The operation that fails; no later one is taken. */
+  /** Number of the operation that fails. All later modifying operations fail too. */
   readonly failAt?: number;
-  /** How long an operation takes; without it each is done on a later turn of the microtask queue. */
+  /** Simulates the latency of an operation. By default, operations complete in a later microtask. */
   readonly delay?: (operation: string) => Promise<void>;
 }
 
@@ -30,20 +37,22 @@ type Change = readonly (readonly [key: ByteString, value: Buffer | undefined])[]
 type Content = SortedMap<Buffer>;
 
 /**
- * The ordered store in memory, as bad as its law allows: writes happen at the beginning or at the end of their time,
- * reads see what they need not see, and a crash leaves of what was not synced a first part. The same seed and calls
- * give the same course.
+ * A `DiskDatabase` that behaves as adversarially as the interface's contract allows.
+ *
+ * A write takes effect at either the start or the end of its duration, a read may see concurrent writes, and
+ * a crash keeps only a prefix of the unsynced writes. The same seed and calls always produce the same
+ * behaviour.
  */
 export class SimDiskDatabase implements DiskDatabase {
-  /** Operations that change something, so far. */
+  /** Number of modifying operations so far. */
   operations = 0;
   readonly #options: SimDiskDatabaseOptions;
   readonly #prng: Prng;
   readonly #content: Content;
-  /** What a loss of power leaves at least, and the writes since, in order. */
+  /** The content that is guaranteed to survive a power loss. `#pending` lists the later writes, in order. */
   readonly #durable: Content;
   #pending: Change[] = [];
-  /** Bytes of all that was written and not yet compacted away. */
+  /** Total size of the written data that compaction has not reclaimed yet, in bytes. */
   #sizeBytes = 0;
   #written: Promise<void> = Promise.resolve();
   #failure: StorageFailure | undefined;
@@ -60,7 +69,7 @@ export class SimDiskDatabase implements DiskDatabase {
     this.#sizeBytes = sizeBytesOf(content);
   }
 
-  /** Resolves at the crash. */
+  /** Resolves when the database crashes. */
   get crashed(): Promise<void> {
     return this.#crash.promise;
   }
@@ -74,15 +83,17 @@ export class SimDiskDatabase implements DiskDatabase {
     this.#crash.resolve();
   }
 
-  /** The next operation that changes something fails. */
+  /** Makes the next modifying operation fail. */
   failNext(): void {
     this.#failNext = true;
   }
 
   /**
-   * The database as the next process finds it, after a crash (now, unless there was one) or a close. "dropped" leaves
-   * what was synced. The others leave a first part of the rest, chosen by the seed: also when only the process was
-   * killed, as RocksDB's log is not read again (src/server/storage/disk/rocks/rocks-database.ts).
+   * Crashes the database if it is still running, and returns it as the next process would find it.
+   *
+   * "dropped" keeps only the synced writes. The other modes also keep a random prefix of the unsynced writes.
+   * This applies even if only the process was killed, because RocksDB's log is not replayed
+   * (src/server/storage/disk/rocks/rocks-database.ts).
    */
   reboot(mode: CrashMode, options: SimDiskDatabaseOptions): SimDiskDatabase {
     this.crash();
@@ -92,7 +103,7 @@ export class SimDiskDatabase implements DiskDatabase {
     return new SimDiskDatabase(options, content);
   }
 
-  /** As it is now, on another disk; this one goes on. */
+  /** Returns an independent copy of the current content. This database keeps running. */
   copy(options: SimDiskDatabaseOptions): SimDiskDatabase {
     return new SimDiskDatabase(options, copyOf(this.#content));
   }
@@ -130,7 +141,7 @@ export class SimDiskDatabase implements DiskDatabase {
   }
 
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void> {
-    for (const { key } of operations) assert(key.length > 0, "a key is not empty");
+    for (const { key } of operations) assert(key.length > 0, "a key must not be empty");
     const change = (): Change[] => [
       operations.map(({ key, value }) => [fromBytes(key), value && Buffer.from(value)] as const),
     ];
@@ -170,7 +181,7 @@ export class SimDiskDatabase implements DiskDatabase {
     if (this.#failure === undefined) this.#sync();
   }
 
-  /** One operation after the other, in the order of the calls. */
+  /** Queues an operation. Operations run one at a time, in call order. */
   #enqueue(operation: string, changes: () => Change[], done: () => void): Promise<void> {
     this.#checkOpen();
     const finished = this.#written.then(() => this.#perform(operation, changes, done));
@@ -184,7 +195,7 @@ export class SimDiskDatabase implements DiskDatabase {
     this.operations++;
     const isEarly = this.#prng.below(2) === 0;
     if (this.#failNext || this.#options.failAt === this.operations) {
-      // What failed may have happened all the same.
+      // A failed operation may still have taken effect.
       if (isEarly) this.#happen(changes());
       this.#failure = new StorageFailure(
         `writing to the simulated database failed: ${operation} ${this.operations}`,
@@ -215,10 +226,13 @@ export class SimDiskDatabase implements DiskDatabase {
     this.#pending = [];
   }
 
-  /** Writes that are under way end when it resolves: reads come from a cache, and are faster. */
+  /**
+   * Writes in progress complete only once this promise resolves. Tests use it to let reads, which come from a
+   * cache, overtake writes.
+   */
   heldWrites: Promise<void> = Promise.resolve();
 
-  /** Passes the time that an operation takes; never ends when the crash comes first. */
+  /** Waits for the latency of an operation. Never resolves if the database crashes first. */
   async #elapse(operation: string): Promise<void> {
     await this.#options.delay?.(operation);
     if (operation === "write") await this.heldWrites;

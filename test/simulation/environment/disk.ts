@@ -1,3 +1,8 @@
+/**
+ * A simulated file system that tracks which data is durable. Tests use it to inject crashes, torn writes,
+ * failed syncs, full disks and file descriptor exhaustion.
+ */
+
 import { dirname } from "node:path";
 import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import {
@@ -13,22 +18,32 @@ import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 const SECTOR_BYTES = 512;
 
 /**
- * What happens at a crash to what no sync has made durable: "clean" keeps it as it is (the process was killed: what
- * it wrote is there, but a later power loss may still take it), "dropped" loses all of it, "torn" keeps some sectors or a first part of each write and some of the newest names.
+ * What a crash does to data that has not been synced.
+ *
+ * - "clean": only the process is killed. The data stays in the page cache, where a later power loss can still
+ *   destroy it.
+ * - "dropped": all unsynced data is lost.
+ * - "torn": some sectors or a prefix of each write survive, and so do some of the unsynced directory changes.
  */
 export type CrashMode = "clean" | "dropped" | "torn";
 
 export interface SimFsOptions {
   readonly seed: number;
-  /** The operation, counted from 1, that begins and never ends; nothing after it has any effect. */
+  /**
+   * Number of the operation (counted from 1) at which the file system crashes. That operation never
+   * completes, and later ones have no effect.
+   */
   readonly crashAt?: number;
-  /** The operation that fails. */
+  /** Number of the operation that fails, and its error code. */
   readonly failAt?: { readonly operation: number; readonly code: string };
-  /** How long an operation takes; without it each is done within the turn. */
+  /**
+   * Simulates the latency of an operation. By default, operations complete within the same event-loop
+   * iteration.
+   */
   readonly delay?: (operation: string) => Promise<void>;
 }
 
-/** An error as the system reports it. */
+/** A simulated system call error, with a `code` like Node's. */
 export class SimFsError extends Error {
   override readonly name = "SimFsError";
   readonly code: string;
@@ -41,9 +56,9 @@ export class SimFsError extends Error {
 
 interface FileNode {
   readonly kind: "file";
-  /** What processes see. */
+  /** The content that reads return (the page cache). */
   content: Buffer;
-  /** What a power loss leaves. */
+  /** The content that survives a power loss. */
   durable: Buffer;
   pending: Change[];
   mode: number;
@@ -54,7 +69,10 @@ interface DirectoryNode {
   readonly entries: Map<string, Node>;
   readonly durable: Map<string, Node>;
   pending: NameChange[];
-  /** After a failed sync: not on the disk, and no sync writes them until another name here changes, for they share a page. */
+  /**
+   * Directory changes that a failed sync marked clean without writing them. They share a page, so only
+   * another change to this directory makes a sync write them.
+   */
   clean: NameChange[];
   mode: number;
 }
@@ -63,15 +81,27 @@ type Node = FileNode | DirectoryNode;
 type Change = { readonly at: number; readonly bytes: Buffer } | { readonly sizeBytes: number };
 type NameChange = readonly (readonly [string, Node | undefined])[];
 
-/** A file system in memory that forgets like a disk; the same seed and calls give the same course. */
+/**
+ * An in-memory `Fs` that loses unsynced data in a crash, like a real disk. The same seed and calls always
+ * produce the same behaviour.
+ */
 export class SimFs implements Fs {
-  /** Operations that change something, so far. */
+  /** Number of modifying operations so far. */
   operations = 0;
-  /** All files together; a write for which there is no room fails, and leaves the first part for which there was. */
+  /**
+   * Maximum total size of all files, in bytes. A write that exceeds it stores the prefix that fits and fails
+   * with ENOSPC.
+   */
   capacityBytes = Number.POSITIVE_INFINITY;
-  /** Others have taken all file descriptors: what opens a file or a directory fails. */
+  /**
+   * Whether other processes have used up all file descriptors. If so, opening a file or directory fails with
+   * EMFILE.
+   */
   isWithoutDescriptors = false;
-  /** The same, by the process itself: it must not come to that. */
+  /**
+   * Returns whether the process itself has used up all file descriptors. A correct member never lets this
+   * happen.
+   */
   areDescriptorsTaken: () => boolean = () => false;
   readonly #options: SimFsOptions;
   readonly #prng: Prng;
@@ -87,7 +117,7 @@ export class SimFs implements Fs {
     this.#root = root;
   }
 
-  /** Resolves at the crash. */
+  /** Resolves when the file system crashes. */
   get crashed(): Promise<void> {
     return this.#crash.promise;
   }
@@ -101,35 +131,35 @@ export class SimFs implements Fs {
     this.#crash.resolve();
   }
 
-  /** The next operation that changes something fails with `code`. */
+  /** Makes the next modifying operation fail with `code`. */
   failNext(code: string): void {
     this.#failNext = code;
   }
 
-  /** The disk after a crash (now, unless there was one), as the next process finds it. */
+  /** Crashes the file system if it is still running, and returns it as the next process would find it. */
   reboot(mode: CrashMode, options: SimFsOptions): SimFs {
     this.crash();
     const found =
       mode === "clean"
         ? this.copy(options)
         : new SimFs(options, survivingDirectory(this.#root, mode, this.#prng));
-    // What others take of the computer they go on taking.
+    // Resource shortages caused by other processes on the host persist across the restart.
     found.capacityBytes = this.capacityBytes;
     found.isWithoutDescriptors = this.isWithoutDescriptors;
     return found;
   }
 
-  /** As it is now, on another disk; this one goes on. */
+  /** Returns an independent copy of the current state. This file system keeps running. */
   copy(options: SimFsOptions): SimFs {
     return new SimFs(options, copyOf(this.#root, new Map()) as DirectoryNode);
   }
 
-  /** The content of a file, for tests that damage it. */
+  /** Returns a copy of a file's content, for tests that corrupt the file. */
   contentOf(path: string): Buffer {
     return Buffer.from(this.#fileAt(path, "read").content);
   }
 
-  /** Puts a durable file in place. */
+  /** Creates or replaces a file, durably and immediately. */
   place(path: string, content: Uint8Array): void {
     const node = fileNode(Buffer.from(content));
     const { parent, name } = this.#locate(path, "place");
@@ -211,12 +241,12 @@ export class SimFs implements Fs {
     return sizeOf(this.#root);
   }
 
-  /** What the files below a directory take. */
+  /** Returns the total size of the files under a directory, in bytes. */
   bytesIn(path: string): number {
     return sizeOf(this.#directoryAt(path, "readdir"));
   }
 
-  /** Whether it may refuse for want of room or descriptors. */
+  /** Whether operations may fail for lack of disk space or file descriptors. */
   get isShort(): boolean {
     return this.capacityBytes !== Number.POSITIVE_INFINITY || this.isWithoutDescriptors;
   }
@@ -232,7 +262,7 @@ export class SimFs implements Fs {
       : this.capacityBytes - this.usedBytes;
   }
 
-  /** How many of `growthBytes` more there is no room for. */
+  /** Returns how many of `growthBytes` additional bytes do not fit on the disk. */
   missingBytes(growthBytes: number): number {
     if (growthBytes <= 0 || this.capacityBytes === Number.POSITIVE_INFINITY) return 0;
     const freeBytes = Math.max(0, this.capacityBytes - this.usedBytes);
@@ -260,7 +290,8 @@ export class SimFs implements Fs {
 
   async lock(path: string): Promise<FsLock> {
     this.#checkDescriptors("open", path);
-    // As on a real disk, where the file is written before it is known whose the lock is.
+    // The real implementation writes the lock file before it knows whether it gets the lock, so a full disk
+    // fails first.
     if (this.missingBytes(1) > 0) throw new SimFsError("ENOSPC", "write", path);
     await this.assertUnlocked(path);
     const own = Symbol(path);
@@ -277,17 +308,22 @@ export class SimFs implements Fs {
     if (this.#locks.has(path)) throw new DirectoryLocked(path, process.pid);
   }
 
-  /** A process on another computer takes the lock: it cannot see that the owner lives. */
+  /**
+   * Simulates a process on another host taking over the lock because it cannot see that the owner is alive.
+   */
   takeLock(path: string): void {
     this.#locks.set(path, Symbol("another's"));
   }
 
-  /** Counts an operation, starts it by `effect`, and ends it later, or fails or crashes as told. */
+  /** Performs an operation that has no effect if it fails. See `perform()`. */
   async #begin(operation: string, path: string, effect: () => void): Promise<void> {
     await this.perform(operation, path, effect, undefined);
   }
 
-  /** For SimFile. `spoil` is what a failing operation does instead of `effect`. */
+  /**
+   * Counts an operation, runs `effect`, and resolves after the simulated latency, unless a failure or crash
+   * is due. A failing operation runs `onFailure` instead of `effect`. Public only for `SimFile`.
+   */
   perform(
     operation: string,
     path: string,
@@ -386,10 +422,10 @@ class SimFile implements FsFile {
       throw new SimFsError("ENOSPC", "write", this.#path);
     };
     const spoil = (prng: Prng): void => {
-      // A failed write may have written a first part.
+      // A failed write may have written a prefix of the data.
       const isCut = !this.#isDurable || prng.below(2) === 0;
       put(isCut ? { at: position, bytes: bytes.subarray(0, prng.below(bytes.length + 1)) } : written);
-      // Or its sync has failed: all of it is read back, and no later sync writes it.
+      // Otherwise the write's sync failed. Reads return all of the data, but no later sync makes it durable.
       if (!isCut) this.#loseSilently([written], prng);
     };
     const finished = this.#fs.perform("write", this.#path, putWhatFits, spoil);
@@ -440,14 +476,20 @@ class SimFile implements FsFile {
     this.#isClosed = true;
   }
 
-  /** After a failed sync the kernel counts the pages as clean, whatever of them reached the disk. */
+  /**
+   * Models a failed sync, after which the kernel marks the pages clean no matter how much of them reached the
+   * disk.
+   */
   #loseSilently(changes: readonly Change[], prng: Prng): void {
     const node = this.#node;
     for (const change of changes) node.durable = tornChange(node.durable, change, prng);
     node.pending = node.pending.filter((change) => !changes.includes(change));
   }
 
-  /** Older writes to the same bytes become durable with it: the disk gets what the cache holds. */
+  /**
+   * Makes a write durable, along with older truncations and overlapping writes, because the disk receives
+   * whatever the page cache holds.
+   */
   #settleThrough(written: Extract<Change, { at: number }>): void {
     const { pending } = this.#node;
     const older = pending.slice(0, pending.indexOf(written));
@@ -495,7 +537,7 @@ function applyNames(entries: Map<string, Node>, names: NameChange): void {
   }
 }
 
-/** In place where the size allows it. */
+/** Returns `content` with the change applied. Modifies the buffer in place if it is large enough. */
 function applied(content: Buffer, change: Change): Buffer {
   if ("sizeBytes" in change) {
     const resized = Buffer.alloc(change.sizeBytes);
@@ -512,7 +554,10 @@ function applied(content: Buffer, change: Change): Buffer {
   return target;
 }
 
-/** The whole tree with what is durable of it and what is not; `copies` keeps one node under several names one. */
+/**
+ * Deep-copies a tree, including its durable and pending state. `copies` ensures that a node with several
+ * names is copied only once.
+ */
 function copyOf(node: Node, copies: Map<Node, Node>): Node {
   const known = copies.get(node);
   if (known !== undefined) return known;

@@ -1,3 +1,5 @@
+/** Types and helpers shared by the simulated network and the simulated snapshot transfer. */
+
 import type { Member } from "../../../src/codec/index.ts";
 import {
   type IdentityInfo,
@@ -11,22 +13,25 @@ import type { SimProcess } from "./process.ts";
 
 export interface NetworkSettings {
   readonly latencyMs: number;
-  /** Mean of what comes on top. */
+  /** Mean random delay added to the latency, in milliseconds. */
   readonly jitterMs: number;
   readonly lossRate: number;
   readonly duplicateRate: number;
-  /** As one connection delivers; otherwise each message finds its own way and may overtake others. */
+  /**
+   * Whether messages arrive in order, as on a TCP connection. Otherwise each message is delayed independently
+   * and may overtake others.
+   */
   readonly isOrdered: boolean;
-  /** Per directed link. */
+  /** Bandwidth of each directed link. */
   readonly bytesPerMs: number;
-  /** What may wait on one directed link; beyond it messages are dropped. */
+  /** Maximum number of bytes queued on one directed link. Further messages are dropped. */
   readonly queueBytesMax: number;
   readonly snapshotFailureRate: number;
-  /** Of messages that are late on their own. */
+  /** Probability that a message suffers a latency spike. */
   readonly lateRate?: number;
 }
 
-/** One member's end, as the network sees it. */
+/** A running member's attachment to the network. */
 export interface Endpoint {
   readonly id: bigint;
   readonly process: SimProcess;
@@ -37,9 +42,9 @@ export interface Endpoint {
   readonly voice: Voice;
 }
 
-/** What a process tells of itself to whoever asks, each time anew. */
+/** The information that a member reports about itself to peers. The functions return current values. */
 export interface Voice {
-  /** Where it listens. */
+  /** The peer URL on which the member listens. */
   readonly url: string;
   readonly clusterId: bigint;
   readonly members: () => readonly Member[];
@@ -47,7 +52,7 @@ export interface Voice {
   readonly hasLeaderContact: () => boolean;
 }
 
-/** Of raft alone, without a past. */
+/** Placeholder for members that run only Raft and have no identity information. */
 export const namelessVoice: Voice = {
   url: "",
   clusterId: 1n,
@@ -56,13 +61,19 @@ export const namelessVoice: Voice = {
   hasLeaderContact: () => false,
 };
 
-/** Which build a process runs: what it knows of cluster versions, and the one that its state is at. */
+/**
+ * Version information of a process: the highest cluster version that its build supports, and the cluster
+ * version of its state.
+ */
 export interface Build {
   readonly versionKnown: number;
   readonly clusterVersion: () => number;
 }
 
-/** Members whose builds do not get on do not speak (peer/DESIGN.md). */
+/**
+ * Returns whether each build supports the other's cluster version. Incompatible members do not connect
+ * (src/server/peer/DESIGN.md).
+ */
 export function getOn(left: Build, right: Build): boolean {
   return left.versionKnown >= right.clusterVersion() && right.versionKnown >= left.clusterVersion();
 }
@@ -70,7 +81,7 @@ export function getOn(left: Build, right: Build): boolean {
 export interface Link {
   lastArrivalMs: number;
   freeAtMs: number;
-  /** Nothing arrives before. */
+  /** No message arrives before this time. */
   heldUntilMs: number;
   isBlocked: boolean;
   connectedSinceMs: number;
@@ -85,7 +96,7 @@ export interface Dial {
   readonly isAdmitted: boolean;
 }
 
-/** What carries between members, as a snapshot on its way sees it. */
+/** The part of the network that a snapshot transfer uses. */
 export interface Road {
   readonly settings: NetworkSettings;
   readonly counts: FaultCounts;

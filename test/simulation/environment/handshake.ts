@@ -1,3 +1,5 @@
+/** Runs the production peer handshake between simulated members, without sockets. */
+
 import type { Clock } from "../../../src/lib/clock.ts";
 import type { StopReason } from "../../../src/server/node/index.ts";
 import { Admission } from "../../../src/server/peer/admission/admission.ts";

@@ -1,19 +1,27 @@
+/**
+ * Latency spikes for harsh simulations, in which single disk operations, messages and event-loop iterations
+ * are delayed at random.
+ */
+
 import type { Random } from "../random.ts";
 
 const LATE_MS_MIN = 0.01;
 export const LATE_MS_MAX = 5_000;
 
-/** Of a harsh world: how often something is late on its own, while all around it is in time. */
+/** Rates of latency spikes. A spike delays one operation while everything around it runs on time. */
 export interface Lateness {
   readonly diskRate: number;
   readonly messageRate: number;
-  /** A process that gets no processor for a while: all in it is late. */
+  /**
+   * Probability that a process is descheduled at an event-loop iteration, which delays everything in that
+   * process.
+   */
   readonly turnRate: number;
-  /** What each turn of a process costs. */
+  /** Duration of each event-loop iteration, in milliseconds. */
   readonly turnMs: number;
-  /** How often its code takes its time between two looks at the clock. */
+  /** Probability that computation takes noticeable time between two clock reads. */
   readonly workRate: number;
-  /** Mean between two times at which messages on some links are held. */
+  /** Mean interval between episodes in which some links hold back their messages, in milliseconds. */
   readonly holdMs: number;
 }
 
@@ -28,7 +36,10 @@ export function drawLateness(random: Random): Lateness {
   };
 }
 
-/** How late one thing is: most are not, the others by anything from microseconds to seconds, each magnitude as often. */
+/**
+ * Draws the extra delay of one operation. Returns 0 except with probability `rate`; a spike is log-uniform
+ * between 10 microseconds and `maxMs`.
+ */
 export function lateByMs(random: Random, rate = 0, maxMs = LATE_MS_MAX): number {
   if (!random.chance(rate)) return 0;
   return LATE_MS_MIN * (maxMs / LATE_MS_MIN) ** random.fraction();

@@ -1,3 +1,8 @@
+/**
+ * The simulated peer network. It implements `PeerNetwork` on virtual time and injects message loss,
+ * duplication, reordering, delay and partitions.
+ */
+
 import type { Timer } from "../../../src/lib/clock.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
 import type { Peer, PeerHandler, PeerNetwork } from "../../../src/server/node/peer-network.ts";
@@ -27,16 +32,22 @@ import { carrySnapshot } from "./snapshot-transfer.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 const PEACE_LATENCY_MS = 0.5;
-/** A call over a broken link: whether its caller learns at once that nobody received it. */
+/** Probability that a call over a broken link fails immediately instead of timing out. */
 const REFUSED_SHARE = 0.5;
-/** As often as a member tries at most, once it has failed some times. */
+/** Interval between connection attempts, which models the backoff after several failures. */
 const REDIAL_MS = 1_000;
-/** Of what is lost for want of a connection: how often a refused one tells that nobody is there. */
+/**
+ * Probability that a send failure is also reported as a refused connection, which suggests that the peer's
+ * process is gone.
+ */
 const GONE_SHARE = 0.2;
 
 const newestBuild: Build = { versionKnown: clusterVersionKnown, clusterVersion: () => 0 };
 
-/** All links between members. Every directed link may be blocked; the rest is the settings'. */
+/**
+ * All links between members. Each directed link can be blocked individually; `settings` controls the other
+ * faults.
+ */
 export class SimNetwork {
   readonly settings: NetworkSettings;
   readonly counts: FaultCounts;
@@ -45,9 +56,9 @@ export class SimNetwork {
   readonly #endpoints = new Map<bigint, Endpoint>();
   readonly #links = new Map<string, Link>();
   readonly #forgottenAtMs = new Map<bigint, number>();
-  /** Sees every message that leaves a member. */
+  /** Called with every message that a member sends. */
   onSend: ((from: bigint, message: Message) => void) | undefined;
-  /** Off while the world is to be at peace: nothing is lost, doubled, late or out of order. */
+  /** Whether faults are injected. If false, no message is lost, duplicated, delayed or reordered. */
   isDisturbed = true;
   processesStarted = 0;
 
@@ -58,7 +69,7 @@ export class SimNetwork {
     this.counts = counts;
   }
 
-  /** The way from one run of a member to the others. */
+  /** Returns the `PeerNetwork` for one incarnation of a member. */
   connect(
     id: bigint,
     process: SimProcess,
@@ -69,7 +80,7 @@ export class SimNetwork {
     return new SimPeerNetwork(this, id, process, isRemoved, build, voice);
   }
 
-  /** Blocks exactly these directed links; all others deliver. */
+  /** Blocks the directed links for which `isBlocked` returns true, and unblocks all others. */
   setBlocked(isBlocked: (from: bigint, to: bigint) => boolean): void {
     for (const [key, link] of this.#links) {
       const [from, to] = key.split(">").map(BigInt) as [bigint, bigint];
@@ -102,7 +113,7 @@ export class SimNetwork {
     return link;
   }
 
-  /** Until then the links carry what has been sent so far. */
+  /** The time by which everything sent so far has been delivered. */
   get busyUntilMs(): number {
     return Math.max(
       0,
@@ -124,14 +135,17 @@ export class SimNetwork {
   }
 
   /**
-   * The member's disk is another one now. That takes an operator longer than any message its way, so none of an earlier
-   * process arrives from here on: what it acknowledged is gone.
+   * Records that the member's disk was replaced, and drops the messages still in flight to or from its
+   * earlier incarnations.
+   *
+   * In reality, replacing a disk takes longer than any message is in flight. A late acknowledgement would
+   * refer to data that no longer exists.
    */
   forget(id: bigint): void {
     this.#forgottenAtMs.set(id, this.#time.nowMs);
   }
 
-  /** The end that would take something now: undefined while that member is down. */
+  /** Returns the member's current endpoint, or undefined while the member is down. */
   endpoint(id: bigint): Endpoint | undefined {
     const endpoint = this.#endpoints.get(id);
     return endpoint === undefined || endpoint.process.isKilled ? undefined : endpoint;
@@ -183,21 +197,24 @@ export class SimNetwork {
     this.link(right, left).dial = undefined;
   }
 
-  /** GET /members, as whoever starts asks at a URL before it takes part. Rejects when nobody answers there in time. */
+  /**
+   * Simulates the `GET /members` request that a starting member sends to a peer URL. Rejects if no response
+   * arrives in time.
+   */
   ask(from: bigint, process: SimProcess, url: string, timeoutMs: number): Promise<ClusterMembers> {
     const target = [...this.#endpoints.values()].find(
       (each) => each.voice.url === url && !each.process.isKilled,
     );
     return new Promise((resolve, reject) => {
-      const fail = (): void => reject(new Error(`nobody answers at ${url}`));
+      const fail = (): void => reject(new Error(`no response from ${url}`));
       const { latencyMs } = this.settings;
       const isCutOff = (to: bigint): boolean =>
         from !== to && (this.link(from, to).isBlocked || this.link(to, from).isBlocked);
       if (target === undefined || isCutOff(target.id)) {
-        process.post(target === undefined ? latencyMs : timeoutMs, `no answer of ${url}`, fail);
+        process.post(target === undefined ? latencyMs : timeoutMs, `no response from ${url}`, fail);
         return;
       }
-      const timer = process.post(timeoutMs, `no answer of ${url}`, fail);
+      const timer = process.post(timeoutMs, `no response from ${url}`, fail);
       this.#time.after(latencyMs, `asked for members ${url}`, () =>
         target.process.run(() => {
           const { clusterId, members, past } = target.voice;
@@ -214,7 +231,10 @@ export class SimNetwork {
     });
   }
 
-  /** How long something of `bytes` takes; undefined when there is no room for it. */
+  /**
+   * Reserves bandwidth on a link and returns the delivery delay in milliseconds, or undefined if the link's
+   * queue is full.
+   */
   delay(from: bigint, to: bigint, bytes: number): number | undefined {
     const { settings } = this;
     const link = this.link(from, to);
@@ -226,17 +246,17 @@ export class SimNetwork {
     const latencyMs = this.isDisturbed ? settings.latencyMs : Math.min(settings.latencyMs, PEACE_LATENCY_MS);
     const lateMs = this.isDisturbed ? lateByMs(this.#random, settings.lateRate) : 0;
     let arrivalMs = link.freeAtMs + latencyMs + jitterMs + lateMs;
-    // What was held is let go in any order, where the network keeps none.
+    // Held messages are released in random order, unless the network preserves order.
     if (arrivalMs < link.heldUntilMs) arrivalMs = link.heldUntilMs + this.#random.fraction();
     if (!settings.isOrdered && this.isDisturbed) return arrivalMs - nowMs;
     link.lastArrivalMs = Math.max(link.lastArrivalMs, arrivalMs);
     return link.lastArrivalMs - nowMs;
   }
 
-  /** Messages of one member to one other. */
+  /** Sends a batch of messages from one member to another, subject to loss and duplication. */
   transmit(from: Endpoint, to: bigint, messages: readonly Message[]): void {
     if (!this.isReachable(from.id, to)) {
-      this.counts.add("messages into nowhere", messages.length);
+      this.counts.add("messages to unreachable members", messages.length);
       this.#reportUnreachable(from, to);
       return;
     }
@@ -250,9 +270,9 @@ export class SimNetwork {
     }
     for (const message of kept) {
       this.#deliver(from, to, [message]);
-      // A forwarded proposal is the one message that does something each time it comes: connections do not double it.
+      // Forwarded proposals are not idempotent, and real connections never duplicate them.
       if (message.type === messageType.prop || !this.#random.chance(duplicateRate)) continue;
-      this.counts.add("messages doubled");
+      this.counts.add("messages duplicated");
       this.#deliver(from, to, [message]);
     }
   }
@@ -261,7 +281,7 @@ export class SimNetwork {
     const bytes = messages.reduce((sum, message) => sum + sizeOf(message), 0);
     const delayMs = this.delay(from.id, to, bytes);
     if (delayMs === undefined) {
-      this.counts.add("messages without room", messages.length);
+      this.counts.add("messages dropped by full queues", messages.length);
       this.#reportUnreachable(from, to);
       return;
     }
@@ -269,7 +289,8 @@ export class SimNetwork {
     const sentMs = this.#time.nowMs;
     this.#time.after(delayMs, `message ${from.id}>${to} ${messages.map(labelOf)}`, () => {
       const arrived = this.endpoint(to);
-      // One connection does not outlive the process at its end, a datagram may.
+      // A connection ends with the receiving process. In unordered mode, a message can reach the next
+      // incarnation, like a datagram.
       if (arrived === undefined || (this.settings.isOrdered && arrived !== target)) return;
       if (this.link(from.id, to).isBlocked) {
         this.counts.add("messages cut off", messages.length);
@@ -279,14 +300,18 @@ export class SimNetwork {
       if (arrived.isRemoved(from.id)) return;
       const socket = this.settings.isOrdered ? `peer ${from.id}` : undefined;
       arrived.process.arrive(socket, () => {
-        // Between processes that have not introduced themselves: only who has kept its disk is the same member.
+        // This message may bypass the handshake, so deliver it only if neither member's disk was replaced
+        // since it was sent.
         const isSame = [from.id, to].every((id) => sentMs >= (this.#forgottenAtMs.get(id) ?? 0));
         if (isSame) arrived.handler.receive(messages);
       });
     });
   }
 
-  /** Whoever reaches its peer port says that another member hands on an entry to be proposed. */
+  /**
+   * Delivers a forged proposal that claims to be forwarded by another member, as any host that can reach the
+   * peer port could.
+   */
   intrude(to: bigint, entry: Pick<Entry, "type" | "data">): void {
     const target = this.endpoint(to);
     const from = [...this.#endpoints.keys()].find((id) => id !== to) ?? to;
@@ -307,10 +332,10 @@ export class SimNetwork {
   #reportUnreachable(from: Endpoint, to: bigint): void {
     if (!this.#random.chance(0.5)) return;
     from.process.post(0, `unreachable ${to}`, () => from.handler.unreachable(to));
-    // A wall that refuses connections both ways looks like a process that is gone.
+    // A firewall that refuses connections in both directions is indistinguishable from a dead process.
     const isCutOff = this.link(from.id, to).isBlocked && this.link(to, from.id).isBlocked;
     if ((this.endpoint(to) === undefined || isCutOff) && this.#random.chance(GONE_SHARE)) {
-      this.counts.add("members told to be gone");
+      this.counts.add("members reported gone");
       from.process.post(0, `gone ${to}`, () => from.handler.gone(to));
     }
   }
@@ -333,7 +358,7 @@ export class SimNetwork {
       );
       const isLost = (): boolean => this.isDisturbed && this.#random.chance(this.settings.lossRate);
       if (!this.isReachable(from.id, to)) {
-        this.counts.add("calls into nowhere");
+        this.counts.add("calls to unreachable members");
         if (this.#random.chance(REFUSED_SHARE)) {
           from.process.post(this.settings.latencyMs, "call refused", () =>
             end(() => reject(new RequestError("timeoutConnectionLost"))),
@@ -346,7 +371,7 @@ export class SimNetwork {
       const answered = (target: Endpoint, settle: () => void): void => {
         if (target.process.isKilled || this.link(to, from.id).isBlocked || isLost()) return;
         const backMs = this.delay(to, from.id, MESSAGE_OVERHEAD_BYTES) ?? this.settings.latencyMs;
-        from.process.post(backMs, `answer ${to}>${from.id} ${method}`, () => end(settle));
+        from.process.post(backMs, `response ${to}>${from.id} ${method}`, () => end(settle));
       };
       this.#time.after(delayMs, `call ${from.id}>${to} ${method}`, () => {
         const target = this.endpoint(to);
@@ -434,7 +459,7 @@ class SimPeerNetwork implements PeerNetwork {
     for (const message of messages) {
       this.#network.onSend?.(this.#id, message);
       if (!this.#hasLink(message.to)) {
-        this.#network.counts.add("messages to nobody");
+        this.#network.counts.add("messages to unknown peers");
         continue;
       }
       const group = byPeer.get(message.to);

@@ -1,9 +1,14 @@
+/** Generates random network partitions. */
+
 import type { Random } from "../random.ts";
 
-/** Which directed links do not deliver. */
+/** Returns whether the directed link from one member to another is blocked. */
 export type Blocked = (from: bigint, to: bigint) => boolean;
 
-/** A partition of some kind: a split, one member alone, one direction only, a bridge, or single links. */
+/**
+ * Draws a random partition: a two-way split, an isolated member, a one-way partition, a bridge, or individual
+ * broken links.
+ */
 export function drawPartition(random: Random, ids: readonly bigint[]): Blocked {
   const shuffled = random.shuffled(ids);
   const some = new Set(shuffled.slice(0, random.below(ids.length)));
@@ -18,7 +23,7 @@ export function drawPartition(random: Random, ids: readonly bigint[]): Blocked {
     case 3:
       return (_, to) => to === one;
     case 4:
-      // The first sees both sides, which do not see each other.
+      // Bridge: one member reaches both sides, which cannot reach each other.
       return (from, to) => from !== one && to !== one && some.has(from) !== some.has(to);
     default: {
       const links = new Set(

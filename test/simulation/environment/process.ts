@@ -1,38 +1,51 @@
+/** A simulated operating system process with its own clock and event loop, driven by virtual time. */
+
 import type { Clock, Timer } from "../../../src/lib/clock.ts";
 import type { Random } from "../random.ts";
 import { lateByMs } from "./latency.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-/** What one pass of the event loop costs at least: without it two members could call each other for ever at one moment. */
+/**
+ * Default duration of an event-loop iteration. If it were zero, two members could exchange messages forever
+ * without time advancing.
+ */
 const TURN_MS = 0.02;
 
-/** What waits for a process to go on. What came by one socket is read in its order. */
+/** An event that is queued while the process is paused. Events from the same socket keep their order. */
 interface Waiting {
   readonly socket: string | undefined;
   readonly fn: () => void;
 }
 
-/** Timers, files and turns of the process, which keep their order too. */
+/**
+ * Pseudo-socket for the process's timers, file operations and deferred callbacks, which also keep their
+ * order.
+ */
 const OWN = "own";
 
-/** How a harsh world treats a process: it may stop at any turn, and finds its sockets full when it goes on. */
+/**
+ * Scheduling faults of a harsh simulation. The process may stall at any event-loop iteration, and finds input
+ * queued on its sockets when it resumes.
+ */
 export interface Unrest {
   readonly random: Random;
   readonly turnRate: number;
-  /** What one pass of the event loop costs; TURN_MS without it. */
+  /** Duration of an event-loop iteration, in milliseconds. Defaults to `ITERATION_MS`. */
   readonly turnMs?: number;
-  /** How often time has passed between two looks at the clock: the code that ran in between was slow. */
+  /** Probability that time passes between two clock reads, as if the code in between were slow. */
   readonly workRate?: number;
 }
 
-/** Node takes at least so long for a timer. */
+/** Minimum delay of a timer in Node. */
 const TIMER_MS_MIN = 1;
-/** The longest that code runs between two looks. */
+/** Maximum simulated computation time between two clock reads. */
 const WORK_MS_MAX = 50;
 
 /**
- * One run of a member as the world sees it: a clock of its own, and everything that happens in it. It may be stopped
- * for a while, as by SIGSTOP: its clock goes on, what was to happen in it waits. Killed, nothing happens in it again.
+ * One incarnation of a member, with its own clock.
+ *
+ * The process can be paused, as by SIGSTOP: its clock keeps running and its events are queued. After it is
+ * killed, none of its events run.
  */
 export class SimProcess {
   readonly name: string;
@@ -41,15 +54,15 @@ export class SimProcess {
   readonly #startedAtMs: number;
   readonly #clockOffsetMs: number;
   #rate: number;
-  /** Where the clock stood when its rate last changed. */
+  /** The virtual time, and the local time (`#rateBaseMs`), at which the clock rate last changed. */
   #rateSinceMs: number;
   #rateBaseMs: number;
   #waiting: Waiting[] | undefined;
   #unrest: Unrest | undefined;
-  /** Its own code works until then: whatever comes waits. */
+  /** The virtual time until which the process is busy computing. Incoming events wait until then. */
   #busyUntilMs = 0;
   #isKilled = false;
-  /** How often it was stopped for a while. */
+  /** Number of times that the process was paused. */
   pauses = 0;
   #hasRun = true;
 
@@ -82,12 +95,15 @@ export class SimProcess {
     return this.#time.nowMs - this.#startedAtMs;
   }
 
-  /** What its own clock shows. */
+  /** Returns the time on the process's own clock. */
   localMs(): number {
     return this.#rateBaseMs + (this.#nowMs - this.#rateSinceMs) * this.#rate;
   }
 
-  /** The same for its own code, which may have taken its time since the last look. */
+  /**
+   * Returns the local time to code running in the process. May first let time pass, to simulate slow
+   * computation.
+   */
   look(): number {
     const { random, workRate } = this.#unrest ?? {};
     const workMs = random === undefined || this.isPaused ? 0 : lateByMs(random, workRate, WORK_MS_MAX);
@@ -110,14 +126,14 @@ export class SimProcess {
     return 1_700_000_000_000 + Math.floor(this.#time.nowMs + this.#clockOffsetMs);
   }
 
-  /** From now on the clock runs `rate` times as fast as the world's. */
+  /** Makes the process's clock run `rate` times as fast as virtual time from now on. */
   setRate(rate: number): void {
     this.#rateBaseMs = this.localMs();
     this.#rateSinceMs = this.#nowMs;
     this.#rate = rate;
   }
 
-  /** Runs `fn` in the process after `delayMs` of the world's time. */
+  /** Runs `fn` in the process after `delayMs` of virtual time. */
   post(delayMs: number, label: string, fn: () => void): Timer {
     let isCanceled = false;
     const workMs = this.#nowMs - this.#time.nowMs;
@@ -134,17 +150,19 @@ export class SimProcess {
     };
   }
 
-  /** As post, in the time of its own clock. */
+  /** Like `post()`, but measures the delay on the process's own clock. */
   postLocal(delayMs: number, label: string, fn: () => void): Timer {
     return this.post(Math.max(0, delayMs) / this.#rate, label, fn);
   }
 
-  /** Runs `fn` now or, while the process is paused, when it goes on; never when it is killed. */
+  /** Runs `fn` now, or on resume if the process is paused. Does nothing if the process was killed. */
   run(fn: () => void): void {
     this.arrive(OWN, fn);
   }
 
-  /** As run, for what comes by a socket; undefined: by one of its own. */
+  /**
+   * Like `run()`, for input from a socket. If `socket` is undefined, the input is not ordered with any other.
+   */
   arrive(socket: string | undefined, fn: () => void): void {
     if (this.#isKilled) return;
     if (this.#waiting === undefined) {
@@ -153,7 +171,7 @@ export class SimProcess {
     } else this.#waiting.push({ socket, fn });
   }
 
-  /** Whether anything happened in it since this was last asked. */
+  /** Returns whether any event ran in the process since the previous call. */
   takeHasRun(): boolean {
     const hasRun = this.#hasRun;
     this.#hasRun = false;
@@ -166,8 +184,8 @@ export class SimProcess {
   }
 
   /**
-   * What waited happens one after the other, each as an event of its own. In a harsh world the process reads one socket
-   * after the other, in any order, before anything that it puts off has its turn.
+   * Resumes the process and runs each queued callback as a separate event. In a harsh simulation, the process
+   * drains its sockets one by one, in random order, before any newly deferred callback runs.
    */
   resume(): void {
     const waiting = this.#waiting ?? [];
@@ -181,12 +199,12 @@ export class SimProcess {
     }
   }
 
-  /** From now on it stops only when it is told to. */
+  /** Turns off scheduling faults. From now on, only `pause()` stops the process. */
   calm(): void {
     this.#unrest = undefined;
   }
 
-  /** After what is under way; in a harsh world the process may stop before that. */
+  /** Runs `fn` in the next event-loop iteration. In a harsh simulation, the process may stall before that. */
   defer(fn: () => void): void {
     const { random, turnRate, turnMs } = this.#unrest ?? {};
     this.post(turnMs ?? TURN_MS, "turn", fn);

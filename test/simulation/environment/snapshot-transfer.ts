@@ -1,3 +1,7 @@
+/**
+ * Simulates streaming a snapshot from the leader to a follower, including interrupted and corrupt transfers.
+ */
+
 import type { Message } from "../../../src/server/raft/index.ts";
 import type { StateSnapshot } from "../../../src/server/state/index.ts";
 import type { Random } from "../random.ts";
@@ -13,14 +17,14 @@ interface Transfer {
   readonly state: StateSnapshot;
 }
 
-/** The stream broke off, or what arrived is not what was sent. */
+/** The snapshot stream was interrupted or failed its integrity check. */
 class TransferError extends Error {
   override readonly name = "TransferError";
 }
 
 /**
- * One snapshot on its way: chunk by chunk, cut off by what cuts the link off, sometimes in the middle, sometimes
- * with a digest at its end that does not match.
+ * Transfers one snapshot chunk by chunk. The transfer fails if the link breaks. It may also fail at random,
+ * either midway or with a digest mismatch at the end.
  */
 export function carrySnapshot(transfer: Transfer): void {
   const { network, time, random, from, message, state } = transfer;
@@ -28,7 +32,7 @@ export function carrySnapshot(transfer: Transfer): void {
   const target = network.endpoint(to);
   network.counts.add("snapshots sent");
   const isFailing = network.isDisturbed && random.chance(network.settings.snapshotFailureRate);
-  // After how many chunks it breaks off; beyond the last one it is the digest that is wrong.
+  // Number of chunks after which the transfer fails. A number beyond the last chunk models a digest mismatch.
   const failsAfter = isFailing ? random.below(4) : Number.POSITIVE_INFINITY;
   const iterator = iteratorOf(state.chunks);
   const inbox = new Inbox();
@@ -44,7 +48,7 @@ export function carrySnapshot(transfer: Transfer): void {
     );
   };
   const fail = (): void => {
-    target?.process.run(() => inbox.fail(new TransferError("the snapshot broke off")));
+    target?.process.run(() => inbox.fail(new TransferError("the snapshot transfer was interrupted")));
     end(false);
   };
   const isBroken = (): boolean =>
@@ -72,7 +76,8 @@ export function carrySnapshot(transfer: Transfer): void {
   const carry = (chunk: IteratorResult<Buffer>): void => {
     if (isOver) return;
     const bytes = chunk.done === true ? 0 : chunk.value.length;
-    // At peace there is room for all, as for messages: members are to be equal within seconds, however much one has missed.
+    // Bandwidth is unlimited after healing, as for messages. Members must converge within seconds, however
+    // far one is behind.
     const { latencyMs, bytesPerMs } = network.settings;
     const delayMs = latencyMs + (network.isDisturbed ? bytes / bytesPerMs : 0);
     time.after(delayMs, `snapshot ${from.id}>${to} ${sent} ${bytes}`, () => {
@@ -102,7 +107,7 @@ export function carrySnapshot(transfer: Transfer): void {
     });
   };
   next();
-  // A member that died answers nothing more: its peer learns that from the connection.
+  // A dead member never responds, so poll the link the way the sender would notice a closed connection.
   const watch = (): void => {
     if (isOver) return;
     if (isBroken()) fail();
@@ -117,7 +122,7 @@ function iteratorOf(chunks: StateSnapshot["chunks"]): Iterator<Buffer> | AsyncIt
   return Symbol.iterator in chunks ? chunks[Symbol.iterator]() : chunks[Symbol.asyncIterator]();
 }
 
-/** What has arrived and was not read yet. */
+/** Buffers the chunks that have arrived until the receiver reads them. */
 class Inbox {
   readonly #chunks: Uint8Array[] = [];
   #error: Error | undefined;

@@ -12,8 +12,8 @@ export interface Handle {
 }
 
 /**
- * The time line of a simulated world: what is to happen, in order of time and then of scheduling. Nothing happens by
- * itself; whoever runs the world takes one event after the other.
+ * The event queue and clock of a simulation. Events are ordered by due time, then by the order in which they
+ * were scheduled. Time advances only when the simulation calls `step()`.
  */
 export class VirtualTime {
   #nowMs = 0;
@@ -32,7 +32,7 @@ export class VirtualTime {
     return this.#nowMs;
   }
 
-  /** `label` goes into the trace. */
+  /** Schedules `run` after `delayMs`. The `label` identifies the event in the trace. */
   after(delayMs: number, label: string, run: () => void): Handle {
     const event: Scheduled = {
       atMs: this.#nowMs + Math.max(0, delayMs),
@@ -48,7 +48,10 @@ export class VirtualTime {
     };
   }
 
-  /** Runs the next event that is due by `untilMs`. False: there is none, and it is `untilMs` now. */
+  /**
+   * Runs the next event that is due by `untilMs`. If there is none, advances the time to `untilMs` and
+   * returns false.
+   */
   step(untilMs: number): boolean {
     for (let event = this.#heap[0]; event !== undefined && event.atMs <= untilMs; event = this.#heap[0]) {
       this.#pop();

@@ -1,3 +1,8 @@
+/**
+ * Deliberate bugs that validate the simulator: `npm run test:simulation -- --injected-bugs` must detect each
+ * of them.
+ */
+
 import type { Fs, FsFile } from "../../../src/lib/fs/fs.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
 import type { PeerHandler, PeerNetwork } from "../../../src/server/node/index.ts";
@@ -5,11 +10,11 @@ import { type Message, messageType } from "../../../src/server/raft/index.ts";
 import type { ClientSide, MemberLog, Seams } from "../members/seams.ts";
 import type { FaultKind } from "../settings.ts";
 
-/** A bug that the simulator must find, put between production parts. */
+/** A bug that is injected by wrapping a production component (see `Seams`). */
 export interface PlantedBug {
   readonly name: string;
   readonly seams: Seams;
-  /** What must go wrong for it to matter; drawn from the seed without it. */
+  /** The faults that expose the bug. By default, they are drawn from the seed. */
   readonly faults?: readonly FaultKind[];
 }
 
@@ -58,36 +63,36 @@ export const plantedBugs: readonly PlantedBug[] = [
       },
     },
   },
-  { name: "tell progress ahead of events", seams: { client: (node) => withEagerProgress(node) } },
+  { name: "report watch progress ahead of events", seams: { client: (node) => withEagerProgress(node) } },
   { name: "open a watch one revision late", seams: { client: (node) => withLateWatch(node) } },
   { name: "expire leases early on a new leader", seams: { lessor: () => new HastyLessor() } },
   {
-    name: "answer a renewal that never came",
+    name: "acknowledge a lease renewal without performing it",
     seams: { client: (node) => withChanges(node, { leaseRenew: async () => 5 }) },
   },
   {
-    name: "answer a write that was not proposed",
+    name: "acknowledge a write that was not proposed",
     seams: { client: (node) => withForgottenWrites(node) },
   },
   {
-    name: "connect with one that has lost its data",
+    name: "accept a peer that has lost its data",
     faults: mistakes,
     seams: { past: (past) => withMethods(past, { hasStarted: () => false }) },
   },
   {
     name: "start on the directory of another member",
     faults: mistakes,
-    // They tell nothing.
+    // These are the default flag values, which identify no member.
     seams: { self: () => ({ name: "default", peerUrls: ["http://localhost:2380"] }) },
   },
   {
-    name: "run beside the member that the directory was copied from",
+    name: "start on a copy of a running member's directory",
     faults: mistakes,
-    seams: { ask: () => () => Promise.reject(new Error("nobody is asked")) },
+    seams: { ask: () => () => Promise.reject(new Error("injected bug: peers are not queried")) },
   },
 ];
 
-/** The member with some of its methods replaced. */
+/** Returns a proxy of the member with some methods replaced. */
 function withChanges(node: ClientSide, changes: Partial<ClientSide>): ClientSide {
   return new Proxy(node, {
     get(target, name) {
@@ -104,7 +109,7 @@ function withForgottenWrites(node: ClientSide): ClientSide {
   const propose = async (command: Parameters<ClientSide["propose"]>[0]): Promise<unknown> => {
     const answer: unknown = await node.propose(command as never);
     if (command.kind !== "txn" || ++writes % 40 !== 0) return answer;
-    // It says that it did it again.
+    // Report a revision that this write did not create.
     const { header } = answer as { header: { revision: number } };
     return { ...(answer as object), header: { ...header, revision: header.revision + 1 } };
   };
@@ -156,7 +161,7 @@ function withMethods<T extends object>(target: T, changes: Partial<T>): T {
   });
 }
 
-/** A leader's deadlines are counted from before it led. */
+/** A lessor that, on becoming leader, counts lease deadlines from 3 seconds in the past. */
 class HastyLessor extends Lessor {
   override promote(nowMs: number): void {
     super.promote(nowMs - 3_000);
@@ -184,7 +189,7 @@ class HastyLog implements MemberLog {
   }
 }
 
-/** Says that what it was asked to make durable is. */
+/** A file system that reports syncs as successful without performing them. */
 class ForgetfulFs implements Fs {
   readonly #inner: Fs;
   readonly #what: "files" | "directories";
@@ -245,7 +250,7 @@ class ForgetfulFs implements Fs {
   }
 }
 
-/** Passes everything on; the bugs change one thing each. */
+/** A network that delegates every call. Each subclass overrides one behaviour to inject a bug. */
 class PassingNetwork implements PeerNetwork {
   protected readonly inner: PeerNetwork;
   protected handler: PeerHandler | undefined;
@@ -288,7 +293,7 @@ class PassingNetwork implements PeerNetwork {
   }
 }
 
-/** Takes what was sent for what was received. */
+/** A network that acknowledges appended entries on the follower's behalf as soon as they are sent. */
 class HastyNetwork extends PassingNetwork {
   override send(messages: readonly Message[]): void {
     super.send(messages);
@@ -313,7 +318,10 @@ class GenerousVoter extends PassingNetwork {
   }
 }
 
-/** Tells followers that what a majority has is committed, whatever term it is of. */
+/**
+ * A network that announces entries as committed once a majority has them, regardless of their term. This
+ * violates section 5.4.2 of the Raft paper.
+ */
 class CountingNetwork extends PassingNetwork {
   readonly #id: bigint;
   readonly #matches = new Map<bigint, number>();

@@ -5,14 +5,17 @@ import type { Random } from "../random.ts";
 
 const BYTES_MAX = 40;
 
-/** What no version writes, and whoever reaches a peer port can hand on to be proposed. */
+/**
+ * Returns a random log entry that no version of MetaStore writes, but that any host with access to a peer
+ * port could propose.
+ */
 export function strangeEntry(random: Random): Pick<Entry, "type" | "data"> {
   const bytes = Uint8Array.from({ length: random.between(1, BYTES_MAX) }, () => random.below(256));
   const id = { proposer: 1n, incarnationId: 1, sequence: 1 };
   const remove = { key: EMPTY, rangeEnd: EMPTY, prevKv: false };
   const command = encodeCommand(id, { kind: "deleteRange", request: remove });
   const grant = encodeCommand(id, { kind: "leaseGrant", id: 0n, ttl: 0, leaseTimeMs: 0 });
-  // A membership change is whole without its context.
+  // A membership change decodes successfully even without its context.
   const nodeId = Uint8Array.from({ length: 8 }, () => random.below(256));
   return random.pick([
     { type: entryType.normal, data: bytes },

@@ -1,3 +1,5 @@
+/** The fault injector of the simulation. The name "nemesis" comes from Jepsen. */
+
 import { LATE_MS_MAX } from "../environment/latency.ts";
 import { drawPartition } from "../environment/partitions.ts";
 import { flagsOf, peerUrlOf } from "../flags.ts";
@@ -14,17 +16,20 @@ const CHANGE_MS = 3_000;
 const REPLACEMENT_STEP_MS = 1_000;
 const MISTAKE_MS = 1_500;
 const MEMBERS_MAX = 7;
-/** More than the log keeps for those that are a little behind. */
+/**
+ * Number of writes in a burst. It exceeds the number of log entries retained for slow followers, which forces
+ * a snapshot.
+ */
 const BURST_WRITES = 1_500;
 const BURSTS_MAX = 2;
 const HELD_SHARE = 0.4;
 const HELD_MS = 1_000;
-/** More than a process has descriptors. */
+/** Number of connections in a flood. It exceeds the file descriptor limit of a simulated process. */
 const CROWD = 300;
-/** What a disk that fills up has left: for a few segments, or for none. */
+/** Maximum free space left on a disk that fills up. This is enough for a few WAL segments at most. */
 const FREE_BYTES_MAX = 100_000;
 
-/** Draws one misfortune after the other and does it to the world, until there is peace. */
+/** Injects random faults, one after another, until the simulation heals. */
 export class Nemesis {
   readonly #world: World;
   readonly #random: Random;
@@ -49,7 +54,7 @@ export class Nemesis {
     if (faults.includes("rolling replacement")) this.#nowAndThen("rolling replacement", REPLACEMENT_STEP_MS);
     if (faults.includes("operator mistake")) this.#nowAndThen("operator mistake", MISTAKE_MS);
     if (lateness !== undefined) this.#holdNowAndThen(lateness.holdMs);
-    // The first moments of a cluster are a time of their own: nothing is known yet but what was just written.
+    // Bootstrap is a special case, because members know nothing but what they have just written.
     if (faults.includes("power loss") && this.#random.chance(0.5)) {
       this.#later(this.#random.fraction() * 500, "early fault", () => this.#strike("power loss"));
     }
@@ -64,7 +69,7 @@ export class Nemesis {
 
   #strike(kind: FaultKind): void {
     const running = this.#world.cluster.members().filter((member) => !member.process.isPaused);
-    // The leader is where it hurts most.
+    // Prefer the leader, where a fault has the largest effect.
     const leaders = running.filter((member) => member.node?.leaderId === member.id);
     const member =
       leaders.length > 0 && this.#random.chance(0.4)
@@ -129,7 +134,7 @@ export class Nemesis {
         this.#world.operator.blunder(random.pick(mistakes));
         return;
       case "stranger":
-        this.#count("entries of strangers");
+        this.#count("malformed entries");
         this.#world.network.intrude(member.id, strangeEntry(random));
         return;
       case "greedy client":
@@ -164,24 +169,26 @@ export class Nemesis {
     this.#later(this.#random.around(500), "memory restored", () => member.process.resume());
   }
 
-  /** So many clients connect, and say nothing, that there is no room for all. */
+  /**
+   * Opens more idle client connections than the member can hold, and checks that it still accepts a new one.
+   */
   #crowd(member: WorldMember): void {
     this.#count("crowds");
     const { connections } = member;
     const sockets = Array.from({ length: CROWD }, () => connections.connect());
     const last = connections.connect();
     if (!last.isOpen) {
-      const detail = `member ${member.id} has refused one behind ${CROWD} that say nothing`;
+      const detail = `member ${member.id} rejected a new connection while ${CROWD} idle ones were open`;
       this.#world.tripwire.guard(() =>
-        this.#world.tripwire.fail("silent clients make room for others", detail),
+        this.#world.tripwire.fail("idle connections are evicted for new ones", detail),
       );
     }
-    this.#later(this.#random.around(3_000), "crowd leaves", () => {
+    this.#later(this.#random.around(3_000), "end of connection flood", () => {
       for (const socket of [...sockets, last]) socket.destroy();
     });
   }
 
-  /** One operation fails, or for a while all that need room or a file descriptor. */
+  /** Makes one disk operation fail, or temporarily exhausts the disk space or the file descriptors. */
   #failDisk(member: WorldMember, how: "EIO" | "ENOSPC" | "full" | "no descriptors"): void {
     const { cluster } = this.#world;
     if (how === "EIO" || how === "ENOSPC") {
@@ -193,7 +200,7 @@ export class Nemesis {
       this.#count("full disks");
       cluster.fillDisk(member, this.#random.below(FREE_BYTES_MAX));
     } else {
-      this.#count("times without descriptors");
+      this.#count("file descriptor shortages");
       cluster.takeDescriptors(member);
       void member.connections.askHttp();
     }
@@ -211,7 +218,7 @@ export class Nemesis {
     });
   }
 
-  /** What some members say to some others arrives all at once, a while later. */
+  /** Periodically holds back the messages on some links and releases them together later. */
   #holdNowAndThen(meanMs: number): void {
     this.#later(this.#random.around(meanMs), "messages held", () => {
       const { network, cluster, time } = this.#world;
@@ -229,7 +236,7 @@ export class Nemesis {
   }
 
   #changeMembership(member: WorldMember): void {
-    // Who is without one member, and removes another, may be left without a majority.
+    // Removing a member while another one is out of service could cost the cluster its quorum.
     if (this.#world.operator.isBusy) return;
     const members = member.node?.members() ?? [];
     const learners = members.filter(({ isLearner }) => isLearner);
@@ -242,10 +249,11 @@ export class Nemesis {
       void this.#ask(member, "members added", async (node) => {
         const added = await node.memberAdd([peerUrlOf(id)], isLearner);
         if (this.#world.isAtPeace) return;
-        // Its URL was mistyped: a cluster of one must do without it.
+        // Simulate a mistyped peer URL. A single-member cluster must stay available although the new member
+        // never starts.
         const isLone = added.members.filter((other) => !other.isLearner).length === 1;
         if (isLone && random.chance(0.3)) {
-          this.#count("members that never came");
+          this.#count("added members never started");
           return;
         }
         const ids = added.members.map((other) => other.id);
@@ -260,7 +268,7 @@ export class Nemesis {
       const { id } = random.pick(learners);
       void this.#ask(member, "learners promoted", (node) => node.memberPromote(id));
     } else if (draw === 2 && voters.length > 0) {
-      // The last one, too: that must be refused.
+      // This may pick the last voter, whose removal must be rejected.
       const { id } = random.pick(voters);
       void this.#ask(member, "members removed", (node) => node.memberRemove(id));
     } else if (draw === 3 && learners.length > 0) {

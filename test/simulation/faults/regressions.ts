@@ -1,81 +1,89 @@
+/**
+ * Fixed bugs that the simulator must be able to find again. `npm run test:simulation -- --regressions`
+ * reintroduces each bug and runs seeds until the expected failure occurs.
+ */
+
 import type { Storage } from "../../support/harness/storages.ts";
 import type { FaultKind } from "../settings.ts";
 
-/** What members once did to each other, and what goes wrong in the worlds that show it. */
+/** A fixed bug, and the simulation settings that expose it. */
 export interface MendedFault {
   readonly name: string;
-  /** The rules of test/mutants that keep it away: broken, it is back. */
+  /** Numbers of the mutants in test/mutants/catalog that together reintroduce the bug. */
   readonly mutants: readonly number[];
-  /** What the members then do wrong, as the invariant says it: anything else that fails is another matter. */
+  /** Pattern of the expected failure message. Other failures do not count as finding the bug. */
   readonly broken: RegExp;
   readonly faults: readonly FaultKind[];
   readonly storage: Storage;
-  /** Clients that hold leases, where it takes many. */
+  /** Number of lease clients, for bugs that need many. */
   readonly leaseholders?: number;
-  /** It takes half a minute or more: CI leaves it out. */
+  /** Whether finding the bug takes half a minute or more. `--sample`, which CI uses, skips such bugs. */
   readonly isRare?: boolean;
 }
 
-/** Found by reading and by scripts, when the simulated world was too kind for them (docs/internals/testing.md has all, with what finds each). */
+/**
+ * Bugs that were first found by review or by scripted tests, when the simulator's faults were too mild to
+ * expose them. See docs/internals/testing.md.
+ */
 export const mendedFaults: readonly MendedFault[] = [
   {
-    name: "a term is led twice: votes are asked for before the candidate's own is on its disk",
+    name: "a term is led twice because a candidate requests votes before its own vote is durable",
     mutants: [175],
     broken: /a leader's vote is durable/,
     faults: ["crash", "power loss", "slow disk", "partition"],
     storage: "memory",
   },
   {
-    name: "entries are applied once more on top of an installed snapshot",
+    name: "entries are applied again on top of an installed snapshot",
     mutants: [176, 178],
-    broken: /nothing from nowhere/,
+    broken: /no phantom values/,
     faults: ["left behind", "partition", "crash", "restart"],
     storage: "memory",
   },
   {
-    name: "the removal of the last voter ends each member that applies it",
+    name: "removing the last voter crashes every member that applies the change",
     mutants: [409],
     broken: /removed all voters/,
     faults: ["membership", "crash"],
     storage: "memory",
   },
   {
-    name: "members are newer than the log index that they are kept with",
+    name: "the stored membership is newer than the log index stored with it",
     mutants: [410],
-    broken: /equal answers/,
+    broken: /equal apply results/,
     faults: ["membership", "crash", "power loss"],
     storage: "rocksdb",
   },
   {
-    name: "the log goes on after a failed write",
+    name: "the WAL accepts writes after a failed write",
     mutants: [223],
     broken: /the write-ahead log is corrupt/,
     faults: ["failing disk", "power loss"],
     storage: "memory",
   },
   {
-    name: "a snapshot leaves out a deletion that a watch still has to be told of",
+    name: "a snapshot omits a deletion that a watch has not received yet",
     mutants: [240],
     broken: /a record that is removed is there/,
     faults: ["left behind", "crash", "partition"],
     storage: "memory",
   },
   {
-    name: "a very large commit has watches refused as compacted that are up to date",
+    name: "a very large commit cancels up-to-date watches as compacted",
     mutants: [514],
     broken: /watch: compaction/,
     faults: ["clock drift"],
     storage: "memory",
   },
   {
-    name: "a lease that is renewed after a change of leaders ends early",
+    name: "a lease that is renewed after a leader change expires early",
     mutants: [301],
     broken: /lease: never early/,
     faults: ["leader move", "restart"],
     storage: "memory",
   },
   {
-    name: "the lease clock goes back, and leases stay",
+    name: "the lease clock moves backwards, so leases outlive their TTL",
     mutants: [304],
     broken: /lease: never early/,
     faults: ["pause", "leader move"],
@@ -91,7 +99,7 @@ export const mendedFaults: readonly MendedFault[] = [
     isRare: true,
   },
   {
-    name: "a deposed leader tells the time that leases have left",
+    name: "a deposed leader reports the remaining TTL of leases",
     mutants: [148],
     broken: /lease: never early/,
     faults: ["pause", "partition"],
@@ -100,7 +108,7 @@ export const mendedFaults: readonly MendedFault[] = [
     isRare: true,
   },
   {
-    name: "a leader that wakes up grants a lease by its own lease clock",
+    name: "a leader that resumes from a pause grants a lease using its stale lease clock",
     mutants: [182, 183],
     broken: /lease: never early/,
     faults: ["pause", "leader move"],
@@ -109,126 +117,126 @@ export const mendedFaults: readonly MendedFault[] = [
     isRare: true,
   },
   {
-    name: "a second change of members waits until it times out",
+    name: "a second concurrent membership change hangs until it times out",
     mutants: [187],
-    broken: /changes of members are answered/,
+    broken: /membership changes get a response/,
     faults: ["membership"],
     storage: "memory",
   },
   {
-    name: "an entry that a stranger has brought into the log ends each member that applies it",
+    name: "a malformed entry in the log crashes every member that applies it",
     mutants: [185, 412],
     broken: /has no known kind/,
     faults: ["stranger"],
     storage: "memory",
   },
   {
-    name: "nine bytes of a stranger add a voter that nobody can reach",
+    name: "a forged nine-byte membership change adds an unreachable voter",
     mutants: [191],
-    broken: /liveness at peace|all members get equal/,
+    broken: /liveness after healing|all members converge/,
     faults: ["stranger"],
     storage: "memory",
   },
   {
-    name: "what has come of a snapshot that broke off on its way stays on the disk",
+    name: "an interrupted snapshot transfer leaves a partial file on disk",
     mutants: [244, 246],
-    broken: /no draft of a snapshot stays/,
+    broken: /no partial snapshot remains/,
     faults: ["left behind", "partition"],
     storage: "memory",
   },
   {
-    name: "a transaction that looks at too many keys is applied",
+    name: "a transaction that examines too many keys is applied",
     mutants: [413],
-    broken: /no transaction looks at more keys/,
+    broken: /no transaction examines more keys/,
     faults: ["greedy client"],
     storage: "memory",
   },
   {
-    name: "a value that is larger than a chunk of a snapshot ends the member",
+    name: "a value larger than a snapshot chunk crashes the member",
     mutants: [247],
     broken: /snapshot chunk of/,
     faults: ["greedy client", "left behind"],
     storage: "memory",
   },
   {
-    name: "a disk with room for the log, but for no snapshot, ends the member",
+    name: "a disk with space for the log but not for a snapshot crashes the member",
     mutants: [188],
     broken: /cannot write the snapshot/,
     faults: ["failing disk", "left behind"],
     storage: "memory",
   },
   {
-    name: "reads that are under way while a snapshot is installed miss keys",
+    name: "reads in flight during a snapshot installation miss keys",
     mutants: [245],
-    broken: /a read beside an installed snapshot/,
+    broken: /a read during a snapshot installation/,
     faults: ["left behind", "partition", "slow disk"],
     storage: "rocksdb",
   },
   {
-    name: "idle connections take the descriptors that the log needs",
+    name: "idle connections use up the file descriptors that the WAL needs",
     mutants: [601],
     broken: /EMFILE/,
     faults: ["crowd"],
     storage: "memory",
   },
   {
-    name: "HTTP that could not be loaded for want of a descriptor is never served",
+    name: "HTTP stays unavailable after its code failed to load for lack of file descriptors",
     mutants: [603],
-    broken: /HTTP is served at peace/,
+    broken: /HTTP is served after healing/,
     faults: ["failing disk"],
     storage: "memory",
   },
   {
-    name: "a revoked lease with many keys holds the event loop",
+    name: "revoking a lease with many keys blocks the event loop",
     mutants: [518],
-    broken: /long work lets others/,
+    broken: /long work yields/,
     faults: ["greedy client"],
     storage: "memory",
   },
   {
-    name: "a long range holds the event loop",
+    name: "a large range read blocks the event loop",
     mutants: [248],
-    broken: /long work lets others/,
+    broken: /long work yields/,
     faults: ["greedy client"],
     storage: "memory",
   },
   {
-    name: "sorting a long range holds the event loop",
+    name: "sorting a large range blocks the event loop",
     mutants: [519],
-    broken: /long work lets others/,
+    broken: /long work yields/,
     faults: ["greedy client"],
     storage: "memory",
   },
   {
-    name: "what is deleted on disk has to fit in memory",
+    name: "the disk engine loads all keys of a range deletion into memory",
     mutants: [249],
     broken: /a change of any size fits in memory/,
     faults: ["greedy client"],
     storage: "rocksdb",
   },
   {
-    name: "on disk a transaction that reads the past finds what it has just written",
+    name: "on the disk engine, a transaction that reads an old revision sees its own writes",
     mutants: [250],
-    broken: /equal answers/,
+    broken: /equal apply results/,
     faults: ["greedy client"],
     storage: "mixed",
   },
   {
-    name: "refused puts fill the log that the next start has to read",
+    name: "rejected puts grow the log that the next start must replay",
     mutants: [189],
     broken: /a log stays short/,
     faults: ["greedy client"],
     storage: "memory",
   },
   {
-    name: "a deleted key comes back in a snapshot that is opened beside a compaction",
+    name: "a deleted key reappears in a snapshot that is opened during a compaction",
     mutants: [520],
-    broken: /a snapshot holds what its member has/,
+    broken: /a snapshot matches its member's state/,
     faults: ["clock drift"],
     storage: "rocksdb",
   },
   {
-    name: "the first renewal of a lease is refused while leadership is handed over",
+    name: "the first renewal of a lease is rejected during a leadership transfer",
     mutants: [190],
     broken: /leases are renewed while leadership moves/,
     faults: ["leader move"],
@@ -237,7 +245,7 @@ export const mendedFaults: readonly MendedFault[] = [
   {
     name: "a member that is reverted with its memory applies a cached command instead of the log entry",
     mutants: [193],
-    broken: /equal answers|equal revisions|revisions go up by one/,
+    broken: /equal apply results|equal revisions|revisions go up by one/,
     faults: ["memory revert"],
     storage: "memory",
   },

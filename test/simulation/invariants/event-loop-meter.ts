@@ -1,15 +1,18 @@
 import type { VersionedRecord } from "../../../src/server/storage/index.ts";
 import type { Tripwire } from "./violation.ts";
 
-/** What a member does in one turn of its event loop: who else asks waits so long. */
+/**
+ * Checks that a member does a bounded amount of work per event-loop iteration, because all other requests
+ * wait for that work.
+ */
 export class TurnMeter {
-  /** Turns that long work has ended for others. */
+  /** Number of times that long-running work has yielded to the event loop. */
   ended = 0;
   readonly #removedMax: number;
   readonly #tripwire: Tripwire;
   #removed = 0;
 
-  /** No command may remove more than `removedMax` keys in one turn. */
+  /** @param removedMax - Maximum number of keys that a command may remove in one event-loop iteration. */
   constructor(removedMax: number, tripwire: Tripwire) {
     this.#removedMax = removedMax;
     this.#tripwire = tripwire;
@@ -27,7 +30,7 @@ export class TurnMeter {
   appended(records: readonly VersionedRecord[]): void {
     for (const { tombstone } of records) if (tombstone) this.#removed++;
     if (this.#removed <= this.#removedMax) return;
-    const detail = `${this.#removed} keys are removed in one turn, ${this.#removedMax} may be`;
-    this.#tripwire.guard(() => this.#tripwire.fail("long work lets others have a turn", detail));
+    const detail = `${this.#removed} keys were removed in one event-loop iteration; the limit is ${this.#removedMax}`;
+    this.#tripwire.guard(() => this.#tripwire.fail("long work yields to the event loop", detail));
   }
 }

@@ -4,12 +4,15 @@ import type { EventSeen, KeyValueSeen, RevisionEvents } from "../../support/chec
 import { leaseText } from "../workload/requests.ts";
 import type { Tripwire } from "./violation.ts";
 
-/** What the store went through, revision by revision, as the first member to apply each has it; all must agree. */
+/**
+ * The reference history of the store. The first member to apply a revision defines its content, and all other
+ * members must agree.
+ */
 export class GoldenHistory {
   readonly log: RevisionEvents[] = [];
   readonly #records: string[] = [];
   readonly #hashes = new Map<string, { readonly hash: number; readonly memberId: bigint }>();
-  /** When a key with a lease was seen to be deleted first. */
+  /** For each key, the time at which its latest deletion was first applied. The lease checks use it. */
   readonly deletedAtMs = new Map<string, number>();
   hashesCompared = 0;
   readonly #tripwire: Tripwire;
@@ -32,7 +35,7 @@ export class GoldenHistory {
       return;
     }
     if (revision !== this.lastRevision + 1) {
-      const detail = `member ${memberId} makes ${revision} after ${this.lastRevision}`;
+      const detail = `member ${memberId} created revision ${revision} after ${this.lastRevision}`;
       this.#tripwire.fail("revisions go up by one", detail);
     }
     this.#records[revision] = text;
@@ -41,7 +44,7 @@ export class GoldenHistory {
     this.log.push({ revision, events });
   }
 
-  /** What is stored at that revision, by key. */
+  /** Returns the key-value pairs at a revision, sorted by key. */
   contentAt(revision: number): KeyValueSeen[] {
     const content = new Map<string, KeyValueSeen>();
     for (const { events } of this.log.slice(0, revision - 1)) {
@@ -54,8 +57,11 @@ export class GoldenHistory {
   }
 
   /**
-   * The KV hash of a member at a revision. What a compaction left is another one than what is computed, as in etcd,
-   * where no key is alive and one was deleted at that very revision (semantics-kv-mvcc 9.1: its tombstone is kept).
+   * Records a member's KV hash at a revision, and compares it with the hashes of other members.
+   *
+   * A hash remembered from a compaction is only compared with other remembered hashes. As in etcd, it differs
+   * from a freshly computed hash if no key is alive and a key was deleted at exactly that revision, because
+   * that tombstone is kept.
    */
   hashed(
     memberId: bigint,
@@ -98,7 +104,7 @@ function eventOf(record: VersionedRecord, revision: number): EventSeen {
   return { type: "put", kv, prev: undefined };
 }
 
-/** The first key behind all of `prefix`. */
+/** Returns the smallest key that is greater than all keys with this prefix. */
 export function endOfPrefix(prefix: string): string {
   const bytes = fromUtf8(prefix);
   return prefix.slice(0, -1) + String.fromCharCode(bytes.charCodeAt(bytes.length - 1) + 1);

@@ -16,7 +16,7 @@ const LEASE_SECONDS = 10;
 const KEY = "z";
 const LARGE_KEYS = ["w", "x", "y"] as const;
 const VALUE_BYTES = 1_500_000;
-/** How long the disk takes. */
+/** Time allowed for a disk write, in milliseconds. */
 const WRITE_MS = 50;
 
 interface TrialContext {
@@ -27,7 +27,10 @@ interface TrialContext {
   readonly random: Random;
 }
 
-/** What a cluster at peace has to do, whatever else it does at that moment: nothing excuses a refusal. */
+/**
+ * Checks operations that must succeed even while other work is in progress. They run after healing, when no
+ * fault can excuse a failure.
+ */
 export class Trials {
   readonly #context: TrialContext;
 
@@ -46,7 +49,10 @@ export class Trials {
     }
   }
 
-  /** The first renewal of each lease, asked of each member as the leader begins to hand over. */
+  /**
+   * Checks that the first renewal of a lease succeeds on every voter while the leader starts a leadership
+   * transfer.
+   */
   async #renewWhileLeaderMoves(voters: readonly WorldMember[]): Promise<void> {
     const { door, tripwire } = this.#context;
     const leader = voters.find(({ id, client }) => client?.leaderId === id);
@@ -54,7 +60,7 @@ export class Trials {
     const grant = (_: unknown, i: number) =>
       door.call(leader, (node) => node.leaseGrant(LEASE_FIRST + BigInt(i), LEASE_SECONDS), CALL_TIMEOUT_MS);
     const grants = await Promise.all(voters.map(grant));
-    // The leader may have changed by itself a moment ago.
+    // An election may have just replaced the leader.
     if (grants.some(({ kind }) => kind !== "answered")) return;
     const next = voters.find((member) => member !== leader);
     const renew = (member: WorldMember, i: number) =>
@@ -76,8 +82,8 @@ export class Trials {
   }
 
   /**
-   * What is deleted stays so in a snapshot, though its records are just being removed: the disk still writes the deletion when the
-   * removal begins, and that is when the snapshot is opened.
+   * Checks that a deleted key stays deleted in a snapshot that is opened during a compaction. The snapshot is
+   * opened when the compaction starts removing records, while the deletion is still being written to disk.
    */
   async #backUpBesideCompaction(member: WorldMember, database: SimDiskDatabase): Promise<void> {
     const { door } = this.#context;
@@ -85,7 +91,7 @@ export class Trials {
       this.#do(member, { kind: "txn", compares: [], success: [op], failure: [] });
     const put = (key: string, value: string) => write({ kind: "put", key, value, lease: "" });
     await put(KEY, `${CLIENT}`);
-    // Between the two, so that they are in different pages of the snapshot, and the second is not read ahead.
+    // Large values put the deleted key in a later page of the snapshot, so that it is not prefetched.
     for (const key of LARGE_KEYS) await put(key, "".padEnd(VALUE_BYTES, "."));
     await door.sleep(WRITE_MS);
     const written = createDeferred<void>();
@@ -96,13 +102,13 @@ export class Trials {
       void this.#compareBackup(member).then(compared.resolve, compared.reject);
     };
     await write({ kind: "delete", key: KEY, rangeEnd: "" });
-    // The last deletion before a compaction is not removed by it.
+    // A compaction keeps a tombstone at its own revision, so write one more revision.
     await put(LARGE_KEYS[0], "");
     const revision = member.state?.store.currentRevision ?? 0;
     const compacted = await this.#do(member, { kind: "compaction", revision });
     await door.sleep(WRITE_MS);
     written.resolve();
-    // Somebody else may have asked for a higher revision.
+    // The compaction fails if another client has already compacted at a higher revision.
     if (compacted?.kind === "done") await compared.promise;
     member.onBite = () => {};
   }
@@ -122,7 +128,7 @@ export class Trials {
     const restore = copy.beginRestore();
     for await (const chunk of backup.chunks) {
       await restore.load(chunk);
-      // As who takes it over a slow line.
+      // Simulate a receiver on a slow connection.
       if (chunk.length > VALUE_BYTES) await door.sleep(2 * WRITE_MS);
     }
     backup.close();
@@ -133,10 +139,10 @@ export class Trials {
     ) as [string[], string[]];
     if (told.join() === saved.join()) return;
     const differing = [
-      ...saved.filter((each) => !told.includes(each)).map((each) => `${each} more`),
-      ...told.filter((each) => !saved.includes(each)).map((each) => `${each} less`),
+      ...saved.filter((each) => !told.includes(each)).map((each) => `${each} unexpected`),
+      ...told.filter((each) => !saved.includes(each)).map((each) => `${each} missing`),
     ];
     const detail = `member ${member.id}: ${differing.join()}`;
-    tripwire.guard(() => tripwire.fail("a snapshot holds what its member has", detail));
+    tripwire.guard(() => tripwire.fail("a snapshot matches its member's state", detail));
   }
 }

@@ -1,13 +1,19 @@
+/**
+ * Tracks Raft logs as chains of hashes, so that two logs can be compared up to any index in constant time.
+ */
+
 import { crc32 } from "../../../src/lib/hash/crc32.ts";
 import type { Entry } from "../../../src/server/raft/index.ts";
 import { hashText } from "../random.ts";
 
-/** Entries before `index` and that one, as one number: equal hashes, equal logs up to there. */
+/**
+ * Returns the hash of a log up to and including `entry`, given the hash `before` of the preceding entries.
+ */
 export function prefixHash(before: number, entry: Entry): number {
   return crc32(entry.data, hashText(`${entry.term}:${entry.type}:`, before));
 }
 
-/** A member's log as the world has seen it grow: terms and prefix hashes behind a snapshot. */
+/** The observed log of a member: the term and prefix hash of each entry after the latest snapshot. */
 export class LogTrack {
   #baseIndex = 0;
   #baseHash = 0;
@@ -23,7 +29,7 @@ export class LogTrack {
     return this.#baseIndex;
   }
 
-  /** Undefined outside of what is there. */
+  /** Returns the prefix hash at `index`, or undefined if the index is outside the tracked range. */
   hashAt(index: number): number | undefined {
     if (index === this.#baseIndex) return this.#baseHash;
     return this.#hashes[index - this.#baseIndex - 1];
@@ -34,7 +40,7 @@ export class LogTrack {
     return this.#terms[index - this.#baseIndex - 1];
   }
 
-  /** Starts over behind a snapshot. */
+  /** Discards all entries and restarts the log after a snapshot. */
   reset(index: number, term: number, hash: number): void {
     this.#baseIndex = index;
     this.#baseTerm = term;
@@ -43,7 +49,10 @@ export class LogTrack {
     this.#hashes.length = 0;
   }
 
-  /** Adds entries in place of what was at their indexes and behind. False: they leave a gap. */
+  /**
+   * Appends entries, replacing any existing entries from their first index on. Returns false if they would
+   * leave a gap.
+   */
   append(entries: readonly Entry[]): boolean {
     for (const entry of entries) {
       if (entry.index <= this.#baseIndex) continue;

@@ -10,8 +10,10 @@ import { InvariantBroken, type Tripwire } from "./violation.ts";
 const ALL = "\0";
 
 /**
- * Reads each key, and all at once, just before another state takes the place of this one: whoever has asked is told of the
- * state that he asked, however late his read is.
+ * Checks reads that overlap a snapshot installation. Call it just before the store's state is replaced.
+ *
+ * It reads each key individually and all keys together. Every read must return the state at the time it was
+ * issued, however late it completes.
  */
 export function readBesideRestore(
   store: Store,
@@ -22,15 +24,16 @@ export function readBesideRestore(
   const read = (key: string, rangeEnd: string, expected: readonly KeyValueSeen[]): void => {
     const check = ({ kvs }: RangeResponse): void => {
       if (isDeepStrictEqual(kvs.map(keyValueSeen), expected)) return;
-      const detail = `${kvs.length} of ${expected.length} keys from ${JSON.stringify(key)} on at ${revision}`;
-      tripwire.guard(() => tripwire.fail("a read beside an installed snapshot is right", detail));
+      const detail = `read ${kvs.length} keys, expected ${expected.length}, starting at ${JSON.stringify(key)} at revision ${revision}`;
+      tripwire.guard(() => tripwire.fail("a read during a snapshot installation is correct", detail));
     };
     const failed = (error: Error): void => {
-      // A member whose disk fails ends, and says so itself.
+      // A member whose disk fails exits and reports the failure itself.
       if (error instanceof StorageFailure) return;
-      // One that takes many turns is refused when another state takes the place of what it reads: whoever asks may ask again.
+      // A read that spans several event-loop iterations is rejected when the state is replaced. The client
+      // can retry it.
       if (error instanceof RequestError && error.code === "leaderChanged") return;
-      const invariant = "a read beside an installed snapshot does not fail";
+      const invariant = "a read during a snapshot installation does not fail";
       tripwire.broken ??= new InvariantBroken(invariant, error.stack ?? error.message);
     };
     Promise.resolve(store.range(rangeRequest(key, rangeEnd, revision))).then(check, failed);

@@ -1,3 +1,8 @@
+/**
+ * Checks Raft's safety properties (figure 3 of the Raft paper) and the durability rules that they depend on.
+ * The simulator and the model checker share these checks.
+ */
+
 import {
   type Entry,
   type HardState,
@@ -8,14 +13,14 @@ import {
 import { LogTrack } from "./log-hash.ts";
 import { Tripwire } from "./violation.ts";
 
-/** The voters whose majority decides; `outgoing` is empty outside of a joint configuration. */
+/** The voters that form a quorum. `outgoing` is empty except in a joint configuration. */
 export interface Voters {
   readonly incoming: readonly bigint[];
   readonly outgoing: readonly bigint[];
 }
 
 interface MemberView {
-  /** What it was handed to write, and what is durable of it. */
+  /** The log as submitted for writing (`written`), and the part that is confirmed durable (`durable`). */
   readonly written: LogTrack;
   readonly durable: LogTrack;
   hardState: HardState;
@@ -24,30 +29,36 @@ interface MemberView {
   readonly beliefs: Beliefs;
 }
 
-/** What a member itself believes, asked for when it matters. */
+/** Callbacks that read a member's own view of the cluster on demand. */
 export interface Beliefs {
-  /** As it knows them, or knew them before the event under way. */
+  /** Returns the voter configurations that the member has now or had before the current event. */
   readonly voters: () => readonly Voters[];
-  /** The term it leads, or led before the event under way; undefined when it does not lead. */
+  /**
+   * Returns the term that the member leads, or led before the current event. Returns undefined if it is not
+   * the leader.
+   */
   readonly leaderTerm: () => number | undefined;
 }
 
 interface Golden {
   readonly term: number;
-  /** The term in which it was committed: a leader of one in between need not have it. */
+  /**
+   * The term in which the entry was committed. Leaders of terms between `term` and this one may lack the
+   * entry.
+   */
   readonly committedIn: number;
   readonly hash: number;
 }
 
 /**
- * What raft promises, held against everything that a world sees of its members (invariants-and-simulation 1.2): who
- * leads, what is written, durable, committed and applied, and what is said. Every method throws InvariantBroken.
+ * Observes the elections, writes, commits, applied entries and messages of all members, and throws
+ * `InvariantViolation` as soon as one of them violates an invariant.
  */
 export class RaftInvariants {
   readonly #members = new Map<bigint, MemberView>();
   readonly #leaders = new Map<number, bigint>();
   readonly #grants = new Map<string, bigint>();
-  /** By index and term: the hash of the log up to there. */
+  /** Prefix hash of the log, keyed by index and term. */
   readonly #prefixes = new Map<string, number>();
   readonly #committed: (Golden | undefined)[] = [];
   readonly #answers = new Map<number, number>();
@@ -55,13 +66,16 @@ export class RaftInvariants {
   readonly #tripwire: Tripwire;
   #committedMax = 0;
 
-  /** The first entries of a new cluster are the same on all members, and committed before anybody writes them. */
+  /**
+   * @param bootstrapEntries - Number of initial entries that are identical on all members and count as
+   *   committed before they are written.
+   */
   constructor(bootstrapEntries: number, tripwire = new Tripwire()) {
     this.#tripwire = tripwire;
     this.#bootstrapEntries = bootstrapEntries;
   }
 
-  /** All members begin behind this snapshot, and not with the entries of a new cluster. */
+  /** Declares that all members start from this snapshot instead of from bootstrap entries. */
   begins({ index, term }: SnapshotMetadata): void {
     this.#committed[index] = { term, committedIn: term, hash: 0 };
     this.#committedMax = index;
@@ -76,13 +90,15 @@ export class RaftInvariants {
   }
 
   /**
-   * A member starts, with this on its disk. A majority of the voters that it believes in must have on disk what it is
-   * the first to commit.
+   * Records that a member started with the given disk content, and checks that it lost nothing durable. From
+   * now on, an entry that it commits first must be durable on a majority of the voters in `beliefs`.
    */
   started(
     id: bigint,
     found: { hardState: HardState; entries: readonly Entry[]; snapshot: SnapshotMetadata | undefined },
-    /** Up to where its state has applied the log: that of the snapshot, or beyond where the state is on disk. */
+    /**
+     * The last index applied to the state. This is the snapshot's index, or a later one with the disk engine.
+     */
     appliedIndex: number,
     beliefs: Beliefs,
   ): void {
@@ -105,15 +121,19 @@ export class RaftInvariants {
     if (before !== undefined) this.#checkKept(id, before, view);
   }
 
-  /** The member's directory is gone, or an older one is in its place: what it said before binds nobody who asks it now. */
+  /**
+   * Records that the member's data directory was lost or replaced by an older copy. Its earlier votes and
+   * writes no longer bind it.
+   */
   forgotten(id: bigint): void {
     this.#members.delete(id);
     for (const key of this.#grants.keys()) if (key.startsWith(`${id} `)) this.#grants.delete(key);
   }
 
   /**
-   * Whether the other voters have all that is committed, and all that this one may have acknowledged, on a majority without it, and
-   * are past its last vote.
+   * Returns whether the member can safely lose its data. This requires that a majority without it holds all
+   * committed entries and all entries that it may have acknowledged, and that the other voters have reached
+   * its term.
    */
   canDoWithout(id: bigint, voters: readonly bigint[]): boolean {
     const golden = this.#committed[this.#committedMax];
@@ -128,7 +148,7 @@ export class RaftInvariants {
     return isPast && isOwnKept && isKept(this.#committedMax, golden.hash);
   }
 
-  /** What was durable before a crash is there after it. */
+  /** Checks that everything that was durable before a crash is still present after it. */
   #checkKept(id: bigint, before: MemberView, after: MemberView): void {
     if (after.hardState.term < before.hardState.term) {
       this.#fail(
@@ -147,7 +167,7 @@ export class RaftInvariants {
     const last = before.durable.lastIndex;
     const first = Math.max(after.durable.baseIndex, before.durable.baseIndex);
     if (after.durable.lastIndex < last && after.written.lastIndex < last) {
-      // A later write that was not answered yet may have cut the tail that was durable.
+      // An unconfirmed later write may have truncated the durable tail.
       const cut =
         before.written.lastIndex < last || before.written.hashAt(last) !== before.durable.hashAt(last);
       if (!cut)
@@ -159,11 +179,11 @@ export class RaftInvariants {
     for (let index = first; index <= Math.min(last, after.durable.lastIndex); index++) {
       if (after.durable.hashAt(index) === before.durable.hashAt(index)) continue;
       if (before.written.hashAt(index) === after.durable.hashAt(index)) break;
-      this.#fail("durability", `member ${id} had another entry ${index} durable than it found`);
+      this.#fail("durability", `member ${id} recovered an entry ${index} that differs from the durable one`);
     }
   }
 
-  /** A batch went to the log; `durable` is to be called when that says so. */
+  /** Records that a batch was submitted to the log. Call `durable()` when the log confirms the write. */
   writes(id: bigint, batch: { hardState: HardState | undefined; entries: readonly Entry[] }): void {
     const view = this.#view(id);
     this.#grow(id, view.written, batch.entries);
@@ -196,19 +216,19 @@ export class RaftInvariants {
     view.hardState = hardState;
   }
 
-  /** A snapshot from the leader went to the disk; what is written from now on comes behind it. */
+  /** Records that a snapshot from the leader is being written. Subsequent entries follow the snapshot. */
   installs(id: bigint, snapshot: SnapshotMetadata): void {
     this.#install(id, this.#view(id).written, snapshot);
   }
 
-  /** Its state took the place of the log. */
+  /** Records that the snapshot is durable and has replaced the member's log and state. */
   installed(id: bigint, snapshot: SnapshotMetadata): void {
     const view = this.#view(id);
     this.#install(id, view.durable, snapshot);
     view.applied = Math.max(view.applied, snapshot.index);
   }
 
-  /** To be called with every message that leaves a member. */
+  /** Checks an outgoing message. Call this for every message that a member sends. */
   sent(id: bigint, message: Message): void {
     const view = this.#view(id);
     switch (message.type) {
@@ -225,7 +245,10 @@ export class RaftInvariants {
     }
   }
 
-  /** A member is leader of a term: one that forgot its vote could lead it again, with other entries. */
+  /**
+   * Records that a member leads a term. Its own vote must be durable, or it could lead the same term again
+   * with different entries.
+   */
   leads(id: bigint, term: number): void {
     const { hardState } = this.#view(id);
     if (hardState.term < term || (hardState.term === term && hardState.vote !== id)) {
@@ -239,17 +262,14 @@ export class RaftInvariants {
     this.#checkCompleteness(id, term);
   }
 
-  /** Everything committed in an earlier term is in the log of a leader. */
+  /** Checks leader completeness: a leader's log contains every entry committed in an earlier term. */
   #checkCompleteness(id: bigint, term: number): void {
     const { written } = this.#view(id);
     for (let index = this.#committedMax; index > written.baseIndex; index--) {
       const golden = this.#committed[index];
       if (golden === undefined || golden.committedIn >= term) continue;
       if (written.hashAt(index) === golden.hash) return;
-      this.#fail(
-        "leader completeness",
-        `leader ${id} of term ${term} has not entry ${index}, which is committed`,
-      );
+      this.#fail("leader completeness", `leader ${id} of term ${term} lacks committed entry ${index}`);
     }
   }
 
@@ -268,8 +288,11 @@ export class RaftInvariants {
   }
 
   /**
-   * A member that wakes up may take entries, and in the same turn a later leader's in their place: its answer to the old
-   * leader waits for the write that holds the new ones alone. It commits nothing, for a quorum has gone on without it.
+   * Checks that acknowledged entries are durable, unless the member has durably moved to a later term.
+   *
+   * A member that resumes from a pause may accept entries and overwrite them with a later leader's in the
+   * same event-loop iteration. Its response to the old leader then follows a write that holds only the new
+   * entries. That response commits nothing, because a quorum has already moved to the later term.
    */
   #acknowledged(id: bigint, view: MemberView, { index, to, term }: Message): void {
     if (view.durable.lastIndex < index && view.hardState.term <= term) {
@@ -281,12 +304,12 @@ export class RaftInvariants {
     if (view.hardState.term < term) {
       this.#fail(
         "acknowledged is durable",
-        `member ${id} answers in term ${term}, durable is ${view.hardState.term}`,
+        `member ${id} responds in term ${term}, but its durable term is ${view.hardState.term}`,
       );
     }
   }
 
-  /** The commit index of a member, after each event: it only grows. */
+  /** Checks that a member's commit index never decreases. Call this after each event. */
   knowsCommit(id: bigint, commit: number): void {
     const view = this.#view(id);
     if (commit < view.commit)
@@ -295,14 +318,16 @@ export class RaftInvariants {
   }
 
   /**
-   * What a leader counts as committed, after each event. On other members an entry is looked at when it is applied:
-   * their commit index may move before the entries are written.
+   * Checks the entries that a leader has newly committed. Call this after each event. On followers, entries
+   * are checked when they are applied, because a follower's commit index may advance before the entries are
+   * written.
    */
   leaderCommits(id: bigint, commit: number): void {
     const { written, beliefs } = this.#view(id);
     const last = Math.min(commit, written.lastIndex);
     const term = beliefs.leaderTerm();
-    // Raft section 5.4.2: entries of earlier terms are committed by one of the leader's own behind them.
+    // Raft section 5.4.2: entries from earlier terms are committed only through a later entry from the
+    // leader's own term.
     if (last > this.#committedMax && written.termAt(last) !== term) {
       const detail = `leader ${id} of term ${term} commits up to ${last}, of term ${written.termAt(last)}`;
       this.#fail("only own terms are counted", detail);
@@ -312,7 +337,7 @@ export class RaftInvariants {
     }
   }
 
-  /** Nobody knew it before: now a majority must have it on disk. */
+  /** Records the first commit of an entry, and checks that the entry is durable on a majority. */
   #commitFirst(id: bigint, index: number, golden: Omit<Golden, "committedIn">): void {
     const committedIn = this.#view(id).beliefs.leaderTerm() ?? golden.term;
     this.#committed[index] = { ...golden, committedIn };
@@ -338,7 +363,10 @@ export class RaftInvariants {
     return durable !== undefined && (durable.baseIndex > index || durable.hashAt(index) === hash);
   }
 
-  /** A member applied one entry of its log. `answer`: a hash of what came out of it, the same on all. */
+  /**
+   * Records that a member applied an entry. `result` is a hash of the apply result, which must be the same on
+   * all members.
+   */
   applies(id: bigint, index: number, answer: number): void {
     const view = this.#view(id);
     if (index !== view.applied + 1) {
@@ -348,11 +376,14 @@ export class RaftInvariants {
     const golden = this.#committed[index];
     const hash = view.durable.hashAt(index);
     if (hash === undefined)
-      this.#fail("applied is durable", `member ${id} applies entry ${index} before it is`);
+      this.#fail("applied is durable", `member ${id} applies entry ${index} before it is durable`);
     if (golden !== undefined && golden.hash !== hash) {
-      this.#fail("state machine safety", `member ${id} applies another entry ${index} than was committed`);
+      this.#fail(
+        "state machine safety",
+        `member ${id} applies an entry ${index} that differs from the committed one`,
+      );
     }
-    // A leader may apply in the same turn in which it commits.
+    // A leader may commit and apply an entry in the same event-loop iteration.
     if (golden === undefined) {
       if (index > this.#bootstrapEntries && view.beliefs.leaderTerm() === undefined) {
         this.#fail("leaders commit", `member ${id} applies entry ${index}, which no leader has committed`);
@@ -362,18 +393,18 @@ export class RaftInvariants {
     const known = this.#answers.get(index);
     if (known === undefined) this.#answers.set(index, answer);
     else if (known !== answer)
-      this.#fail("equal answers", `entry ${index} had another answer on member ${id}`);
+      this.#fail("equal apply results", `entry ${index} had a different result on member ${id}`);
   }
 
   #install(id: bigint, track: LogTrack, { index, term }: SnapshotMetadata): void {
     const golden = this.#committed[index];
     if (golden === undefined || golden.term !== term) {
       this.#fail(
-        "snapshots hold what is committed",
-        `member ${id} has one of entry ${index} in term ${term}`,
+        "snapshots contain only committed entries",
+        `member ${id} has a snapshot at entry ${index} of term ${term}`,
       );
     }
-    // A snapshot of what the log holds already takes nothing away.
+    // Keep the log if it already contains the snapshot's last entry.
     if (track.hashAt(index) !== golden.hash) track.reset(index, term, golden.hash);
   }
 
@@ -390,13 +421,16 @@ export class RaftInvariants {
       const known = this.#prefixes.get(key);
       if (known === undefined) this.#prefixes.set(key, hash);
       else if (known !== hash)
-        this.#fail("log matching", `entry ${index} of term ${term} on member ${id} is another`);
+        this.#fail(
+          "log matching",
+          `the log of member ${id} up to entry ${index} of term ${term} differs from an earlier log with that entry`,
+        );
     }
   }
 
   #view(id: bigint): MemberView {
     const view = this.#members.get(id);
-    if (view === undefined) throw new Error(`the world does not know member ${id}`);
+    if (view === undefined) throw new Error(`member ${id} was never started in this simulation`);
     return view;
   }
 

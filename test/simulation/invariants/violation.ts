@@ -1,6 +1,8 @@
-/** Something that must never be, with all there is to say of it. */
+/** Reporting of invariant violations. */
+
+/** The error thrown when an invariant is violated. Its message has the invariant's name and the details. */
 export class InvariantBroken extends Error {
-  override readonly name = "InvariantBroken";
+  override readonly name = "InvariantViolation";
   readonly invariant: string;
 
   constructor(invariant: string, detail: string) {
@@ -9,7 +11,7 @@ export class InvariantBroken extends Error {
   }
 }
 
-/** Holds the first thing that broke: what is thrown within a member may be caught by it. */
+/** Remembers the first violation, because the member under test may catch the thrown error. */
 export class Tripwire {
   broken: InvariantBroken | undefined;
 
@@ -19,7 +21,10 @@ export class Tripwire {
     throw error;
   }
 
-  /** Runs a check in the middle of a member's work, which goes on: the world looks here after the event. */
+  /**
+   * Runs a check without interrupting the member's work. The simulation picks up any violation after the
+   * current event.
+   */
   guard(check: () => void): void {
     try {
       check();
