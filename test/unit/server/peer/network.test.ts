@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import type { PeerNetwork } from "../../../../src/server/node/index.ts";
 import { describePeerNetwork } from "../../../contract/peer-network-suite.ts";
-import { PeerWorld, type TestMember, until } from "./peer-fixture.ts";
+import { PeerFixture, type TestMember, until } from "./peer-fixture.ts";
 
-describePeerNetwork("The network over sockets", async () => {
-  const world = new PeerWorld();
+describePeerNetwork("The socket-based peer network", async () => {
+  const world = new PeerFixture();
   const members = new Map<bigint, TestMember>();
   return {
     async create(id): Promise<PeerNetwork> {
@@ -26,20 +26,21 @@ describePeerNetwork("The network over sockets", async () => {
     markRemoved(by, id) {
       members.get(by)?.removedIds.add(id);
     },
-    // What the system keeps for a connection on this computer, both ends together.
+    // Upper bound on the data that the kernel buffers for a loopback connection, at both ends together.
     snapshotBytesAheadMax: 16_777_216,
     close: () => world.close(),
   };
 });
 
-describe("A member that listens for others", () => {
-  const world = new PeerWorld();
+describe("createPeerNetwork", () => {
+  const world = new PeerFixture();
   after(() => world.close());
 
-  it("warns once where whoever reaches it can speak for a member", async () => {
+  it("warns once if it listens on a non-loopback address without authentication", async () => {
     const warned = async (host: string): Promise<number> => {
       const { log } = await world.member(1n, { listen: [{ host, port: 0, isTls: false }] });
-      return log.lines.filter(({ message }) => message.startsWith("whoever reaches the peer port")).length;
+      return log.lines.filter(({ message }) => message.startsWith("the peer port is not authenticated"))
+        .length;
     };
     assert.deepEqual([await warned("127.0.0.1"), await warned("0.0.0.0")], [0, 1]);
   });

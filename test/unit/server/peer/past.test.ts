@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { unknownIdentityInfo } from "../../../../src/server/node/index.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
-import { introduce, isConnected, message, PeerWorld, type TestMember, until } from "./peer-fixture.ts";
+import { isConnected, message, PeerFixture, startWithPeers, type TestMember, until } from "./peer-fixture.ts";
 
-const past = (
+const identityWith = (
   clusterFingerprint: string,
   started: readonly bigint[] = [],
   fingerprintOnDisk: string | undefined = clusterFingerprint,
@@ -13,13 +13,13 @@ const past = (
   hasStarted: (peer: bigint) => started.includes(peer),
 });
 
-const atBeginning = { ...past(""), fingerprintOnDisk: undefined };
+const withoutData = { ...identityWith(""), fingerprintOnDisk: undefined };
 
 const hasSeenOtherCluster = ({ log }: TestMember): boolean =>
   log.lines.some(({ fields }) => /the data of another cluster/.test(String(fields["reason"])));
 
-describe("What members tell each other of the past", () => {
-  const world = new PeerWorld();
+describe("Identity checks in the peer handshake", () => {
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
   async function two(): Promise<[TestMember, TestMember]> {
@@ -27,16 +27,16 @@ describe("What members tell each other of the past", () => {
   }
 
   for (const dialling of [1, 2]) {
-    it(`ends a member that has lost its data before it hears or says anything (member ${dialling} dials)`, async () => {
+    it(`stops a member that has lost its data before any message is exchanged (member ${dialling} dials)`, async () => {
       const [stale, empty] = await two();
-      stale.past = past("x", [1n, 2n]);
-      empty.past = atBeginning;
+      stale.identityInfo = identityWith("x", [1n, 2n]);
+      empty.identityInfo = withoutData;
       const [first, second] = dialling === 1 ? [stale, empty] : [empty, stale];
-      // Who does not know the other's address only listens.
+      // This member has no URL for the other, so it only accepts connections.
       second.network.setPeers([{ id: first.id, peerUrls: [] }]);
       second.network.start(second.handler);
-      introduce(first, [stale, empty]);
-      await until(() => empty.handler.stops.length > 0, "told");
+      startWithPeers(first, [stale, empty]);
+      await until(() => empty.handler.stops.length > 0, "the mismatch is reported");
       stale.network.send([message(messageType.vote, 1n, 2n, { term: 9 })]);
       empty.network.send([message(messageType.vote, 2n, 1n, { term: 9 })]);
       await delay(50);
@@ -45,37 +45,37 @@ describe("What members tell each other of the past", () => {
     });
   }
 
-  it("keeps a restored member apart from who has served with it, and leaves it to most of them to end it", async () => {
+  it("rejects a pre-restore peer's connection to a restored member, without stopping the restored member", async () => {
     const members = await two();
-    members[0].past = past("x", [1n, 2n]);
-    members[1].past = { ...atBeginning, isRestored: true };
-    for (const member of members) introduce(member, members);
-    await until(() => hasSeenOtherCluster(members[1]), "told");
+    members[0].identityInfo = identityWith("x", [1n, 2n]);
+    members[1].identityInfo = { ...withoutData, isRestored: true };
+    for (const member of members) startWithPeers(member, members);
+    await until(() => hasSeenOtherCluster(members[1]), "the mismatch is reported");
     assert.equal(members[1].handler.stops.length, 0);
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("keeps a member apart that has served with the other in another cluster, though nobody knows its first command to be committed", async () => {
+  it("rejects a member that has served with another fingerprint, even if its first command is not known to be committed", async () => {
     const members = await two();
-    members[0].past = past("x", [1n, 2n]);
-    members[1].past = past("", [], "y");
-    for (const member of members) introduce(member, members);
-    await until(() => hasSeenOtherCluster(members[1]), "told");
+    members[0].identityInfo = identityWith("x", [1n, 2n]);
+    members[1].identityInfo = identityWith("", [], "y");
+    for (const member of members) startWithPeers(member, members);
+    await until(() => hasSeenOtherCluster(members[1]), "the mismatch is reported");
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("lets a member come whose first command is not the one that stayed: it has not served yet", async () => {
+  it("admits a member that has not served yet, even if its uncommitted first command has another fingerprint", async () => {
     const members = await two();
-    members[0].past = past("x", [1n]);
-    members[1].past = past("", [], "y");
-    for (const member of members) introduce(member, members);
+    members[0].identityInfo = identityWith("x", [1n]);
+    members[1].identityInfo = identityWith("", [], "y");
+    for (const member of members) startWithPeers(member, members);
     await until(() => isConnected(members[0], 2n) && isConnected(members[1], 1n), "connected");
   });
 
-  it("ends nobody who is beyond the beginning, whatever a peer says", async () => {
+  it("stops neither member if both have served and still have their data", async () => {
     const members = await two();
-    for (const member of members) member.past = past("x", [1n, 2n]);
-    for (const member of members) introduce(member, members);
+    for (const member of members) member.identityInfo = identityWith("x", [1n, 2n]);
+    for (const member of members) startWithPeers(member, members);
     await until(() => isConnected(members[0], 2n) && isConnected(members[1], 1n), "connected");
     assert.deepEqual(
       members.map(({ handler }) => handler.stops.length),
@@ -83,12 +83,12 @@ describe("What members tell each other of the past", () => {
     );
   });
 
-  it("keeps members apart that are of two clusters with the same ids, and names the other in both logs", async () => {
+  it("rejects connections between clusters with the same ids but different fingerprints, and logs the peer on both sides", async () => {
     const members = await two();
-    members[0].past = past("x");
-    members[1].past = past("y");
-    for (const member of members) introduce(member, members);
-    await until(() => members.every(hasSeenOtherCluster), "told");
+    members[0].identityInfo = identityWith("x");
+    members[1].identityInfo = identityWith("y");
+    for (const member of members) startWithPeers(member, members);
+    await until(() => members.every(hasSeenOtherCluster), "the mismatch is reported");
     await delay(50);
     assert.ok(!isConnected(members[0], 2n) && !isConnected(members[1], 1n));
     for (const { log, id } of members) {
@@ -101,22 +101,22 @@ describe("What members tell each other of the past", () => {
     }
   });
 
-  it("stops a member for a majority with another fingerprint only at the URLs of the membership", async () => {
+  it("stops a member only if a majority responds with another fingerprint at the URLs in the membership", async () => {
     const self = await world.member(1n);
     const others = [await world.member(2n), await world.member(3n)];
     self.members.push(...others.flatMap(({ members }) => members));
-    for (const other of others) introduce(other, [{ ...self, url: "http://127.0.0.1:1" }]);
-    introduce(self, others);
+    for (const other of others) startWithPeers(other, [{ ...self, url: "http://127.0.0.1:1" }]);
+    startWithPeers(self, others);
     await until(() => isConnected(self, 2n) && isConnected(self, 3n), "connected");
-    // The membership moves both peers, and a new cluster takes over their addresses.
+    // The membership assigns both peers new URLs, and a new cluster takes over their old addresses.
     self.network.setPeers(others.map(({ id }) => ({ id, peerUrls: ["http://127.0.0.1:1"] })));
-    self.past = { ...past("x"), isReplayed: true };
+    self.identityInfo = { ...identityWith("x"), isReplayed: true };
     for (const { id, network } of others) {
       await network.close();
       const listen = [{ host: "127.0.0.1", port: network.ports[0] ?? 0, isTls: false }];
       const successor = await world.member(id, { listen });
-      successor.past = past("y");
-      introduce(successor, []);
+      successor.identityInfo = identityWith("y");
+      startWithPeers(successor, []);
       await until(() => hasSeenOtherCluster(successor), "dialled at the former address");
     }
     await delay(50);
@@ -125,10 +125,10 @@ describe("What members tell each other of the past", () => {
     await until(() => self.handler.stops[0]?.kind === "otherCluster", "stopped");
   });
 
-  it("does not hold members apart where one has no mark, as after an upgrade", async () => {
+  it("connects members if one has no fingerprint, as after an upgrade", async () => {
     const members = await two();
-    members[0].past = past("x");
-    for (const member of members) introduce(member, members);
+    members[0].identityInfo = identityWith("x");
+    for (const member of members) startWithPeers(member, members);
     await until(() => isConnected(members[0], 2n) && isConnected(members[1], 1n), "connected");
   });
 });

@@ -1,3 +1,8 @@
+/**
+ * Fixtures for the peer transport tests: members on loopback sockets, recording stubs, and helpers for raw
+ * connections.
+ */
+
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
@@ -28,7 +33,7 @@ import type { StateSnapshot } from "../../../../src/server/state/index.ts";
 
 export const CLUSTER_ID = 0xfeed_0000_0000_0001n;
 
-/** Short times, so that tests of what is late are not. */
+/** Short timeouts that keep the tests of timeouts and retries fast. */
 export const quickLimits = {
   linkHeartbeatMs: 60,
   redialMsMin: 5,
@@ -67,7 +72,7 @@ export function snapshotMessage(from: bigint, to: bigint, index = 7, term = 3): 
   return message(messageType.snap, from, to, { term, snapshot: { metadata, data: Buffer.alloc(0) } });
 }
 
-/** A state of these chunks, and how often it was closed. */
+/** Returns a state snapshot with the given chunks that counts how often it is closed. */
 export function stateOf(chunks: StateSnapshot["chunks"]): StateSnapshot & { readonly closes: () => number } {
   let closes = 0;
   return {
@@ -79,7 +84,7 @@ export function stateOf(chunks: StateSnapshot["chunks"]): StateSnapshot & { read
   };
 }
 
-/** Remembers what a network told. */
+/** A PeerHandler that records every event from the network. */
 export class RecordingHandler implements PeerHandler {
   readonly messages: Message[] = [];
   readonly unreachables: bigint[] = [];
@@ -87,7 +92,7 @@ export class RecordingHandler implements PeerHandler {
   readonly snapshotsSent: { peer: bigint; succeeded: boolean }[] = [];
   readonly snapshots: { message: Message; chunks: Buffer[] }[] = [];
   readonly stops: StopReason[] = [];
-  /** What the two methods that answer do; tests put theirs in place. */
+  /** The behaviour of `receiveSnapshot`. Tests can replace it, and likewise `onCall` for `handleCall`. */
   onSnapshot: PeerHandler["receiveSnapshot"] = async (received, chunks) => {
     const all: Buffer[] = [];
     for await (const chunk of chunks) all.push(Buffer.from(chunk));
@@ -143,7 +148,7 @@ export class RecordingLog implements Logger {
   }
 }
 
-/** Counts by name: "sendFailed 2" and so on. */
+/** A PeerObserver that counts events by name and peer, under keys such as "sendFailed 2". */
 export class RecordingObserver implements PeerObserver {
   readonly counts = new Map<string, number>();
   knownPeers: readonly bigint[] = [];
@@ -179,18 +184,18 @@ export interface TestMember {
   readonly log: RecordingLog;
   readonly observer: RecordingObserver;
   readonly url: string;
-  /** Whom this member names when it is asked for the members. */
+  /** The membership that this member reports. */
   readonly members: Member[];
-  /** Ids that this member holds for removed. */
+  /** Ids that this member considers removed from the cluster. */
   readonly removedIds: Set<bigint>;
-  /** What its log says that all members know. */
+  /** The cluster version that this member reports. */
   clusterVersion: number;
-  past: IdentityInfo;
+  identityInfo: IdentityInfo;
   hasLeaderContact: boolean;
 }
 
-/** Members over real sockets on this computer; `close` ends them all. */
-export class PeerWorld {
+/** Creates test members that listen on real loopback sockets. `close` shuts them all down. */
+export class PeerFixture {
   readonly #open: SocketPeerNetwork[] = [];
 
   async member(id: bigint, options: Partial<PeerNetworkOptions> = {}): Promise<TestMember> {
@@ -198,7 +203,7 @@ export class PeerWorld {
     const observer = new RecordingObserver();
     const removedIds = new Set<bigint>();
     const members: Member[] = [];
-    const member = { clusterVersion: 0, past: unknownIdentityInfo, hasLeaderContact: true };
+    const member = { clusterVersion: 0, identityInfo: unknownIdentityInfo, hasLeaderContact: true };
     const network = await createPeerNetwork({
       identity: { memberId: id, clusterId: CLUSTER_ID },
       listen: [{ host: "127.0.0.1", port: 0, isTls: false }],
@@ -214,7 +219,7 @@ export class PeerWorld {
         members: () => members,
         isRemoved: (each) => removedIds.has(each),
         clusterVersion: member.clusterVersion,
-        identityInfo: member.past,
+        identityInfo: member.identityInfo,
         isHealthy: true,
         hasLeaderContact: member.hasLeaderContact,
       }),
@@ -238,11 +243,11 @@ export class PeerWorld {
     });
   }
 
-  /** Members 1..count, which know each other and are connected. */
+  /** Creates members 1 to `count` and waits until they are all connected to each other. */
   async cluster(count: number, options: Partial<PeerNetworkOptions> = {}): Promise<TestMember[]> {
     const members: TestMember[] = [];
     for (let id = 1; id <= count; id++) members.push(await this.member(BigInt(id), options));
-    for (const member of members) introduce(member, members);
+    for (const member of members) startWithPeers(member, members);
     for (const member of members) {
       await until(() => members.every(({ id }) => id === member.id || isConnected(member, id)), "connected");
     }
@@ -254,8 +259,8 @@ export class PeerWorld {
   }
 }
 
-/** Tells `member` of the others and starts it. */
-export function introduce(member: TestMember, others: readonly TestMember[]): void {
+/** Sets `others` as the peers of `member` and starts its network. */
+export function startWithPeers(member: TestMember, others: readonly TestMember[]): void {
   member.network.setPeers(peersOf(others, member.id));
   member.network.start(member.handler);
 }
@@ -268,16 +273,19 @@ export function isConnected(member: TestMember, peer: bigint): boolean {
   return member.network.connectedSinceMs(peer) !== undefined;
 }
 
-/** Waits until `isMet`, and fails with `what` when that takes more than a few seconds. */
+/** Polls until `isMet` returns true. On timeout, throws an error that names the awaited condition, `what`. */
 export async function until(isMet: () => boolean, what: string, timeoutMs = 5_000): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   while (!isMet()) {
-    if (performance.now() > endMs) throw new Error(`not within ${timeoutMs} ms: ${what}`);
+    if (performance.now() > endMs) throw new Error(`timed out after ${timeoutMs} ms waiting for: ${what}`);
     await delay(5);
   }
 }
 
-/** A connection below HTTP, for what no member of ours would send. `received` grows as bytes come. */
+/**
+ * A raw TCP connection, for sending data that a real member would not send. `received` accumulates the
+ * incoming bytes.
+ */
 export interface RawConnection {
   readonly socket: Socket;
   received: Buffer;
@@ -298,7 +306,10 @@ export async function rawConnection(url: string): Promise<RawConnection> {
   return connection;
 }
 
-/** The headers of a request from member `from` to `to`, as a stranger may set them. */
+/**
+ * Returns handshake headers for a request from member `from` to member `to`. `others` adds or overrides
+ * headers.
+ */
 export function memberHeaders(
   from: bigint,
   to: bigint,
@@ -326,13 +337,13 @@ export function streamRequest(
   return `GET /raft/stream HTTP/1.1\r\n${memberHeaders(from, to, { ...upgrade, ...others })}\r\n`;
 }
 
-/** The response with which member `from` accepts a stream of member `to`. */
+/** Returns the HTTP response with which member `from` accepts a stream from member `to`. */
 export function streamAcceptance(from: bigint, to: bigint): string {
   const upgrade = { Connection: "Upgrade", Upgrade: "metastore-raft" };
   return `HTTP/1.1 101 Switching Protocols\r\n${memberHeaders(from, to, upgrade)}\r\n`;
 }
 
-/** A stream into `member` that says it comes from `from`, accepted. */
+/** Opens a raw stream to `member` that claims to be from member `from`, and waits until it is accepted. */
 export async function rawStream(
   member: TestMember,
   from: bigint,
@@ -340,7 +351,7 @@ export async function rawStream(
 ): Promise<RawConnection> {
   const connection = await rawConnection(member.url);
   connection.socket.write(streamRequest(from, member.id, { "X-Raft-Stream": channel }));
-  await until(() => connection.received.includes("\r\n\r\n"), "an answer to the upgrade");
+  await until(() => connection.received.includes("\r\n\r\n"), "a response to the upgrade");
   if (!connection.received.toString("latin1").startsWith("HTTP/1.1 101 ")) {
     throw new Error(connection.received.toString("latin1"));
   }
@@ -348,11 +359,14 @@ export async function rawStream(
   return connection;
 }
 
-/** Sends a request as it stands; the whole answer, once the connection is closed or nothing more comes. */
+/**
+ * Sends a raw HTTP request and returns the text received until shortly after the response headers or the end
+ * of the connection.
+ */
 export async function rawRequest(url: string, request: string): Promise<string> {
   const connection = await rawConnection(url);
   connection.socket.write(request);
-  await until(() => connection.isClosed || connection.received.includes("\r\n\r\n"), "an answer");
+  await until(() => connection.isClosed || connection.received.includes("\r\n\r\n"), "a response");
   await delay(30);
   connection.socket.destroy();
   return connection.received.toString("latin1");

@@ -6,7 +6,7 @@ import { decodeMembers } from "../../../../src/server/peer/admission/members-jso
 import {
   CLUSTER_ID,
   memberHeaders,
-  PeerWorld,
+  PeerFixture,
   rawConnection,
   rawRequest,
   rawStream,
@@ -15,8 +15,8 @@ import {
   until,
 } from "./peer-fixture.ts";
 
-describe("The listener for peers", () => {
-  const world = new PeerWorld();
+describe("PeerServer", () => {
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
   async function started(limits: Record<string, number> = {}): Promise<TestMember> {
@@ -27,9 +27,9 @@ describe("The listener for peers", () => {
   }
 
   const get = (path: string, headers = ""): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n${headers}\r\n`;
-  const statusOf = (answer: string): number => Number(/^HTTP\/1\.1 (\d{3}) /.exec(answer)?.[1]);
+  const statusOf = (reply: string): number => Number(/^HTTP\/1\.1 (\d{3}) /.exec(reply)?.[1]);
 
-  it("answers /version, /members and /health before the network is started", async () => {
+  it("serves /version, /members and /health before the network is started", async () => {
     const { url } = await world.member(0x8e9e05c52164694dn);
     const version = await fetch(`${url}/version`);
     assert.equal(version.headers.get("content-type"), "application/json");
@@ -59,7 +59,7 @@ describe("The listener for peers", () => {
     (await rawStream(member, 2n)).socket.destroy();
   });
 
-  it("says so with 503 when the member is not healthy", async () => {
+  it("responds to /health with 503 if the member is unhealthy", async () => {
     const { url } = await world.member(1n, {
       status: () => ({
         ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
@@ -71,16 +71,16 @@ describe("The listener for peers", () => {
     assert.match(await health.text(), /"health":"false"/);
   });
 
-  it("has room for another while strangers take all of it, and closes no member's connection for that", async () => {
+  it("accepts a new connection at the limit without closing a member's stream", async () => {
     const member = await started({ connectionsMax: 4 });
     const stream = await rawStream(member, 2n);
-    const strangers = await Promise.all(Array.from({ length: 10 }, () => rawConnection(member.url)));
+    const idleClients = await Promise.all(Array.from({ length: 10 }, () => rawConnection(member.url)));
     assert.equal((await fetch(`${member.url}/version`)).status, 200);
     assert.equal(stream.isClosed, false);
-    for (const { socket } of [stream, ...strangers]) socket.destroy();
+    for (const { socket } of [stream, ...idleClients]) socket.destroy();
   });
 
-  it("answers other paths with 404 and other methods with 405", async () => {
+  it("responds with 404 to unknown paths and 405 to unsupported methods", async () => {
     const { url } = await started();
     for (const path of ["/", "/raft", "/members/", "/v3/kv/put", "/raft/stream/x", "/..%2f"]) {
       assert.equal((await fetch(`${url}${path}`)).status, 404, path);
@@ -95,23 +95,23 @@ describe("The listener for peers", () => {
     assert.equal(await head.text(), "");
   });
 
-  it("passes over offers of other protocols", async () => {
+  it("ignores upgrades to other protocols", async () => {
     const { url } = await started();
     const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n";
-    const answer = await rawRequest(url, get("/version", offer));
-    assert.equal(statusOf(answer), 200);
-    assert.match(answer, /"etcdserver":"3\.7\.0"/);
+    const reply = await rawRequest(url, get("/version", offer));
+    assert.equal(statusOf(reply), 200);
+    assert.match(reply, /"etcdserver":"3\.7\.0"/);
     assert.equal(
       statusOf(await rawRequest(url, get("/raft/stream", "Connection: Upgrade\r\nUpgrade: websocket\r\n"))),
       426,
     );
   });
 
-  it("lets peers of its cluster in, and nobody else", async () => {
+  it("admits streams from cluster members, and rejects other requests with the right status", async () => {
     const member = await started();
     const { url } = member;
     member.removedIds.add(7n);
-    const answers: [string, number][] = [
+    const cases: [string, number][] = [
       [streamRequest(2n, 1n), 101],
       [streamRequest(2n, 1n, { "X-Raft-Stream": "bulk" }), 101],
       [streamRequest(2n, 1n, { "X-Raft-Stream": "other" }), 426],
@@ -122,32 +122,32 @@ describe("The listener for peers", () => {
       [streamRequest(3n, 1n), 404],
       [streamRequest(2n, 1n, { "X-Server-From": "zz" }), 400],
     ];
-    for (const [request, status] of answers) {
+    for (const [request, status] of cases) {
       assert.equal(statusOf(await rawRequest(url, request)), status, request);
     }
     const post = `POST /raft/snapshot HTTP/1.1\r\nContent-Length: 1\r\n${memberHeaders(3n, 1n)}\r\nx`;
     assert.equal(statusOf(await rawRequest(url, post)), 404);
   });
 
-  it("logs each refusal once, not with each attempt", async () => {
+  it("logs a repeated rejection only once", async () => {
     const member = await started();
     for (let i = 0; i < 3; i++) await rawRequest(member.url, streamRequest(3n, 1n, { "X-Peer-URLs": "c:1" }));
-    const lines = member.log.lines.filter(({ message }) => message === "refused a request of another member");
+    const lines = member.log.lines.filter(({ message }) => message === "rejected a peer connection");
     assert.equal(lines.length, 1);
     assert.deepEqual(
       { peer: lines[0]?.fields["peer"], peerUrls: lines[0]?.fields["peerUrls"] },
       { peer: "3", peerUrls: "c:1" },
     );
     for (let i = 0; i < 90; i++) await rawRequestQuickly(member.url, streamRequest(BigInt(i + 10), 1n));
-    assert.ok(member.log.lines.length <= 70, "ids that are made up cannot fill the log");
+    assert.ok(member.log.lines.length <= 70, "invented member ids must not flood the log");
   });
 
-  it("has no traffic before it is started", async () => {
+  it("rejects streams with 503 before the network is started", async () => {
     const { url } = await world.member(1n);
     assert.equal(statusOf(await rawRequest(url, streamRequest(2n, 1n))), 503);
   });
 
-  it("stands what is no HTTP, half requests, huge headers and bodies that never end", async () => {
+  it("survives non-HTTP data, incomplete requests, oversized headers and endless bodies", async () => {
     const member = await started({ headersTimeoutMs: 150, headerBytesMax: 8_192 });
     const { url } = member;
     assert.equal(statusOf(await rawRequest(url, "\x16\x03\x01garbage\r\n\r\n")), 400);
@@ -155,7 +155,11 @@ describe("The listener for peers", () => {
       statusOf(await rawRequest(url, `GET / HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(9_000)}\r\n\r\n`)),
       400,
     );
-    assert.equal(statusOf(await rawRequest(url, "GET /version HTTP/1.1\r\n\r\n")), 400, "no host");
+    assert.equal(
+      statusOf(await rawRequest(url, "GET /version HTTP/1.1\r\n\r\n")),
+      400,
+      "a request without a Host header must be rejected",
+    );
     const slow = await rawConnection(url);
     slow.socket.write("GET /version HTTP/1.1\r\nHost:");
     const silent = await rawConnection(url);
@@ -168,19 +172,22 @@ describe("The listener for peers", () => {
       clearInterval(feeding);
     }
     assert.equal(statusOf(endless.received.toString()), 405);
-    assert.equal((await fetch(`${url}/version`)).status, 200, "the others are served");
+    assert.equal((await fetch(`${url}/version`)).status, 200, "other clients must still be served");
   });
 
-  it("takes no more than connectionsMax connections", async () => {
+  it("keeps at most connectionsMax connections open", async () => {
     const { url } = await started({ connectionsMax: 5 });
     const connections = await Promise.all(Array.from({ length: 20 }, () => rawConnection(url)));
-    await until(() => connections.filter(({ isClosed }) => isClosed).length === 15, "the rest turned away");
+    await until(
+      () => connections.filter(({ isClosed }) => isClosed).length === 15,
+      "the excess connections are closed",
+    );
     for (const { socket } of connections) socket.destroy();
     await delay(50);
     assert.equal((await fetch(`${url}/version`)).status, 200);
   });
 
-  it("says which address is taken, and leaves nothing open then", async () => {
+  it("fails with EADDRINUSE if one of its addresses is in use", async () => {
     const blocker = createServer();
     await new Promise<void>((resolve) => blocker.listen(0, "127.0.0.1", resolve));
     const { port } = blocker.address() as { port: number };
@@ -192,7 +199,7 @@ describe("The listener for peers", () => {
     blocker.close();
   });
 
-  it("listens on all its addresses and names them with their ports", async () => {
+  it("listens on all its addresses and reports the bound ports", async () => {
     const listen = [
       { host: "127.0.0.1", port: 0, isTls: false },
       { host: "localhost", port: 0, isTls: false },
@@ -203,7 +210,7 @@ describe("The listener for peers", () => {
       assert.equal((await fetch(`http://${address}/version`)).status, 200);
   });
 
-  it("lets go of its port when it closes, idle and upgraded connections or not", async () => {
+  it("releases its port on close, even with idle and upgraded connections open", async () => {
     const member = await started();
     const idle = await rawConnection(member.url);
     const stream = await rawConnection(member.url);
@@ -221,5 +228,5 @@ describe("The listener for peers", () => {
 async function rawRequestQuickly(url: string, request: string): Promise<void> {
   const connection = await rawConnection(url);
   connection.socket.write(request);
-  await until(() => connection.isClosed, "answered");
+  await until(() => connection.isClosed, "the connection is closed");
 }

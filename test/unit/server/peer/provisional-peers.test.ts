@@ -1,27 +1,30 @@
 import assert from "node:assert/strict";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import {
-  introduce,
   isConnected,
   message,
-  PeerWorld,
+  PeerFixture,
   peersOf,
   snapshotMessage,
+  startWithPeers,
   stateOf,
   type TestMember,
   until,
 } from "./peer-fixture.ts";
 
 describe("A member whose membership is out of date", () => {
-  const world = new PeerWorld();
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
-  /** Member 1 has no leader and knows no other member. Member 3 was added later and leads. */
+  /**
+   * Connects member 1, which has no leader and knows no other member, with member 3, a leader that was added
+   * later.
+   */
   async function behindAndLeader(): Promise<[TestMember, TestMember]> {
     const [behind, leader] = [await world.member(1n), await world.member(3n)];
     behind.hasLeaderContact = false;
-    introduce(behind, []);
-    introduce(leader, [behind]);
+    startWithPeers(behind, []);
+    startWithPeers(leader, [behind]);
     await until(() => isConnected(behind, 3n) && isConnected(leader, 1n), "connected");
     behind.hasLeaderContact = true;
     return [behind, leader];
@@ -45,7 +48,7 @@ describe("A member whose membership is out of date", () => {
     const [joiner, leader] = (await world.cluster(2)) as [TestMember, TestMember];
     joiner.network.setPeers([]);
     leader.network.send([message(messageType.app, 2n, 1n)]);
-    await until(() => joiner.handler.messages.length === 1, "the rest of the log");
+    await until(() => joiner.handler.messages.length === 1, "the append arrives");
   });
 
   it("dials a provisional peer once the log adds it", async () => {
@@ -64,17 +67,25 @@ describe("A member whose membership is out of date", () => {
     );
   });
 
-  it("marks its data directory and stops if it is the only voter, is empty, and an added member connects", async () => {
-    let marks = 0;
-    const rolledBack = await world.member(1n, { markSuperseded: async () => void marks++ });
+  it("writes the data-loss marker and stops if it is an empty sole voter and an added member connects", async () => {
+    let markerWrites = 0;
+    const rolledBack = await world.member(1n, { markSuperseded: async () => void markerWrites++ });
     const added = await world.member(2n);
-    const past = { ...added.past, clusterFingerprint: "x", fingerprintOnDisk: "x", hasStarted: () => true };
-    [rolledBack.past, added.past] = [{ ...past, isEmpty: true, isOnlyVoterWithout: () => true }, past];
-    introduce(rolledBack, []);
-    introduce(added, [rolledBack]);
+    const identity = {
+      ...added.identityInfo,
+      clusterFingerprint: "x",
+      fingerprintOnDisk: "x",
+      hasStarted: () => true,
+    };
+    [rolledBack.identityInfo, added.identityInfo] = [
+      { ...identity, isEmpty: true, isOnlyVoterWithout: () => true },
+      identity,
+    ];
+    startWithPeers(rolledBack, []);
+    startWithPeers(added, [rolledBack]);
     await until(() => rolledBack.handler.stops.length > 1, "stopped");
     assert.deepEqual(
-      [rolledBack.handler.stops[0], marks, added.handler.stops],
+      [rolledBack.handler.stops[0], markerWrites, added.handler.stops],
       [{ kind: "superseded" }, 1, []],
     );
   });

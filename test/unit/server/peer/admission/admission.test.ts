@@ -14,8 +14,11 @@ import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 const UNKNOWN = 9n;
 
-/** Member 1 of the members 1 to 3, with the fingerprint "x" and without a leader. */
-function fixture(past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOptions> = {}) {
+/**
+ * Creates the Admission of member 1 in a cluster of members 1 to 3. The member has the fingerprint "x" and no
+ * leader.
+ */
+function fixture(identity: Partial<IdentityInfo> = {}, options: Partial<AdmissionOptions> = {}) {
   const clock = new SimClock();
   const silenceMs = new Map<bigint, number>();
   const removed = new Set<bigint>();
@@ -35,7 +38,7 @@ function fixture(past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOpt
       fingerprintOnDisk: "x",
       isReplayed: true,
       lastIndex: 10,
-      ...past,
+      ...identity,
     },
   };
   const admission = new Admission({
@@ -73,7 +76,7 @@ function outcome(verdict: Verdict | undefined): string | undefined {
   return verdict.stop === undefined ? verdict.rule : `${verdict.rule}: ${verdict.stop.kind}`;
 }
 
-describe("Peer admission", () => {
+describe("Admission", () => {
   it("has the rules and status codes of the table in DESIGN.md, in the same order", () => {
     const design = readFileSync(new URL("../../../../../src/server/peer/DESIGN.md", import.meta.url), "utf8");
     const rows = [...design.matchAll(/^\| `([a-z-]+)` \| (\d{3}) \|/gm)].map(([, name, status]) => [
@@ -111,7 +114,7 @@ describe("Peer admission", () => {
     assert.equal(outcome(request({}, "client")), "removed");
   });
 
-  it("believes status 410 only from the dialled member of the same cluster", () => {
+  it("accepts a removal notice (status 410) only from the dialled member of the same cluster", () => {
     const { admission, response } = fixture();
     assert.equal(outcome(response({}, 410)), "removed: removed");
     assert.equal(outcome(response({}, 404)), undefined);
@@ -120,7 +123,7 @@ describe("Peer admission", () => {
     assert.equal(outcome(admission.checkResponse(3n, handshake({}), 410, true)), "malformed");
   });
 
-  describe("of a member that is behind", () => {
+  describe("on a member whose log is behind", () => {
     it("keeps its leader while it replays memberships that do not contain the leader", () => {
       const { admission, request, status } = fixture();
       status.hasLeaderContact = true;
@@ -129,7 +132,7 @@ describe("Peer admission", () => {
       assert.equal(outcome(request({ from: 4n })), "admitted");
     });
 
-    it("accepts an unknown sender only without leader contact, and then its further connections", () => {
+    it("accepts an unknown sender only without leader contact, but keeps accepting it once it is connected", () => {
       const { request, status, silenceMs } = fixture();
       status.hasLeaderContact = true;
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "unknown-member");
@@ -160,19 +163,22 @@ describe("Peer admission", () => {
     });
   });
 
-  describe("of a sender that is not a verified member", () => {
+  describe("with a sender that is not a verified member", () => {
     it("never admits a client certificate or stops because of it", () => {
-      for (const past of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
+      for (const identity of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
         for (const from of [2n, UNKNOWN]) {
           for (const fingerprint of ["x", "y"]) {
-            const verdict = fixture(past).request({ from, fingerprint, hasLeaderContact: true }, "client");
+            const verdict = fixture(identity).request(
+              { from, fingerprint, hasLeaderContact: true },
+              "client",
+            );
             assert.equal(outcome(verdict), "certificate");
           }
         }
       }
     });
 
-    it("does not stop a new member that is said to have served", () => {
+    it("stops a member without data only if a verified member reports that it has served before", () => {
       const { request, response } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       assert.equal(outcome(request({ from: UNKNOWN })), "data-lost");
       assert.equal(outcome(request({}, "host")), "data-lost");
@@ -199,9 +205,9 @@ describe("Peer admission", () => {
     });
   });
 
-  describe("of the only voter", () => {
-    const alone = (past: Partial<IdentityInfo> = {}, options: Partial<AdmissionOptions> = {}) => {
-      const { request, status } = fixture({ isOnlyVoterWithout: () => true, ...past }, options);
+  describe("on the only voter of a cluster", () => {
+    const alone = (identity: Partial<IdentityInfo> = {}, options: Partial<AdmissionOptions> = {}) => {
+      const { request, status } = fixture({ isOnlyVoterWithout: () => true, ...identity }, options);
       status.hasLeaderContact = true;
       return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));
     };
@@ -212,7 +218,7 @@ describe("Peer admission", () => {
       assert.equal(alone()({ fingerprint: "" }), "unknown-member");
     });
 
-    it("exits on the word of an unknown sender only if it is empty and does not require certificates", () => {
+    it("exits on an unknown sender's report only if it is empty and does not require certificates", () => {
       for (const fingerprint of ["x", "junk"]) {
         for (const [isEmpty, credential, expected] of [
           [false, "member", "suspended"],
@@ -245,7 +251,7 @@ describe("Peer admission", () => {
     });
   });
 
-  describe("of peers with a different fingerprint", () => {
+  describe("with peers that have a different cluster fingerprint", () => {
     const [second, third] = [2n, 3n].map((from) => ({ from, fingerprint: "y" }));
 
     it("stops only for a majority of the voters that responded at their member URLs", () => {
@@ -275,8 +281,8 @@ describe("Peer admission", () => {
     });
   });
 
-  describe("of two processes with one member ID", () => {
-    it("admits a restarted peer at its first attempt, however late that comes", () => {
+  describe("with two processes that use the same member ID", () => {
+    it("admits a restarted peer at its first attempt, regardless of how long it was down", () => {
       const { request, clock } = fixture();
       request();
       clock.advance(60_000);

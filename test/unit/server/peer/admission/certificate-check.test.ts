@@ -6,13 +6,13 @@ import { connect, type PeerCertificate } from "node:tls";
 import { credentialOf, isCertificateOf } from "../../../../../src/server/peer/admission/certificate-check.ts";
 import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
 import { certificate, createCa } from "../../../tls/tls-fixture.ts";
-import { introduce, PeerWorld, streamRequest, type TestMember, until } from "../peer-fixture.ts";
+import { PeerFixture, startWithPeers, streamRequest, type TestMember, until } from "../peer-fixture.ts";
 
-describe("The certificate of a member", () => {
-  const madeOutTo = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
+describe("Peer certificate checks", () => {
+  const issueFor = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
     new X509Certificate((await certificate(name, { hosts })).cert).toLegacyObject();
 
-  it("is made out to its name, or to the host of one of its peer URLs", async () => {
+  it("matches a certificate issued for the member's name or for the host of one of its peer URLs", async () => {
     const owner = {
       name: "m1",
       peerUrls: [
@@ -31,31 +31,31 @@ describe("The certificate of a member", () => {
       ["", "10.0.0.1"],
       ["10.0.0.1", "b.example"],
     ] as const) {
-      assert.ok(isCertificateOf(await madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
+      assert.ok(isCertificateOf(await issueFor(name, ...hosts), owner), `${name} ${hosts}`);
     }
     for (const [name, ...hosts] of [
       ["m2", "b.example"],
       ["", "10.0.0.2"],
       ["", "a.example.org"],
     ] as const) {
-      assert.ok(!isCertificateOf(await madeOutTo(name, ...hosts), owner), `${name} ${hosts}`);
+      assert.ok(!isCertificateOf(await issueFor(name, ...hosts), owner), `${name} ${hosts}`);
     }
     assert.ok(
-      !isCertificateOf(await madeOutTo("", "b.example"), { name: "", peerUrls: [] }),
-      "no name is no name",
+      !isCertificateOf(await issueFor("", "b.example"), { name: "", peerUrls: [] }),
+      "an empty common name must not match an empty member name",
     );
   });
 
-  it("can belong to a member only if it names a host and allows server authentication", async () => {
+  it("classifies a certificate as a member's, a host's or a client's, depending on its contents and the TLS flags", async () => {
     const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
     const source = (rules: Partial<TlsSource["rules"]> = {}, dialling?: CertifiedKey): TlsSource => ({
       rules: { isClientCertRequired: true, ...rules },
       material: { cert: "", key: "", dialling },
     });
-    const [client, host] = [await madeOutTo("alice"), await madeOutTo("m2", "b.example")];
+    const [client, host] = [await issueFor("alice"), await issueFor("m2", "b.example")];
     const clientOnly = { ...host, ext_key_usage: ["1.3.6.1.5.5.7.3.2"] };
-    for (const [tls, shown, expected] of [
-      [source(), await madeOutTo("m1"), "member"],
+    for (const [tls, presented, expected] of [
+      [source(), await issueFor("m1"), "member"],
       [source(), host, "host"],
       [source(), client, "client"],
       [source(), clientOnly, "client"],
@@ -64,35 +64,39 @@ describe("The certificate of a member", () => {
       [source({ isSanCheckSkipped: true }), client, "member"],
       [source({ isClientCertRequired: false }), client, "member"],
     ] as const) {
-      assert.equal(credentialOf(tls, shown, claimed), expected, JSON.stringify([tls.rules, shown.subject]));
+      assert.equal(
+        credentialOf(tls, presented, claimed),
+        expected,
+        JSON.stringify([tls.rules, presented.subject]),
+      );
     }
   });
 
-  it("is not identified by its common name if it is for client authentication only", async () => {
+  it("ignores the common name of a client-only certificate, unless a flag allows such certificates for members", async () => {
     const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
     const tls: TlsSource = { rules: { isClientCertRequired: true }, material: { cert: "", key: "" } };
     const withClientCert = { ...tls, material: { ...tls.material, dialling: await certificate("dialling") } };
     const clientOnly = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> => ({
-      ...(await madeOutTo(name, ...hosts)),
+      ...(await issueFor(name, ...hosts)),
       ext_key_usage: ["1.3.6.1.5.5.7.3.2"],
     });
     for (const name of ["m1", "a.example"]) {
-      const shown = await clientOnly(name);
+      const presented = await clientOnly(name);
       const withAllowedName = { ...tls, rules: { ...tls.rules, allowedNames: [name] } };
-      assert.equal(credentialOf(tls, shown, claimed), "client", name);
-      assert.equal(credentialOf(withClientCert, shown, claimed), "member", name);
-      assert.equal(credentialOf(withAllowedName, shown, claimed), "member", name);
+      assert.equal(credentialOf(tls, presented, claimed), "client", name);
+      assert.equal(credentialOf(withClientCert, presented, claimed), "member", name);
+      assert.equal(credentialOf(withAllowedName, presented, claimed), "member", name);
     }
     assert.equal(credentialOf(tls, await clientOnly("other", "a.example"), claimed), "member");
   });
 
-  describe("on a listener that requires one", () => {
-    const world = new PeerWorld();
+  describe("on a listener that requires client certificates", () => {
+    const world = new PeerFixture();
     afterEach(() => world.close());
 
     /** Returns the status of the response to a request that is sent with the given certificate. */
-    async function statusOf(member: TestMember, shown: CertifiedKey, request: string): Promise<string> {
-      const { cert, key } = shown;
+    async function statusOf(member: TestMember, presented: CertifiedKey, request: string): Promise<string> {
+      const { cert, key } = presented;
       const socket = connect({
         port: member.network.ports[0] ?? 0,
         host: "127.0.0.1",
@@ -109,25 +113,25 @@ describe("The certificate of a member", () => {
       return response.slice(9, 12);
     }
 
-    it("does not let a client certificate of the same CA connect, stop the member or make it dial", async () => {
+    it("does not let a client certificate from the same CA connect, stop the member or trigger a dial", async () => {
       const ca = await createCa("CA");
       const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
-      let [marks, dials] = [0, 0];
+      let [markerWrites, dials] = [0, 0];
       const member = await world.member(1n, {
         ...{
           tls: { rules: { isClientCertRequired: true }, material },
-          markSuperseded: async () => void marks++,
+          markSuperseded: async () => void markerWrites++,
         },
         listen: [{ host: "127.0.0.1", port: 0, isTls: true }],
       });
-      member.past = {
-        ...member.past,
+      member.identityInfo = {
+        ...member.identityInfo,
         clusterFingerprint: "x",
         fingerprintOnDisk: "x",
         isOnlyVoterWithout: () => true,
       };
       member.hasLeaderContact = false;
-      introduce(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
+      startWithPeers(member, [{ ...member, id: 2n, url: "https://other.invalid:1" }]);
       const bait = createServer(() => dials++).unref();
       await once(bait.listen(0, "127.0.0.1"), "listening");
       const claims = {
@@ -146,7 +150,7 @@ describe("The certificate of a member", () => {
       const added = await certificate("m3", { issuer: ca });
       assert.equal(await statusOf(member, added, streamRequest(3n, 1n)), "101");
       bait.close();
-      assert.deepEqual([member.handler.stops, marks, dials], [[], 0, 0]);
+      assert.deepEqual([member.handler.stops, markerWrites, dials], [[], 0, 0]);
     });
   });
 });

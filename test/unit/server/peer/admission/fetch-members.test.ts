@@ -5,12 +5,12 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { UsageError } from "../../../../../src/lib/errors.ts";
 import { unknownIdentityInfo } from "../../../../../src/server/node/index.ts";
 import { fetchMembers, findDuplicateProcess, peerLimits } from "../../../../../src/server/peer/index.ts";
-import { CLUSTER_ID, PeerWorld } from "../peer-fixture.ts";
+import { CLUSTER_ID, PeerFixture } from "../peer-fixture.ts";
 
 const clock = new SystemClock();
 
-describe("Asking a cluster for its members", () => {
-  const world = new PeerWorld();
+describe("fetchMembers and findDuplicateProcess", () => {
+  const world = new PeerFixture();
   const servers: Server[] = [];
   afterEach(async () => {
     await world.close();
@@ -20,14 +20,14 @@ describe("Asking a cluster for its members", () => {
     }
   });
 
-  async function answering(listener: RequestListener): Promise<string> {
+  async function startServer(listener: RequestListener): Promise<string> {
     const server = createServer(listener);
     servers.push(server);
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  it("gives the members and the cluster id, exactly", async () => {
+  it("returns the members and the cluster id without losing precision", async () => {
     const { url } = await world.member(2n ** 64n - 2n);
     const { clusterId, members } = await fetchMembers([url], undefined, 1_000, clock);
     assert.equal(clusterId, CLUSTER_ID);
@@ -36,38 +36,38 @@ describe("Asking a cluster for its members", () => {
     ]);
   });
 
-  it("finds another process that runs as the same member of the same cluster, and takes no other for it", async () => {
+  it("detects a duplicate process only if both the member id and the cluster fingerprint match", async () => {
     const member = await world.member(5n);
     const urls = ["http://127.0.0.1:1", member.url];
-    const find = (memberId: bigint, mark: string) =>
-      findDuplicateProcess({ memberId, clusterId: CLUSTER_ID }, mark, urls, (asked) =>
-        fetchMembers(asked, undefined, 1_000, clock),
+    const find = (memberId: bigint, fingerprint: string) =>
+      findDuplicateProcess({ memberId, clusterId: CLUSTER_ID }, fingerprint, urls, (peerUrls) =>
+        fetchMembers(peerUrls, undefined, 1_000, clock),
       );
     assert.equal(await find(5n, "x"), undefined);
-    member.past = { ...unknownIdentityInfo, clusterFingerprint: "x" };
+    member.identityInfo = { ...unknownIdentityInfo, clusterFingerprint: "x" };
     assert.equal(await find(5n, "x"), member.url);
     assert.equal(await find(5n, "y"), undefined);
     assert.equal(await find(6n, "x"), undefined);
   });
 
-  it("asks the next URL when one does not tell", async () => {
+  it("tries the next URL if one fails", async () => {
     const { url } = await world.member(5n);
     const { members } = await fetchMembers(["http://127.0.0.1:1", "nonsense", url], undefined, 1_000, clock);
     assert.equal(members[0]?.id, 5n);
   });
 
-  it("says what each URL answered when none tells", async () => {
-    const silent = await answering(() => {});
-    const other = await answering((_request, response) => response.end("[]"));
-    const broken = await answering((_request, response) => {
+  it("reports the reason for each URL if all fail", async () => {
+    const silent = await startServer(() => {});
+    const other = await startServer((_request, response) => response.end("[]"));
+    const broken = await startServer((_request, response) => {
       response.setHeader("X-Etcd-Cluster-ID", "1");
       response.end("{");
     });
-    const failing = await answering((_request, response) => {
+    const failing = await startServer((_request, response) => {
       response.statusCode = 500;
       response.end();
     });
-    const endless = await answering((_request, response) => {
+    const endless = await startServer((_request, response) => {
       response.setHeader("X-Etcd-Cluster-ID", "1");
       response.end(Buffer.alloc(peerLimits.membersBytesMax + 1, 32));
     });
@@ -75,11 +75,11 @@ describe("Asking a cluster for its members", () => {
     const error = await fetchMembers(urls, undefined, 100, clock).catch((each: unknown) => each);
     assert.ok(error instanceof UsageError);
     for (const part of [
-      `${silent}: no answer within 100 ms`,
-      `${other}: the answer names no cluster`,
-      `${broken}: the list of members is no JSON`,
-      `${failing}: answered 500`,
-      `${endless}: the list of members is too long`,
+      `${silent}: no response within 100 ms`,
+      `${other}: the response has no cluster ID header`,
+      `${broken}: the member list is not valid JSON`,
+      `${failing}: unexpected HTTP status 500`,
+      `${endless}: the member list is too large`,
       "http://127.0.0.1:1: connect ECONNREFUSED",
     ]) {
       assert.ok(error.message.includes(part), `${part}\n${error.message}`);

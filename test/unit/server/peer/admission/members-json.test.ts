@@ -15,8 +15,8 @@ const members: fc.Arbitrary<Member> = fc.record(
   { noNullPrototype: true },
 );
 
-describe("The list of members as JSON", () => {
-  it("is etcd's: ids as exact numbers, isLearner only when it is true", () => {
+describe("Member list JSON", () => {
+  it("matches etcd's format, with exact numeric ids and isLearner only if true", () => {
     const member = {
       id: 0x8e9e05c52164694dn,
       name: "default",
@@ -33,7 +33,7 @@ describe("The list of members as JSON", () => {
     assert.equal(encodeMembers([]), "[]\n");
   });
 
-  it("gives back every member, ids beyond 2^53 and numbers in texts too", () => {
+  it("round-trips any member, including ids above 2^53 and digits inside strings", () => {
     fc.assert(
       fc.property(fc.array(members), (list) => {
         assert.deepEqual(decodeMembers(encodeMembers(list)), list);
@@ -49,14 +49,14 @@ describe("The list of members as JSON", () => {
     assert.deepEqual(decodeMembers(encodeMembers([odd])), [odd]);
   });
 
-  it("is read without the fields that etcd leaves out for a member that never started", () => {
+  it("decodes a member that has not started, for which etcd omits fields", () => {
     assert.deepEqual(decodeMembers('[{"id":5,"peerURLs":["http://a:1"]}]'), [
       { id: 5n, name: "", peerUrls: ["http://a:1"], clientUrls: [], isLearner: false },
     ]);
     assert.deepEqual(decodeMembers('[{"id":5,"peerURLs":null,"clientURLs":null}]')[0]?.peerUrls, []);
   });
 
-  it("is refused with DecodeError when it is something else", () => {
+  it("rejects malformed input with DecodeError", () => {
     for (const text of [
       "",
       "{}",
@@ -78,7 +78,7 @@ describe("The list of members as JSON", () => {
     }
   });
 
-  it("is read in time in proportion to its length, whatever it holds", () => {
+  it("rejects long pathological input quickly", () => {
     for (const text of [
       '"'.repeat(100_001),
       `"${"1".repeat(100_000)}`,

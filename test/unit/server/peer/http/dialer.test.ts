@@ -7,12 +7,12 @@ import { fetchMembers } from "../../../../../src/server/peer/index.ts";
 import { messageType } from "../../../../../src/server/raft/index.ts";
 import type { TlsSource } from "../../../../../src/tls/index.ts";
 import {
-  introduce,
   isConnected,
   message,
-  PeerWorld,
+  PeerFixture,
   rawConnection,
   snapshotMessage,
+  startWithPeers,
   stateOf,
   until,
 } from "../peer-fixture.ts";
@@ -21,13 +21,13 @@ const pem = (name: string): Buffer =>
   readFileSync(fileURLToPath(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url)));
 const cert = pem("localhost.cert.pem");
 const key = pem("localhost.key.pem");
-/** Knows no authority of its own. */
-const unbelieving: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key } };
+/** TLS settings without a trusted CA, so the test certificate cannot be verified. */
+const withoutCa: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key } };
 const mutual: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } };
 const listen = [{ host: "127.0.0.1", port: 0, isTls: true }];
 
-describe("Dialling other members", () => {
-  it("refuses URLs that are none: MemberUpdate takes any text", () => {
+describe("Dialer", () => {
+  it("rejects invalid URLs, which MemberUpdate does not validate", () => {
     const dialer = new Dialer(undefined);
     for (const url of [
       "",
@@ -43,11 +43,15 @@ describe("Dialling other members", () => {
       "http://host:1\r\nX: y",
       `http://${"a".repeat(300)}:1`,
     ]) {
-      assert.throws(() => dialer.request({ url, method: "GET", path: "/", headers: {} }), /is no URL/, url);
+      assert.throws(
+        () => dialer.request({ url, method: "GET", path: "/", headers: {} }),
+        /is not a URL/,
+        url,
+      );
     }
   });
 
-  it("reaches IPv4 and IPv6 addresses, names, and a slash at the end", () => {
+  it("accepts IPv4 and IPv6 addresses, host names and a trailing slash", () => {
     const dialer = new Dialer(undefined);
     for (const url of [
       "http://127.0.0.1:1",
@@ -62,15 +66,15 @@ describe("Dialling other members", () => {
   });
 
   describe("over TLS", () => {
-    const world = new PeerWorld();
+    const world = new PeerFixture();
     afterEach(() => world.close());
 
-    it("carries streams, snapshots, calls and the list of members, each side showing its certificate", async () => {
+    it("carries streams, snapshots, RPCs and the member list with mutual authentication", async () => {
       const [a, b] = await world.cluster(2, { listen, tls: mutual });
       a!.network.send([message(messageType.heartbeat, 1n, 2n)]);
       a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.alloc(400_000)]));
-      const answer = await a!.network.call(2n, "hello", Buffer.from("x"), 3_000);
-      assert.equal(Buffer.from(answer).toString(), "hello:x");
+      const response = await a!.network.call(2n, "hello", Buffer.from("x"), 3_000);
+      assert.equal(Buffer.from(response).toString(), "hello:x");
       await until(
         () => b!.handler.messages.length === 1 && a!.handler.snapshotsSent.length === 1,
         "all arrived",
@@ -80,19 +84,19 @@ describe("Dialling other members", () => {
       assert.equal(members[0]?.id, 2n);
     });
 
-    it("refuses who shows no certificate, and says so in the log", async () => {
+    it("rejects and logs a peer that presents no certificate", async () => {
       const [a, b] = [
         await world.member(1n, { listen, tls: mutual }),
         await world.member(2n, { tls: undefined }),
       ];
       b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
       b.network.start(b.handler);
-      await until(() => a.log.count("rejected connection on peer endpoint") > 0, "refused");
+      await until(() => a.log.count("rejected connection on peer endpoint") > 0, "rejected");
       assert.ok(!isConnected(b, 1n));
-      await assert.rejects(fetchMembers([a.url], unbelieving, 1_000, new SystemClock()));
+      await assert.rejects(fetchMembers([a.url], withoutCa, 1_000, new SystemClock()));
     });
 
-    it("holds a member to the names in its certificate, unless any name is to be taken", async () => {
+    it("rejects a certificate that does not match the peer's URLs, unless SAN verification is skipped", async () => {
       for (const isSanCheckSkipped of [false, true]) {
         const [a, b] = [
           await world.member(1n, {
@@ -101,52 +105,52 @@ describe("Dialling other members", () => {
           }),
           await world.member(2n, { listen, tls: mutual }),
         ];
-        introduce(a, [{ ...b, url: "https://10.255.255.1:1" }]);
-        introduce(b, [a]);
-        if (isSanCheckSkipped) await until(() => isConnected(b, 1n), "let in");
+        startWithPeers(a, [{ ...b, url: "https://10.255.255.1:1" }]);
+        startWithPeers(b, [a]);
+        if (isSanCheckSkipped) await until(() => isConnected(b, 1n), "admitted");
         else {
-          await until(() => a.log.count("refused a request of another member") > 0, "refused");
+          await until(() => a.log.count("rejected a peer connection") > 0, "rejected");
           assert.match(
             String(a.log.lines.find(({ level }) => level === "warn")?.fields["reason"]),
             /certificate/,
           );
           assert.ok(!isConnected(b, 1n));
           a.network.setPeers([{ id: 2n, peerUrls: [b.url] }]);
-          await until(() => isConnected(b, 1n), "let in at its own address");
+          await until(() => isConnected(b, 1n), "admitted once its URL matches the certificate");
         }
       }
     });
 
-    it("tells a member whose certificate is not taken why, for its log", async () => {
+    it("sends a peer the reason why its certificate was rejected", async () => {
       const rules = { isClientCertRequired: true, allowedNames: ["n1"] };
       const a = await world.member(1n, { listen, tls: { ...mutual, rules } });
       const b = await world.member(2n, { listen, tls: mutual });
-      introduce(b, [a]);
+      startWithPeers(b, [a]);
       const reasons = (): string => JSON.stringify(b.log.lines.map(({ fields }) => fields));
-      await until(() => reasons().includes("remote error: tls: bad certificate"), "told");
+      await until(() => reasons().includes("remote error: tls: bad certificate"), "the reason is logged");
       assert.match(reasons(), /client certificate authentication failed/);
     });
 
-    it("refuses a server whose authority is not trusted", async () => {
+    it("rejects a server whose CA is not trusted", async () => {
       const a = await world.member(1n, {
         listen,
         tls: { ...mutual, rules: { isClientCertRequired: false } },
       });
-      const b = await world.member(2n, { listen, tls: unbelieving });
-      introduce(a, [a, b]);
-      introduce(b, [a, b]);
-      await until(() => b.log.count("cannot connect to peer; trying again") > 0, "refused");
+      const b = await world.member(2n, { listen, tls: withoutCa });
+      startWithPeers(a, [a, b]);
+      startWithPeers(b, [a, b]);
+      await until(() => b.log.count("cannot connect to peer; retrying") > 0, "rejected");
       assert.ok(!isConnected(b, 1n));
     });
 
-    it("survives plain text and handshakes that never end on its port (GHSA-6vch-q96h-7gc3)", async () => {
+    it("keeps serving after plain-text requests and stalled TLS handshakes (GHSA-6vch-q96h-7gc3)", async () => {
       const a = await world.member(1n, { listen, tls: mutual, limits: { headersTimeoutMs: 100 } });
       const plain = new URL(a.url);
       plain.protocol = "http:";
       await assert.rejects(fetch(plain));
       const silent = await rawConnection(a.url);
       const half = await rawConnection(a.url);
-      // The header of a record that never comes.
+      // Send the header of a TLS record, but never its body.
       half.socket.write(Buffer.from("1603010200", "hex"));
       await until(() => silent.isClosed && half.isClosed, "both closed");
       const { members } = await fetchMembers([a.url], mutual, 2_000, new SystemClock());

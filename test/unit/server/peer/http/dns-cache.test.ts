@@ -8,114 +8,118 @@ const both: LookupAddress[] = [
   { address: "10.0.0.1", family: 4 },
 ];
 
-/** A name server that answers when it is told to. */
-class SlowNames {
-  readonly asked: string[] = [];
+/** A fake resolver whose lookups complete only when the test calls `completeFirst()`. */
+class FakeResolver {
+  readonly queried: string[] = [];
   readonly #open: (() => void)[] = [];
 
   readonly lookupAll: LookupAll = (hostname, _options, done) => {
-    this.asked.push(hostname);
+    this.queried.push(hostname);
     this.#open.push(() => {
       if (hostname === "missing") done(Object.assign(new Error("none"), { code: "ENOTFOUND" }), []);
       else done(null, both);
     });
   };
 
-  answerFirst(): void {
+  completeFirst(): void {
     this.#open.shift()?.();
   }
 }
 
-function ask(hosts: DnsCache, hostname: string, options: { all?: boolean; family?: number }): unknown[] {
-  const answers: unknown[] = [];
-  hosts.lookup(hostname, options, (error, address, family) => answers.push(error?.code ?? address, family));
-  return answers;
+function lookUp(cache: DnsCache, hostname: string, options: { all?: boolean; family?: number }): unknown[] {
+  const results: unknown[] = [];
+  cache.lookup(hostname, options, (error, address, family) => results.push(error?.code ?? address, family));
+  return results;
 }
 
-describe("Looking up the hosts of peers", () => {
-  it("asks once for all who want the same name", () => {
-    const names = new SlowNames();
-    const hosts = new DnsCache(names.lookupAll);
-    const first = ask(hosts, "a", { all: true });
-    const second = ask(hosts, "a", {});
-    const third = ask(hosts, "a", { family: 4 });
-    assert.deepEqual(names.asked, ["a"]);
-    names.answerFirst();
+describe("DnsCache", () => {
+  it("merges concurrent lookups of the same name", () => {
+    const names = new FakeResolver();
+    const cache = new DnsCache(names.lookupAll);
+    const first = lookUp(cache, "a", { all: true });
+    const second = lookUp(cache, "a", {});
+    const third = lookUp(cache, "a", { family: 4 });
+    assert.deepEqual(names.queried, ["a"]);
+    names.completeFirst();
     assert.deepEqual([first[0], second, third], [both, ["::1", 6], ["10.0.0.1", 4]]);
-    ask(hosts, "a", {});
-    assert.deepEqual(names.asked, ["a", "a"], "answers are not kept: addresses change");
+    lookUp(cache, "a", {});
+    assert.deepEqual(
+      names.queried,
+      ["a", "a"],
+      "a later lookup must query the resolver again, because addresses can change",
+    );
   });
 
-  it("leaves threads for the disk: two lookups at a time, the others in their order", () => {
-    const names = new SlowNames();
-    const hosts = new DnsCache(names.lookupAll);
-    for (const name of ["a", "b", "c", "d", "c"]) ask(hosts, name, {});
-    assert.deepEqual(names.asked, ["a", "b"]);
-    names.answerFirst();
-    assert.deepEqual(names.asked, ["a", "b", "c"]);
-    names.answerFirst();
-    assert.deepEqual(names.asked, ["a", "b", "c", "d"]);
+  it("runs at most two lookups at a time and queues the others in order", () => {
+    const names = new FakeResolver();
+    const cache = new DnsCache(names.lookupAll);
+    for (const name of ["a", "b", "c", "d", "c"]) lookUp(cache, name, {});
+    assert.deepEqual(names.queried, ["a", "b"]);
+    names.completeFirst();
+    assert.deepEqual(names.queried, ["a", "b", "c"]);
+    names.completeFirst();
+    assert.deepEqual(names.queried, ["a", "b", "c", "d"]);
   });
 
-  it("says when there is no address", () => {
-    const names = new SlowNames();
-    const hosts = new DnsCache(names.lookupAll);
-    const answer = ask(hosts, "missing", {});
-    names.answerFirst();
-    assert.equal(answer[0], "ENOTFOUND");
+  it("fails with ENOTFOUND if a name has no address", () => {
+    const names = new FakeResolver();
+    const cache = new DnsCache(names.lookupAll);
+    const result = lookUp(cache, "missing", {});
+    names.completeFirst();
+    assert.equal(result[0], "ENOTFOUND");
     const none: LookupAll = (_hostname, _options, done) => done(null, []);
-    assert.equal(ask(new DnsCache(none), "a", {})[0], "ENOTFOUND");
+    assert.equal(lookUp(new DnsCache(none), "a", {})[0], "ENOTFOUND");
   });
 
-  it("binds names to IPv4 where they have it, and addresses as they are", async () => {
+  it("prefers IPv4 for a listen address, and returns IP addresses unchanged", async () => {
     const names: LookupAll = (_hostname, _options, done) => done(null, both);
-    const hosts = new DnsCache(names);
-    assert.equal(await hosts.bindAddress("localhost"), "10.0.0.1");
-    assert.equal(await hosts.bindAddress("::1"), "::1");
+    const cache = new DnsCache(names);
+    assert.equal(await cache.bindAddress("localhost"), "10.0.0.1");
+    assert.equal(await cache.bindAddress("::1"), "::1");
     const none: LookupAll = (_hostname, _options, done) => done(new Error("broken"), []);
     await assert.rejects(new DnsCache(none).bindAddress("x"), /broken/);
   });
-  it("does not let names that hang hold up the others, nor each other for ever", () => {
+  it("starts other lookups while some hang, and then runs the slow names one at a time", () => {
     const clock = new SimClock();
-    const names = new SlowNames();
-    const hosts = new DnsCache(names.lookupAll, clock);
-    for (const name of ["dead-1", "dead-2", "alive"]) ask(hosts, name, {});
-    assert.deepEqual(names.asked, ["dead-1", "dead-2"]);
+    const names = new FakeResolver();
+    const cache = new DnsCache(names.lookupAll, clock);
+    for (const name of ["dead-1", "dead-2", "alive"]) lookUp(cache, name, {});
+    assert.deepEqual(names.queried, ["dead-1", "dead-2"]);
     clock.advance(500);
-    assert.deepEqual(names.asked, ["dead-1", "dead-2", "alive"]);
-    for (let i = 0; i < 3; i++) names.answerFirst();
-    names.asked.length = 0;
-    for (const name of ["dead-1", "dead-2", "alive"]) ask(hosts, name, {});
-    assert.deepEqual(names.asked, ["dead-1", "alive"], "only one of those that have hung");
-    names.answerFirst();
-    assert.deepEqual(names.asked, ["dead-1", "alive", "dead-2"]);
+    assert.deepEqual(names.queried, ["dead-1", "dead-2", "alive"]);
+    for (let i = 0; i < 3; i++) names.completeFirst();
+    names.queried.length = 0;
+    for (const name of ["dead-1", "dead-2", "alive"]) lookUp(cache, name, {});
+    assert.deepEqual(names.queried, ["dead-1", "alive"], "only one slow name may be looked up at a time");
+    names.completeFirst();
+    assert.deepEqual(names.queried, ["dead-1", "alive", "dead-2"]);
   });
 
-  it("answers with the last good addresses when no news comes, and in the end with an error", () => {
+  it("falls back to cached addresses if a lookup is slow, and times out if there are none", () => {
     const clock = new SimClock();
-    const names = new SlowNames();
-    const hosts = new DnsCache(names.lookupAll, clock);
-    ask(hosts, "a", {});
-    names.answerFirst();
-    const [known, unknown] = [ask(hosts, "a", { family: 4 }), ask(hosts, "b", {})];
+    const names = new FakeResolver();
+    const cache = new DnsCache(names.lookupAll, clock);
+    lookUp(cache, "a", {});
+    names.completeFirst();
+    const [known, unknown] = [lookUp(cache, "a", { family: 4 }), lookUp(cache, "b", {})];
     clock.advance(100);
     assert.deepEqual([known, unknown], [["10.0.0.1", 4], []]);
     clock.advance(3_900);
     assert.equal(unknown[0], "ETIMEOUT");
-    names.answerFirst();
-    assert.equal(known.length, 2, "nobody is answered twice");
+    names.completeFirst();
+    assert.equal(known.length, 2, "a callback must not be called twice");
   });
 
-  it("takes a name server that is away for no news, and a name that is gone for one", () => {
+  it("uses cached addresses after a resolver failure, but not after ENOTFOUND", () => {
     let code = "";
     const lookupAll: LookupAll = (_hostname, _options, done) =>
       code === "" ? done(null, both) : done(Object.assign(new Error(code), { code }), []);
-    const hosts = new DnsCache(lookupAll, new SimClock());
-    assert.equal(ask(hosts, "a", {})[0], "::1");
+    const cache = new DnsCache(lookupAll, new SimClock());
+    assert.equal(lookUp(cache, "a", {})[0], "::1");
     code = "EAI_AGAIN";
-    assert.equal(ask(hosts, "a", {})[0], "::1");
-    assert.equal(ask(hosts, "b", {})[0], "EAI_AGAIN");
+    assert.equal(lookUp(cache, "a", {})[0], "::1");
+    assert.equal(lookUp(cache, "b", {})[0], "EAI_AGAIN");
     code = "ENOTFOUND";
-    assert.equal(ask(hosts, "a", {})[0], "ENOTFOUND");
+    assert.equal(lookUp(cache, "a", {})[0], "ENOTFOUND");
   });
 });

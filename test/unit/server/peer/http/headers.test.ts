@@ -16,18 +16,18 @@ function roundTrip(sent: Handshake): Handshake {
   return decodeHandshake(Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value])));
 }
 
-describe("The handshake headers", () => {
-  it("carry every field unchanged", () => {
+describe("Handshake headers", () => {
+  it("round-trips every field", () => {
     assert.deepEqual(roundTrip(handshake), handshake);
   });
 
-  it("omit URLs that a header cannot hold", () => {
+  it("omits URLs that are not valid in a header or are too long", () => {
     const urls = (peerUrls: string[]) => roundTrip({ ...handshake, peerUrls }).peerUrls;
     assert.deepEqual(urls(["http://a:1", "x\r\nEvil: 1", "http://ü:1", ""]), ["http://a:1"]);
     assert.deepEqual(urls([`http://${"a".repeat(2_000)}:1`]), []);
   });
 
-  it("read a missing or invalid id or number as 0", () => {
+  it("decodes a missing or invalid id or number as 0", () => {
     for (const value of [
       undefined,
       "",

@@ -6,18 +6,18 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { jsonResponse, send, sendRaw, textResponse } from "../../../../../src/server/peer/http/responses.ts";
 import { rawConnection, rawRequest, until } from "../peer-fixture.ts";
 
-describe("Answers to other members", () => {
+describe("HTTP responses on the peer port", () => {
   let server: Server | undefined;
   afterEach(() => {
     server?.closeAllConnections();
     server?.close();
   });
 
-  async function answering(answer: Parameters<typeof send>[2]): Promise<string> {
+  async function startServer(reply: Parameters<typeof send>[2]): Promise<string> {
     const opened = createServer((request, response) => {
       request.on("error", () => {});
-      send(request, response, answer, new SystemClock());
-      // A second answer is one too many, and passed over.
+      send(request, response, reply, new SystemClock());
+      // A second response to the same request must be ignored.
       send(request, response, textResponse(500, "again"), new SystemClock());
     });
     server = opened;
@@ -25,14 +25,14 @@ describe("Answers to other members", () => {
     return `http://127.0.0.1:${(opened.address() as AddressInfo).port}`;
   }
 
-  it("carry their type and length, and leave the connection open for the next request", async () => {
-    const url = await answering(jsonResponse(200, '{"ä":1}', { "X-More": "yes" }));
+  it("sets Content-Type and Content-Length, and keeps the connection open", async () => {
+    const url = await startServer(jsonResponse(200, '{"ä":1}', { "X-More": "yes" }));
     const connection = await rawConnection(url);
     for (let i = 1; i <= 2; i++) {
       connection.socket.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
       await until(
         () => connection.received.toString().split("HTTP/1.1 200 OK").length === i + 1,
-        "an answer",
+        "a response",
       );
     }
     const text = connection.received.toString();
@@ -41,27 +41,27 @@ describe("Answers to other members", () => {
     connection.socket.destroy();
   });
 
-  it("of 204 have no body", async () => {
-    const url = await answering({ status: 204, headers: {}, body: "" });
-    const answer = await rawRequest(url, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n");
-    assert.match(answer, /^HTTP\/1\.1 204 No Content\r\n/);
-    assert.ok(answer.endsWith("\r\n\r\n") && !/content-length/i.test(answer));
+  it("sends no body or Content-Length with status 204", async () => {
+    const url = await startServer({ status: 204, headers: {}, body: "" });
+    const reply = await rawRequest(url, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n");
+    assert.match(reply, /^HTTP\/1\.1 204 No Content\r\n/);
+    assert.ok(reply.endsWith("\r\n\r\n") && !/content-length/i.test(reply));
   });
 
-  it("reach a sender that is still sending, who is then cut off", async () => {
-    const url = await answering(textResponse(412, "not here"));
+  it("delivers the response to a client that is still sending, then closes the connection", async () => {
+    const url = await startServer(textResponse(412, "not here"));
     const connection = await rawConnection(url);
     connection.socket.write("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000000\r\n\r\n");
     const feeding = setInterval(() => connection.socket.write(Buffer.alloc(10_000)), 20);
     try {
-      await until(() => connection.isClosed, "cut off");
+      await until(() => connection.isClosed, "the connection is closed");
     } finally {
       clearInterval(feeding);
     }
     assert.match(connection.received.toString(), /^HTTP\/1\.1 412 [\s\S]*not here\n$/);
   });
 
-  it("go out on a bare socket as HTTP too", async () => {
+  it("writes a valid HTTP response to a raw socket and closes it", async () => {
     const written: Buffer[] = [];
     const socket = new Duplex({
       read() {},

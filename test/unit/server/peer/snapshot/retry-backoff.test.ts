@@ -5,49 +5,49 @@ import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 function setUp() {
   const clock = new SimClock();
-  const told: string[] = [];
-  const tell = (name: string) => () => void told.push(name);
-  return { clock, told, tell, pauses: new RetryBackoff(clock, peerLimits) };
+  const called: string[] = [];
+  const callback = (name: string) => () => void called.push(name);
+  return { clock, told: called, tell: callback, pauses: new RetryBackoff(clock, peerLimits) };
 }
 
-describe("The pause before the next snapshot to a peer that could not keep one", () => {
-  it("doubles from snapshotRetryMsMin to snapshotRetryMsMax, and begins anew once one was taken", () => {
-    const { clock, told, tell, pauses } = setUp();
+describe("RetryBackoff", () => {
+  it("doubles from snapshotRetryMsMin to snapshotRetryMsMax, and starts over after a reset", () => {
+    const { clock, told: called, tell: callback, pauses: backoff } = setUp();
     const lengths: number[] = [];
     for (let i = 0; i < 8; i++) {
-      const ms = pauses.begin(2n, tell(`${i}`));
+      const ms = backoff.begin(2n, callback(`${i}`));
       lengths.push(ms);
       clock.advance(ms - 1);
-      assert.equal(told.length, i);
+      assert.equal(called.length, i);
       clock.advance(1);
-      assert.equal(told.length, i + 1);
+      assert.equal(called.length, i + 1);
     }
     assert.deepEqual(lengths, [1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000]);
-    pauses.reset(2n);
-    assert.equal(pauses.begin(2n, tell("anew")), peerLimits.snapshotRetryMsMin);
+    backoff.reset(2n);
+    assert.equal(backoff.begin(2n, callback("after reset")), peerLimits.snapshotRetryMsMin);
   });
 
-  it("holds back what raft sends meanwhile, to that peer alone", () => {
-    const { clock, told, tell, pauses } = setUp();
-    assert.equal(pauses.join(2n, tell("none")), false);
-    pauses.begin(2n, tell("first"));
-    assert.equal(pauses.join(2n, tell("second")), true);
-    assert.equal(pauses.join(3n, tell("other")), false);
+  it("delays callbacks that join a running backoff, for that peer only", () => {
+    const { clock, told: called, tell: callback, pauses: backoff } = setUp();
+    assert.equal(backoff.join(2n, callback("none")), false);
+    backoff.begin(2n, callback("first"));
+    assert.equal(backoff.join(2n, callback("second")), true);
+    assert.equal(backoff.join(3n, callback("other")), false);
     clock.advance(peerLimits.snapshotRetryMsMin);
-    assert.deepEqual(told, ["first", "second"]);
-    assert.equal(pauses.join(2n, tell("third")), false);
+    assert.deepEqual(called, ["first", "second"]);
+    assert.equal(backoff.join(2n, callback("third")), false);
   });
 
-  it("ends, and is told once, when the peer leaves or this member closes", () => {
-    const { clock, told, tell, pauses } = setUp();
-    pauses.begin(2n, tell("left"));
-    pauses.reset(2n);
-    assert.deepEqual(told, [], "not in the same call");
+  it("calls each callback once if the backoff is reset or closed", () => {
+    const { clock, told: called, tell: callback, pauses: backoff } = setUp();
+    backoff.begin(2n, callback("left"));
+    backoff.reset(2n);
+    assert.deepEqual(called, [], "reset must not call the callback synchronously");
     clock.runDeferred();
-    pauses.begin(3n, tell("open"));
-    pauses.close();
-    pauses.begin(4n, tell("late"));
+    backoff.begin(3n, callback("open"));
+    backoff.close();
+    backoff.begin(4n, callback("late"));
     clock.advance(peerLimits.snapshotRetryMsMax);
-    assert.deepEqual(told, ["left", "open", "late"]);
+    assert.deepEqual(called, ["left", "open", "late"]);
   });
 });

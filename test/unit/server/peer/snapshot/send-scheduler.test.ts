@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import {
-  introduce,
-  PeerWorld,
+  PeerFixture,
   peersOf,
   snapshotMessage,
+  startWithPeers,
   stateOf,
   type TestMember,
   until,
@@ -14,12 +14,15 @@ const endless = function* (): Generator<Buffer> {
   for (;;) yield Buffer.alloc(10_000);
 };
 
-describe("Snapshots on their way to peers", () => {
-  const world = new PeerWorld();
+describe("SendScheduler", () => {
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
-  /** Lets snapshots begin at `member` and never end. */
-  function holdUp(member: TestMember): { begun: number } {
+  /**
+   * Makes `member` stall every incoming snapshot after its first chunk. Returns a counter of the transfers
+   * that have started.
+   */
+  function stallSnapshots(member: TestMember): { begun: number } {
     const held = { begun: 0 };
     member.handler.onSnapshot = async (_message, chunks) => {
       held.begun++;
@@ -28,70 +31,73 @@ describe("Snapshots on their way to peers", () => {
     return held;
   }
 
-  it("are one per peer: a second is told as failed, the first goes on", async () => {
+  it("fails a second snapshot to the same peer while the first continues", async () => {
     const [a, b] = await world.cluster(2);
-    const held = holdUp(b!);
+    const held = stallSnapshots(b!);
     const [first, second] = [stateOf(endless()), stateOf(endless())];
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 7, 3), first);
-    await until(() => held.begun === 1, "the first begun");
+    await until(() => held.begun === 1, "the first transfer has started");
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 8, 3), second);
-    await until(() => a!.handler.snapshotsSent.length === 1, "the second told");
+    await until(() => a!.handler.snapshotsSent.length === 1, "the second transfer is reported");
     assert.deepEqual([first.closes(), second.closes()], [0, 1]);
   });
 
-  it("give way to one of a later term, at the next attempt", async () => {
+  it("aborts a transfer for a snapshot from a later term, which succeeds on retry", async () => {
     const [a, b] = await world.cluster(2);
-    const held = holdUp(b!);
+    const held = stallSnapshots(b!);
     const [first, second, third] = [stateOf(endless()), stateOf(endless()), stateOf([Buffer.from("x")])];
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 7, 3), first);
-    await until(() => held.begun === 1, "the first begun");
+    await until(() => held.begun === 1, "the first transfer has started");
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 8, 4), second);
-    await until(() => a!.handler.snapshotsSent.length === 2, "both told");
+    await until(() => a!.handler.snapshotsSent.length === 2, "both transfers are reported");
     assert.deepEqual([first.closes(), second.closes()], [1, 1]);
     b!.handler.onSnapshot = async (_message, chunks) => {
       for await (const _ of chunks);
     };
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 8, 4), third);
-    await until(() => a!.handler.snapshotsSent.length === 3, "the third told");
+    await until(() => a!.handler.snapshotsSent.length === 3, "the third transfer is reported");
     assert.equal(a!.handler.snapshotsSent[2]!.succeeded, true);
   });
 
-  it("are at most snapshotSendsMax to all peers together", async () => {
+  it("runs at most snapshotSendsMax transfers in total", async () => {
     const [a, ...others] = await world.cluster(4);
-    const held = others.map(holdUp);
+    const held = others.map(stallSnapshots);
     const states = others.map(() => stateOf(endless()));
     for (const [i, state] of states.entries())
       a!.network.sendSnapshot(snapshotMessage(1n, BigInt(i + 2)), state);
-    await until(() => a!.handler.snapshotsSent.length === 1, "the third told");
+    await until(() => a!.handler.snapshotsSent.length === 1, "the third transfer is reported");
     assert.deepEqual(a!.handler.snapshotsSent, [{ peer: 4n, succeeded: false }]);
-    await until(() => held.filter(({ begun }) => begun === 1).length === 2, "the others begun");
+    await until(
+      () => held.filter(({ begun }) => begun === 1).length === 2,
+      "the other transfers have started",
+    );
     assert.deepEqual(
       states.map((state) => state.closes()),
       [0, 0, 1],
     );
   });
 
-  it("end when the peer leaves the cluster", async () => {
+  it("aborts a transfer if the peer is removed from the cluster", async () => {
     const [a, b] = await world.cluster(2);
-    const held = holdUp(b!);
+    const held = stallSnapshots(b!);
     const state = stateOf(endless());
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), state);
     await until(() => held.begun === 1, "begun");
     a!.removedIds.add(2n);
     a!.network.setPeers([]);
-    await until(() => a!.handler.snapshotsSent.length === 1, "told");
+    await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
     assert.equal(a!.handler.snapshotsSent[0]!.succeeded, false);
     assert.equal(state.closes(), 1);
   });
 
-  it("to a peer without room for them wait ever longer, and the log says so", async () => {
+  it("backs off exponentially and logs the reason if the peer's disk is full", async () => {
     const [a, b] = await world.cluster(2, { limits: { snapshotRetryMsMin: 60, snapshotRetryMsMax: 120 } });
     let tries = 0;
     b!.handler.onSnapshot = async () => {
       tries++;
       throw Object.assign(new Error("full"), { code: "ENOSPC" });
     };
-    // As raft does: the next goes as soon as it hears that one has failed.
+    // Like Raft, send the next snapshot as soon as a failure is reported.
     const { snapshotSent } = a!.handler;
     a!.handler.snapshotSent = (peer, succeeded) => {
       snapshotSent.call(a!.handler, peer, succeeded);
@@ -101,36 +107,39 @@ describe("Snapshots on their way to peers", () => {
     await delay(500);
     a!.handler.snapshotSent = snapshotSent;
     assert.ok(tries >= 2 && tries <= 5, `${tries} tries`);
-    const failures = a!.log.lines.filter(({ message }) => message === "a snapshot to a peer failed");
+    const failures = a!.log.lines.filter(({ message }) => message === "failed to send a snapshot to a peer");
     assert.deepEqual(
       failures.slice(0, 3).map(({ fields }) => fields.retryMs),
       [60, 120, 120].slice(0, failures.length),
     );
-    assert.match(String(failures[0]!.fields.reason), /answered 507: .*no room .*: free space there/);
+    assert.match(
+      String(failures[0]!.fields.reason),
+      /status 507: .*not have enough disk space .*; free space on it/,
+    );
   });
 
-  it("go at once to a peer that comes back: it may have been started again with room", async () => {
+  it("ends the backoff when the peer reconnects, since it may now have disk space", async () => {
     const limits = { snapshotRetryMsMin: 60_000 };
     const [a, b] = await world.cluster(2, { limits });
     b!.handler.onSnapshot = async () => {
       throw Object.assign(new Error("full"), { code: "ENOSPC" });
     };
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
-    await until(() => a!.log.count("a snapshot to a peer failed") === 1, "refused");
+    await until(() => a!.log.count("failed to send a snapshot to a peer") === 1, "the failure is logged");
     await delay(20);
     assert.deepEqual(a!.handler.snapshotsSent, []);
     await b!.network.close();
     const again = await world.member(2n, { limits });
-    introduce(again, [a!, again]);
+    startWithPeers(again, [a!, again]);
     a!.network.setPeers(peersOf([again], 1n));
-    await until(() => a!.handler.snapshotsSent.length === 1, "told");
+    await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
     assert.deepEqual(a!.handler.snapshotsSent, [{ peer: 2n, succeeded: false }]);
   });
 
-  it("are counted", async () => {
+  it("reports the start and end of a transfer to the observers on both sides", async () => {
     const [a, b] = await world.cluster(2);
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
-    await until(() => a!.handler.snapshotsSent.length === 1, "told");
+    await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
     await delay(5);
     assert.equal(a!.observer.count("snapshotSendStarted", 2n), 1);
     assert.equal(a!.observer.count("snapshotSendEnded true", 2n), 1);

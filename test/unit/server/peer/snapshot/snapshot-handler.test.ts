@@ -9,7 +9,7 @@ import { messageType } from "../../../../../src/server/raft/index.ts";
 import {
   memberHeaders,
   message,
-  PeerWorld,
+  PeerFixture,
   type RawConnection,
   rawConnection,
   snapshotMessage,
@@ -20,7 +20,10 @@ import {
 const head = encodeSnapshotRecord({ kind: "message", message: snapshotMessage(2n, 1n) });
 const chunkOf = (text: string): Buffer => encodeSnapshotRecord({ kind: "chunk", chunk: Buffer.from(text) });
 
-/** The end record of a snapshot from 2 to 1 of these chunks, with something changed. */
+/**
+ * Returns the end record for a snapshot from member 2 to member 1 with these chunks. `changes` overrides its
+ * fields.
+ */
 function endOf(
   texts: readonly string[],
   changes: Partial<{ chunks: number; bytes: number; sha256: Buffer }> = {},
@@ -37,8 +40,8 @@ function endOf(
   return encodeSnapshotRecord({ kind: "end", end });
 }
 
-describe("The door for snapshots", () => {
-  const world = new PeerWorld();
+describe("SnapshotHandler", () => {
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
   async function listener(limits: Record<string, number> = {}): Promise<TestMember> {
@@ -65,52 +68,56 @@ describe("The door for snapshots", () => {
     connection.socket.write("\r\n");
   }
 
-  /** Sends these frames as a whole body; the status and text that come back. */
+  /** Sends the frames as a complete request body, and returns the response's status and text. */
   async function post(member: TestMember, frames: readonly Buffer[]): Promise<string> {
     const connection = await begin(member);
     for (const frame of frames) write(connection, frame);
     connection.socket.write("0\r\n\r\n");
-    await until(() => connection.received.includes("\r\n\r\n"), "an answer");
+    await until(() => connection.received.includes("\r\n\r\n"), "a response");
     await delay(10);
     connection.socket.destroy();
-    const answer = connection.received.toString();
-    const body = answer.slice(answer.indexOf("\r\n\r\n") + 4);
-    return `${/^HTTP\/1\.1 (\d+)/.exec(answer)?.[1]} ${body}`.trim();
+    const reply = connection.received.toString();
+    const body = reply.slice(reply.indexOf("\r\n\r\n") + 4);
+    return `${/^HTTP\/1\.1 (\d+)/.exec(reply)?.[1]} ${body}`.trim();
   }
 
-  it("takes a snapshot that is whole", async () => {
+  it("accepts a complete snapshot", async () => {
     const member = await listener();
     assert.equal(await post(member, [head, chunkOf("one"), chunkOf("two"), endOf(["one", "two"])]), "204");
     assert.deepEqual(member.handler.snapshots[0]?.chunks.map(String), ["one", "two"]);
     assert.equal(member.observer.count("snapshotReceiveEnded true", 2n), 1);
   });
 
-  it("refuses every way in which one is not (etcd PR 22145)", async () => {
+  it("rejects incomplete, corrupt and misaddressed snapshots with status 400 (etcd PR 22145)", async () => {
     const member = await listener();
     const [one, two] = [chunkOf("one"), chunkOf("two")];
-    const damaged = Buffer.from(two);
-    damaged[damaged.length - 1]! ^= 1;
-    const claim = Buffer.alloc(8);
-    claim.writeUInt32LE(0xf000_0000);
+    const corrupt = Buffer.from(two);
+    corrupt[corrupt.length - 1]! ^= 1;
+    const hugeHeader = Buffer.alloc(8);
+    hugeHeader.writeUInt32LE(0xf000_0000);
     const cases: [string, Buffer[], RegExp][] = [
-      ["empty", [], /no message/],
-      ["no message", [one, endOf(["one"])], /begins with its message/],
-      ["two messages", [head, head, endOf([])], /second message/],
-      ["no end", [head, one], /cut short/],
-      ["half a frame", [head, one.subarray(0, 9)], /cut short/],
+      ["empty", [], /stream is empty/],
+      ["no message", [one, endOf(["one"])], /does not begin with a Raft message/],
+      ["two messages", [head, head, endOf([])], /second Raft message/],
+      ["no end", [head, one], /truncated/],
+      ["half a frame", [head, one.subarray(0, 9)], /truncated/],
       ["wrong digest", [head, one, endOf(["one"], { sha256: Buffer.alloc(32) })], /digest/],
       ["no digest", [head, one, endOf(["one"], { sha256: Buffer.alloc(0) })], /digest/],
       ["chunk changed", [head, one, endOf(["eno"])], /digest/],
-      ["chunk lost", [head, one, endOf(["one", "two"])], /2 chunks, 6 bytes came as 1, 3/],
-      ["wrong size", [head, one, endOf(["one"], { bytes: 4 })], /bytes came as/],
-      ["more after the end", [head, one, endOf(["one"]), two], /follows the end/],
-      ["flipped bit", [head, one, damaged, endOf(["one", "two"])], /checksum/],
-      ["giant claim", [head, claim], /claims/],
-      ["unknown record", [head, encodeUnknown()], /no known kind/],
+      [
+        "chunk lost",
+        [head, one, endOf(["one", "two"])],
+        /expected 2 chunks and 6 bytes, received 1 chunks and 3 bytes/,
+      ],
+      ["wrong size", [head, one, endOf(["one"], { bytes: 4 })], /size mismatch/],
+      ["data after the end record", [head, one, endOf(["one"]), two], /after its end record/],
+      ["flipped bit", [head, one, corrupt, endOf(["one", "two"])], /checksum/],
+      ["huge declared length", [head, hugeHeader], /frame too large/],
+      ["unknown record", [head, encodeUnknown()], /unknown kind/],
       [
         "other message",
         [encodeSnapshotRecord({ kind: "message", message: message(messageType.vote, 2n, 1n) })],
-        /no snapshot message/,
+        /not a snapshot message/,
       ],
       [
         "other sender",
@@ -124,15 +131,15 @@ describe("The door for snapshots", () => {
       ],
     ];
     for (const [what, frames, text] of cases) {
-      const answer = await post(member, frames);
-      assert.match(answer, /^400 /, what);
-      assert.match(answer, text, what);
+      const reply = await post(member, frames);
+      assert.match(reply, /^400 /, what);
+      assert.match(reply, text, what);
     }
     assert.equal(member.handler.snapshots.length, 0);
     assert.equal(member.observer.count("snapshotReceiveEnded false", 2n), cases.length);
   });
 
-  it("throws DecodeError in the iteration when the sender goes away", async () => {
+  it("throws DecodeError from the chunk iterator if the sender disconnects", async () => {
     const member = await listener();
     let failure: unknown;
     let taken = 0;
@@ -153,7 +160,7 @@ describe("The door for snapshots", () => {
     assert.ok(failure instanceof DecodeError);
   });
 
-  it("does not wait for a sender that stopped: snapshotStallMs", async () => {
+  it("aborts a transfer that stalls for snapshotStallMs", async () => {
     const member = await listener({ snapshotStallMs: 80 });
     const connection = await begin(member);
     write(connection, head);
@@ -161,84 +168,84 @@ describe("The door for snapshots", () => {
     assert.equal(member.observer.count("snapshotReceiveEnded false", 2n), 1);
   });
 
-  it("lets a newer snapshot of a peer take the place of an older one", async () => {
+  it("replaces a peer's transfer in flight with its newer transfer", async () => {
     const member = await listener();
     const older = await begin(member);
     write(older, head);
     await delay(30);
     assert.equal(await post(member, [head, chunkOf("new"), endOf(["new"])]), "204");
-    await until(() => older.isClosed, "the older one closed");
+    await until(() => older.isClosed, "the older connection is closed");
     assert.equal(member.handler.snapshots.length, 1);
   });
 
-  it("takes snapshotReceptionsMax at a time, and asks the others to come again", async () => {
+  it("responds with 503 if snapshotReceptionsMax transfers are in flight", async () => {
     const member = await listener();
     const [second, third] = [await begin(member, 2n), await begin(member, 3n)];
     await delay(30);
-    const refused = await begin(member, 4n);
-    await until(() => refused.received.includes("\r\n\r\n"), "an answer");
-    assert.match(refused.received.toString(), /^HTTP\/1\.1 503 [\s\S]*try again/);
-    for (const connection of [second, third, refused]) connection.socket.destroy();
+    const rejected = await begin(member, 4n);
+    await until(() => rejected.received.includes("\r\n\r\n"), "a response");
+    assert.match(rejected.received.toString(), /^HTTP\/1\.1 503 [\s\S]*try again/);
+    for (const connection of [second, third, rejected]) connection.socket.destroy();
   });
 
-  it("answers at once, and reads no more, when the member does not need the state", async () => {
+  it("responds with 204 immediately and closes the connection if the member does not need the snapshot", async () => {
     const member = await listener();
     member.handler.onSnapshot = async () => {};
     const connection = await begin(member);
     write(connection, head);
-    await until(() => connection.received.includes("\r\n\r\n"), "an answer");
+    await until(() => connection.received.includes("\r\n\r\n"), "a response");
     assert.match(connection.received.toString(), /^HTTP\/1\.1 204 /);
     const feeding = setInterval(() => write(connection, chunkOf("more")), 10);
-    await until(() => connection.isClosed, "closed after a while");
+    await until(() => connection.isClosed, "the connection is closed");
     clearInterval(feeding);
   });
 
-  it("invites the body only of those who may send one", async () => {
+  it("sends 100 Continue only to an admitted sender", async () => {
     const member = await listener();
     const welcome = await begin(member, 2n, { Expect: "100-continue" });
-    await until(() => welcome.received.length > 0, "an invitation");
+    await until(() => welcome.received.length > 0, "100 Continue");
     assert.match(welcome.received.toString(), /^HTTP\/1\.1 100 Continue/);
-    const stranger = await begin(member, 9n, { Expect: "100-continue" });
-    await until(() => stranger.received.length > 0, "an answer");
-    assert.match(stranger.received.toString(), /^HTTP\/1\.1 404 /);
-    for (const { socket } of [welcome, stranger]) socket.destroy();
+    const unknownPeer = await begin(member, 9n, { Expect: "100-continue" });
+    await until(() => unknownPeer.received.length > 0, "a response");
+    assert.match(unknownPeer.received.toString(), /^HTTP\/1\.1 404 /);
+    for (const { socket } of [welcome, unknownPeer]) socket.destroy();
   });
 
-  it("says 507 when the disk has no room, and hands on how much is coming", async () => {
+  it("passes the announced size to the handler, and responds with 507 if the disk is full", async () => {
     const member = await listener();
-    let coming: number | undefined;
+    let announcedBytes: number | undefined;
     member.handler.onSnapshot = async (_message, _chunks, contentBytes) => {
-      coming = contentBytes;
+      announcedBytes = contentBytes;
       throw Object.assign(new Error("ENOSPC: secret path /var/lib"), { code: "ENOSPC" });
     };
     const connection = await begin(member, 2n, { "X-Raft-Snapshot-Bytes": "123456" });
     write(connection, head);
-    await until(() => connection.received.includes("enlarge it"), "an answer");
+    await until(() => connection.received.includes("enlarge its disk"), "a response");
     assert.match(
       connection.received.toString(),
-      /^HTTP\/1\.1 507 [\s\S]*no room for the snapshot: free space there/,
+      /^HTTP\/1\.1 507 [\s\S]*enough disk space for the snapshot; free space on it/,
     );
     assert.doesNotMatch(connection.received.toString(), /secret/);
     connection.socket.destroy();
-    assert.equal(coming, 123_456);
+    assert.equal(announcedBytes, 123_456);
     assert.match(
       member.log.lines.at(-1)!.message,
-      /^no room on the disk .* Free space, or enlarge the disk$/,
+      /^not enough disk space .* free space or enlarge the disk$/,
     );
   });
 
-  it("says 500 and no more when the member cannot store it", async () => {
+  it("responds with 500, without internal details, if the member cannot store the snapshot", async () => {
     const member = await listener();
     member.handler.onSnapshot = async () => {
       throw new Error("secret path /var/lib");
     };
-    const answer = await post(member, [head, chunkOf("one"), endOf(["one"])]);
-    assert.equal(answer, "500 this member could not take the snapshot");
-    assert.equal(member.log.count("a snapshot from a peer was not taken"), 1);
+    const reply = await post(member, [head, chunkOf("one"), endOf(["one"])]);
+    assert.equal(reply, "500 the receiver could not store the snapshot; see its log");
+    assert.equal(member.log.count("failed to receive a snapshot from a peer"), 1);
   });
 });
 
-/** A record with a field that no version of ours has yet. */
+/** Returns a record whose only field has an unknown field number. */
 function encodeUnknown(): Buffer {
   const frame = encodeSnapshotRecord({ kind: "chunk", chunk: Buffer.from("x") });
   const unknown = Buffer.from(frame);

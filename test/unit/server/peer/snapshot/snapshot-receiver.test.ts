@@ -27,7 +27,7 @@ function bodyOf(chunks: readonly Buffer[]): Buffer {
 
 function receiverOf(pieces: Iterable<Buffer>): SnapshotReceiver {
   return new SnapshotReceiver({
-    // Only its stream is used.
+    // The receiver only uses the request as a readable stream.
     request: Readable.from(pieces, { objectMode: false }) as unknown as IncomingMessage,
     peer: 2n,
     self: 1n,
@@ -45,13 +45,13 @@ async function receive(pieces: Iterable<Buffer>): Promise<Buffer[]> {
   return chunks;
 }
 
-describe("A snapshot on its way in", () => {
+describe("SnapshotReceiver", () => {
   const states = fc.array(
     fc.uint8Array({ minLength: 1, maxLength: 400 }).map((bytes) => Buffer.from(bytes)),
     { maxLength: 5 },
   );
 
-  it("is the same however its bytes are cut", async () => {
+  it("yields the same chunks regardless of how the bytes are split", async () => {
     await fc.assert(
       fc.asyncProperty(
         states,
@@ -71,7 +71,7 @@ describe("A snapshot on its way in", () => {
     );
   });
 
-  it("is never taken for whole when a byte is changed, lost or added", async () => {
+  it("rejects a stream in which a byte was changed, removed or inserted", async () => {
     await fc.assert(
       fc.asyncProperty(
         states,
@@ -83,21 +83,21 @@ describe("A snapshot on its way in", () => {
           const at = place % body.length;
           const changed = Buffer.from(body);
           changed[at]! ^= mask;
-          const damaged = [
+          const corrupt = [
             changed,
             Buffer.concat([body.subarray(0, at), body.subarray(at + 1)]),
             Buffer.concat([body.subarray(0, at), Buffer.from([mask]), body.subarray(at)]),
           ][kind]!;
-          // A byte that is added before an equal one, or a longer run, changes nothing but the end.
-          if (damaged.equals(body)) return;
-          await assert.rejects(receive([damaged]), DecodeError);
+          // Skip the case if the mutation left the body unchanged.
+          if (corrupt.equals(body)) return;
+          await assert.rejects(receive([corrupt]), DecodeError);
         },
       ),
       { numRuns: 200 },
     );
   });
 
-  it("is never taken for whole when it is cut off anywhere", async () => {
+  it("rejects a stream that is truncated at any position", async () => {
     const body = bodyOf([Buffer.from("one"), Buffer.from("two")]);
     for (let length = 0; length < body.length; length++) {
       await assert.rejects(receive(length === 0 ? [] : [body.subarray(0, length)]), DecodeError, `${length}`);
@@ -105,7 +105,7 @@ describe("A snapshot on its way in", () => {
     assert.equal((await receive([body])).length, 2);
   });
 
-  it("is read only as far as it is asked for", async () => {
+  it("reads the request body only as chunks are consumed", async () => {
     let given = 0;
     const body = bodyOf(Array.from({ length: 50 }, () => Buffer.alloc(100_000)));
     const receiver = receiverOf(
@@ -123,7 +123,7 @@ describe("A snapshot on its way in", () => {
     assert.ok(given < 8, `${given} pieces for the first chunk`);
   });
 
-  it("ends with the reason for which it is given up", async () => {
+  it("fails with the reason that was passed to abort()", async () => {
     const receiver = receiverOf([head]);
     await receiver.message();
     receiver.abort("the sender is no longer a member");

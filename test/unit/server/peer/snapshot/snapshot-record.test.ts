@@ -16,15 +16,15 @@ const records: SnapshotRecord[] = [
   { kind: "end", end: { chunks: 3, bytes: 2 ** 40, sha256: Buffer.alloc(32, 7) } },
 ];
 
-describe("snapshot record", () => {
-  it("gives back every kind", () => {
+describe("Snapshot record encoding", () => {
+  it("round-trips every kind of record", () => {
     for (const record of records) {
       const payload = encodeSnapshotRecord(record).subarray(FRAME_HEADER_BYTES);
       assert.deepEqual(decodeSnapshotRecord(payload), record);
     }
   });
 
-  it("writes what proto/metastore.proto says", () => {
+  it("matches the schema in proto/metastore.proto", () => {
     const { decode } = referenceCodec("metastorepb.SnapshotRecord");
     const [message, chunk, end] = records.map((record) =>
       decode(encodeSnapshotRecord(record).subarray(FRAME_HEADER_BYTES)),
@@ -38,7 +38,7 @@ describe("snapshot record", () => {
     });
   });
 
-  it("names no more members where it repeats its message than where it has one", () => {
+  it("applies the member limit to the whole record if the message field is repeated", () => {
     const voters = Array.from({ length: 6_000 }, (_, i) => BigInt(i + 1));
     const message = snapshotMessage(1n, 2n);
     const metadata = { index: 9, term: 2, confState: { ...emptyConfState, voters } };
@@ -51,7 +51,7 @@ describe("snapshot record", () => {
     assert.throws(() => decodeSnapshotRecord(Buffer.concat([payload, payload])), /too many members/);
   });
 
-  it("is refused with DecodeError when it is of no kind or damaged", () => {
+  it("rejects a corrupt record or an unknown kind with DecodeError", () => {
     for (const bytes of ["", "2001", "0a", "12ff", "0a020800", "1a0108"]) {
       assert.throws(() => decodeSnapshotRecord(Buffer.from(bytes, "hex")), DecodeError, bytes);
     }

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { StateSnapshot } from "../../../../../src/server/state/index.ts";
-import { PeerWorld, snapshotMessage, stateOf, type TestMember, until } from "../peer-fixture.ts";
+import { PeerFixture, snapshotMessage, stateOf, type TestMember, until } from "../peer-fixture.ts";
 
-describe("A snapshot on its way", () => {
-  const world = new PeerWorld();
+describe("SnapshotSender", () => {
+  const world = new PeerFixture();
   const servers: Server[] = [];
   afterEach(async () => {
     await world.close();
@@ -15,12 +15,12 @@ describe("A snapshot on its way", () => {
     }
   });
 
-  /** A receiver of which the test decides what it does with the snapshot. */
-  async function receiver(listener: RequestListener, invites = true): Promise<string> {
+  /** Starts a fake receiver that handles snapshot requests with `listener`, and returns its URL. */
+  async function receiver(listener: RequestListener, sendsContinue = true): Promise<string> {
     const server = createServer();
     server.on("checkContinue", (request, response) => {
       request.on("error", () => {});
-      if (invites) response.writeContinue();
+      if (sendsContinue) response.writeContinue();
       listener(request, response);
     });
     servers.push(server);
@@ -44,9 +44,9 @@ describe("A snapshot on its way", () => {
   ): Promise<{ succeeded: boolean; reason: string }> {
     const state = stateOf(chunks);
     member.network.sendSnapshot(snapshotMessage(1n, 2n), state);
-    await until(() => member.handler.snapshotsSent.length === 1, "told");
+    await until(() => member.handler.snapshotsSent.length === 1, "the outcome is reported");
     assert.equal(state.closes(), 1);
-    const line = member.log.lines.find(({ message }) => message === "a snapshot to a peer failed");
+    const line = member.log.lines.find(({ message }) => message === "failed to send a snapshot to a peer");
     return { succeeded: member.handler.snapshotsSent[0]!.succeeded, reason: String(line?.fields["reason"]) };
   }
 
@@ -54,7 +54,7 @@ describe("A snapshot on its way", () => {
     for (let i = 0; i < 1_000; i++) yield Buffer.alloc(100_000);
   };
 
-  it("goes to the first URL that can be reached", async () => {
+  it("uses the first URL that is reachable", async () => {
     const target = await receiver((request, response) => {
       request.resume();
       request.on("end", () => response.writeHead(204).end());
@@ -63,7 +63,7 @@ describe("A snapshot on its way", () => {
     assert.deepEqual((await outcomeOf(member, [Buffer.from("x")])).succeeded, true);
   });
 
-  it("waits for chunks that must be read first, and gives the reading up when the receiver refuses", async () => {
+  it("sends chunks from an async iterator, and closes the iterator if the receiver rejects the snapshot", async () => {
     for (const status of [204, 400]) {
       let bytes = 0;
       const target = await receiver((request, response) => {
@@ -87,18 +87,18 @@ describe("A snapshot on its way", () => {
       const { succeeded } = await outcomeOf(await sender([target]), chunks);
       assert.equal(succeeded, status === 204);
       if (succeeded) assert.ok(bytes > 500_000);
-      await until(() => isOver, "given up");
+      await until(() => isOver, "the iterator is closed");
     }
   });
 
-  it("fails when no URL can be reached, and names the last", async () => {
+  it("fails if no URL is reachable, and logs the last URL's error", async () => {
     const member = await sender(["nonsense", "http://127.0.0.1:1"]);
     const { succeeded, reason } = await outcomeOf(member, [Buffer.from("x")]);
     assert.equal(succeeded, false);
     assert.match(reason, /^http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED/);
   });
 
-  it("makes no chunk for a receiver that refuses, and says why in the log", async () => {
+  it("produces no chunks and logs the reason if the receiver rejects the request", async () => {
     const target = await receiver((_request, response) => {
       response.writeHead(503, { "Content-Type": "text/plain" }).end("too busy");
     }, false);
@@ -110,11 +110,11 @@ describe("A snapshot on its way", () => {
     })();
     const { succeeded, reason } = await outcomeOf(member, chunks);
     assert.equal(succeeded, false);
-    assert.equal(reason, "the peer answered 503: too busy");
+    assert.equal(reason, "the peer responded with status 503: too busy");
     assert.equal(made, 0);
   });
 
-  it("stops when the receiver refuses in the middle", async () => {
+  it("stops if the receiver rejects the snapshot during the transfer", async () => {
     const target = await receiver((request, response) => {
       let bytes = 0;
       request.on("data", (chunk: Buffer) => {
@@ -125,10 +125,10 @@ describe("A snapshot on its way", () => {
     const member = await sender([target]);
     const { succeeded, reason } = await outcomeOf(member, many());
     assert.equal(succeeded, false);
-    assert.match(reason, /answered 400: the digest is wrong/);
+    assert.match(reason, /responded with status 400: the digest is wrong/);
   });
 
-  it("counts as sent when the receiver says early that it needs no more", async () => {
+  it("succeeds if the receiver responds with 204 before the transfer is complete", async () => {
     const target = await receiver((request, response) => {
       request.once("data", () => response.writeHead(204).end());
       request.resume();
@@ -137,28 +137,28 @@ describe("A snapshot on its way", () => {
     assert.equal((await outcomeOf(member, many())).succeeded, true);
   });
 
-  it("is given up when the receiver takes nothing for snapshotStallMs", async () => {
+  it("fails if the receiver reads nothing for snapshotStallMs", async () => {
     const target = await receiver((request) => request.pause());
     const member = await sender([target], { snapshotStallMs: 100 });
     const { succeeded, reason } = await outcomeOf(member, many());
     assert.equal(succeeded, false);
-    assert.equal(reason, "the peer took nothing for too long");
+    assert.equal(reason, "timed out waiting for the peer to read snapshot data");
   });
 
-  it("is given up when no answer follows for snapshotResponseMs", async () => {
+  it("fails if the receiver does not confirm the snapshot within snapshotResponseMs", async () => {
     const target = await receiver((request) => request.resume());
     const member = await sender([target], { snapshotResponseMs: 100 });
     const { succeeded, reason } = await outcomeOf(member, [Buffer.from("x")]);
     assert.equal(succeeded, false);
-    assert.match(reason, /did not say whether/);
+    assert.match(reason, /timed out waiting for the peer to confirm/);
   });
 
-  it("is given up when the receiver does not invite it in dialTimeoutMs", async () => {
+  it("fails if the receiver does not send 100 Continue within dialTimeoutMs", async () => {
     const target = await receiver(() => {}, false);
     const member = await sender([target], { dialTimeoutMs: 100 });
     const { succeeded, reason } = await outcomeOf(member, [Buffer.from("x")]);
     assert.equal(succeeded, false);
-    assert.match(reason, /no answer in time/);
+    assert.match(reason, /timed out waiting for a response/);
   });
 
   it("fails when the connection breaks", async () => {
@@ -169,7 +169,7 @@ describe("A snapshot on its way", () => {
     assert.equal((await outcomeOf(member, many())).succeeded, false);
   });
 
-  it("fails when its state cannot be read, and lets go of the iteration", async () => {
+  it("fails and closes the chunk iterator if the state cannot be read", async () => {
     const target = await receiver((request) => request.resume());
     const member = await sender([target]);
     let isReturned = false;

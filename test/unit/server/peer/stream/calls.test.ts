@@ -19,7 +19,7 @@ function fixture(limits: Partial<PeerLimits> = {}, execute: CallsOptions["execut
     write: (frame) => written.push(frame) > 0,
     onFailure: (_method, error) => failures.push(error),
   });
-  /** Resolves with "ok" or the name of the error. */
+  /** Makes a call and resolves with "ok" or the error code. */
   const call = (timeoutMs = 1_000, body = empty): Promise<string> =>
     calls.call("ask", body, timeoutMs).then(
       () => "ok",
@@ -29,7 +29,7 @@ function fixture(limits: Partial<PeerLimits> = {}, execute: CallsOptions["execut
 }
 
 describe("Calls on a peer connection", () => {
-  it("wait at the caller while callsInFlightMax are in flight", async () => {
+  it("are queued at the caller while callsInFlightMax are in flight", async () => {
     const { calls, call, written } = fixture({ callsInFlightMax: 1 });
     const results = [call(), call()];
     assert.equal(written.length, 1);
@@ -48,7 +48,7 @@ describe("Calls on a peer connection", () => {
     assert.deepEqual(await Promise.all(aborted), ["timeout", "timeoutConnectionLost"]);
   });
 
-  it("have an unknown outcome if the response names an error that does not exist", async () => {
+  it("have an unknown outcome if the response has an unrecognized error code", async () => {
     const { calls, call } = fixture();
     const names = ["notLeader", "__proto__", "toString"];
     const results = names.map(() => call());
@@ -66,13 +66,13 @@ describe("Calls on a peer connection", () => {
     assert.deepEqual(written, [response(2, "requestTooLarge")]);
   });
 
-  it("are rejected by the receiver while it executes callsInFlightMax", () => {
+  it("are rejected by the receiver while it is already executing callsInFlightMax calls", () => {
     const { calls, written } = fixture({ callsInFlightMax: 2 }, () => new Promise(() => {}));
     for (const id of [1, 2, 3]) calls.receive(request(id));
     assert.deepEqual(written, [response(3, "tooManyRequests")]);
   });
 
-  it("return a RequestError by name, and report any other error without revealing it", async () => {
+  it("return a RequestError's code to the caller, and hide the details of any other error", async () => {
     const errors = [new RequestError("notLeader"), new DecodeError("bad"), new Error("secret")];
     const { calls, written, failures } = fixture({}, () => Promise.reject(errors.shift()));
     for (const id of [1, 2, 3]) calls.receive(request(id));

@@ -4,16 +4,16 @@ import { crc32 } from "../../../../../src/lib/hash/crc32.ts";
 import { decodeFrame, encodeFrame } from "../../../../../src/server/peer/stream/frame.ts";
 import { FrameReader } from "../../../../../src/server/peer/stream/frame-reader.ts";
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
-import { message, PeerWorld, rawStream, type TestMember, until } from "../peer-fixture.ts";
+import { message, PeerFixture, rawStream, type TestMember, until } from "../peer-fixture.ts";
 
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
 const frameOf = (...messages: Message[]): Buffer => encodeFrame({ messages, ping: 0, pong: 0 });
 
-describe("A stream that a peer dialled", () => {
-  const world = new PeerWorld();
+describe("Connection (dialled by the peer)", () => {
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
-  /** Member 1, which holds 2 for a peer that is only heard through raw connections. */
+  /** Starts member 1 with a peer 2 that it cannot reach. The tests act as peer 2 over raw connections. */
   async function listener(limits: Record<string, number> = {}): Promise<TestMember> {
     const member = await world.member(1n, { limits });
     member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
@@ -21,7 +21,7 @@ describe("A stream that a peer dialled", () => {
     return member;
   }
 
-  it("gives back pings, and says that bytes arrive while a long frame is on its way", async () => {
+  it("responds to pings, and acknowledges data while a large frame is still arriving", async () => {
     const member = await listener();
     const stream = await rawStream(member, 2n);
     stream.socket.write(encodeFrame({ messages: [], ping: 41, pong: 0 }));
@@ -43,17 +43,17 @@ describe("A stream that a peer dialled", () => {
     await until(() => member.handler.messages.length === 1, "the message");
   });
 
-  it("is closed, counted and named in the log at the first thing that is not allowed", async () => {
+  it("closes the stream, counts the failure and logs the peer on a protocol violation", async () => {
     const member = await listener();
-    const claim = Buffer.alloc(8);
-    claim.writeUInt32LE(0x7fff_ffff);
-    const damaged = Buffer.from(frameOf(message(messageType.vote, 2n, 1n)));
-    damaged[damaged.length - 1]! ^= 1;
+    const hugeHeader = Buffer.alloc(8);
+    hugeHeader.writeUInt32LE(0x7fff_ffff);
+    const corrupt = Buffer.from(frameOf(message(messageType.vote, 2n, 1n)));
+    corrupt[corrupt.length - 1]! ^= 1;
     const violations = [
       ["garbage", Buffer.from("GET / HTTP/1.1\r\nHost: x\r\n\r\n")],
-      ["a giant claim", claim],
-      ["a wrong checksum", damaged],
-      ["no protobuf", encodeGarbage()],
+      ["a huge declared length", hugeHeader],
+      ["a wrong checksum", corrupt],
+      ["invalid protobuf", encodeGarbage()],
       ["for another member", frameOf(message(messageType.vote, 2n, 9n))],
       ["from another member", frameOf(message(messageType.appResp, 9n, 1n))],
       ["a snapshot", frameOf(message(messageType.snap, 2n, 1n))],
@@ -65,12 +65,14 @@ describe("A stream that a peer dialled", () => {
       assert.equal(member.observer.count("receiveFailed", 2n), i + 1, what);
     }
     assert.equal(member.handler.messages.length, 0);
-    const lines = member.log.lines.filter(({ message: text }) => text.startsWith("closed a stream on which"));
-    assert.equal(lines.length, 1, "once in a while, not each time");
+    const lines = member.log.lines.filter(({ message: text }) =>
+      text.startsWith("closed a peer stream after"),
+    );
+    assert.equal(lines.length, 1, "violations must be logged at a limited rate");
     assert.equal(lines[0]?.fields["peer"], "2");
   });
 
-  it("keeps what came before the damage, and nothing after it", async () => {
+  it("delivers the frames before corrupt data and none after it", async () => {
     const member = await listener();
     const stream = await rawStream(member, 2n);
     const good = frameOf(message(messageType.heartbeat, 2n, 1n, { commit: 4 }));
@@ -79,7 +81,7 @@ describe("A stream that a peer dialled", () => {
     assert.equal(member.handler.messages.length, 1);
   });
 
-  it("may carry what a member hands on for others: proposals, reads, transfers", async () => {
+  it("accepts proposals, read index requests and leadership transfers forwarded for another member", async () => {
     const member = await listener();
     const stream = await rawStream(member, 2n);
     const types = [messageType.prop, messageType.readIndex, messageType.transferLeader];
@@ -87,18 +89,18 @@ describe("A stream that a peer dialled", () => {
     await until(() => member.handler.messages.length === 3, "all three");
   });
 
-  it("takes the place of an older one of the same kind from the same peer", async () => {
+  it("replaces an older stream of the same channel from the same peer", async () => {
     const member = await listener();
     const older = await rawStream(member, 2n);
     const bulk = await rawStream(member, 2n, "bulk");
     const newer = await rawStream(member, 2n);
-    await until(() => older.isClosed, "the older one closed");
+    await until(() => older.isClosed, "the older stream is closed");
     newer.socket.write(frameOf(message(messageType.vote, 2n, 1n)));
     bulk.socket.write(frameOf(message(messageType.app, 2n, 1n)));
     await until(() => member.handler.messages.length === 2, "messages on both");
   });
 
-  it("is given up when nothing comes for linkSilenceHeartbeatsMax heartbeats", async () => {
+  it("closes after linkSilenceHeartbeatsMax keepalive intervals without data", async () => {
     const member = await listener({ linkHeartbeatMs: 20 });
     const stream = await rawStream(member, 2n);
     const startMs = performance.now();
@@ -106,7 +108,7 @@ describe("A stream that a peer dialled", () => {
     assert.ok(performance.now() - startMs >= 55);
   });
 
-  it("does not pile up acknowledgements for a peer that reads none", async () => {
+  it("does not accumulate acknowledgements for a peer that does not read", async () => {
     const member = await listener({ linkHeartbeatMs: 5_000 });
     const stream = await rawStream(member, 2n);
     stream.socket.pause();
@@ -124,7 +126,7 @@ describe("A stream that a peer dialled", () => {
     stream.socket.destroy();
   });
 
-  it("stands single bytes and half frames from a peer that then goes away", async () => {
+  it("tolerates frames that arrive byte by byte, and peers that disconnect in mid-frame", async () => {
     const member = await listener();
     const frame = frameOf(message(messageType.vote, 2n, 1n));
     for (let length = 0; length < frame.length; length += 3) {
@@ -141,7 +143,7 @@ describe("A stream that a peer dialled", () => {
     assert.equal(member.observer.count("receiveFailed", 2n), 0);
   });
 
-  it("drops responses beyond callQueueBytesMax for a peer that reads nothing", async () => {
+  it("drops RPC responses beyond callQueueBytesMax for a peer that does not read", async () => {
     const member = await listener({ linkHeartbeatMs: 60_000, callQueueBytesMax: 1_000_000 });
     const stream = await rawStream(member, 2n);
     stream.socket.pause();
@@ -159,7 +161,7 @@ describe("A stream that a peer dialled", () => {
     stream.socket.destroy();
   });
 
-  it("ends when its peer leaves the cluster", async () => {
+  it("closes when the peer is removed from the cluster", async () => {
     const member = await listener();
     const stream = await rawStream(member, 2n);
     member.removedIds.add(2n);
@@ -168,7 +170,9 @@ describe("A stream that a peer dialled", () => {
   });
 });
 
-/** A frame with a right checksum whose payload is no PeerFrame: its ping never ends. */
+/**
+ * Returns a frame with a valid checksum whose payload is malformed, because the ping varint is unterminated.
+ */
 function encodeGarbage(): Buffer {
   const frame = Buffer.from(encodeFrame({ messages: [], ping: 300, pong: 0 }));
   frame.fill(0xff, 9);

@@ -19,7 +19,7 @@ function readAll(chunks: readonly Buffer[], bytesMax = BYTES_MAX): Buffer[] {
   return payloads;
 }
 
-/** The stream cut into pieces of these lengths, and the rest. */
+/** Splits the stream into pieces of the given lengths, followed by the remainder. */
 function cut(stream: Buffer, lengths: readonly number[]): Buffer[] {
   const pieces: Buffer[] = [];
   let at = 0;
@@ -31,8 +31,8 @@ function cut(stream: Buffer, lengths: readonly number[]): Buffer[] {
   return pieces;
 }
 
-describe("frame reader", () => {
-  it("finds the same frames however the stream is cut", () => {
+describe("FrameReader", () => {
+  it("yields the same frames regardless of how the stream is split", () => {
     const payloads = fc.array(
       fc.oneof(fc.nat(40), fc.nat(70_000)).map((length) => Buffer.alloc(length, length)),
       { minLength: 1, maxLength: 6 },
@@ -50,7 +50,7 @@ describe("frame reader", () => {
     );
   });
 
-  it("reads a stream that comes byte by byte", () => {
+  it("reads a stream that arrives byte by byte", () => {
     const stream = Buffer.concat([
       frameOf(Buffer.from("one")),
       frameOf(Buffer.alloc(0)),
@@ -63,17 +63,20 @@ describe("frame reader", () => {
     );
   });
 
-  it("refuses a frame beyond frameBytesMax as soon as it claims to be one", () => {
-    const claim = Buffer.alloc(4);
-    claim.writeUInt32LE(0xffff_ffff);
-    assert.throws(() => readAll([Buffer.concat([claim, Buffer.alloc(4)])]), /claims 4294967295 bytes/);
+  it("rejects a frame larger than frameBytesMax as soon as its header arrives", () => {
+    const hugeLength = Buffer.alloc(4);
+    hugeLength.writeUInt32LE(0xffff_ffff);
+    assert.throws(
+      () => readAll([Buffer.concat([hugeLength, Buffer.alloc(4)])]),
+      /too large: 4294967295 bytes/,
+    );
     const frame = frameOf(Buffer.alloc(100));
     assert.equal(readAll([frame], frame.length - 8).length, 1);
     assert.throws(() => readAll([frame], frame.length - 9), DecodeError);
     assert.throws(() => readAll([frame.subarray(0, 5), frame.subarray(5)], 10), DecodeError);
   });
 
-  it("takes no memory for what a frame claims and does not send", () => {
+  it("does not allocate a large frame's declared length before the data arrives", () => {
     const header = Buffer.alloc(8);
     header.writeUInt32LE(100_000_000);
     const before = process.memoryUsage().arrayBuffers;
@@ -87,7 +90,7 @@ describe("frame reader", () => {
     assert.ok(readers.every((reader) => !reader.isBetweenFrames));
   });
 
-  it("keeps memory in proportion to the bytes when a long frame comes in crumbs", () => {
+  it("keeps memory use bounded if a large frame arrives in tiny pieces", () => {
     const frame = frameOf(Buffer.alloc(900_000, 5));
     const payloads: Buffer[] = [];
     const reader = new FrameReader(BYTES_MAX, (payload) => payloads.push(payload));
@@ -97,16 +100,16 @@ describe("frame reader", () => {
     assert.ok(process.memoryUsage().heapUsed - before < 60_000_000);
   });
 
-  it("refuses every single flipped bit", () => {
+  it("detects any single flipped bit in the checksum or payload", () => {
     const frame = frameOf(Buffer.from("some payload"));
     for (let bit = 32; bit < frame.length * 8; bit++) {
-      const damaged = Buffer.from(frame);
-      damaged[bit >> 3]! ^= 1 << (bit & 7);
-      assert.throws(() => readAll([damaged]), /checksum/, `bit ${bit}`);
+      const corrupt = Buffer.from(frame);
+      corrupt[bit >> 3]! ^= 1 << (bit & 7);
+      assert.throws(() => readAll([corrupt]), /checksum/, `bit ${bit}`);
     }
   });
 
-  it("knows whether a stream ends between two frames", () => {
+  it("reports whether the stream is at a frame boundary", () => {
     const reader = new FrameReader(BYTES_MAX, () => {});
     assert.ok(reader.isBetweenFrames);
     const frame = frameOf(Buffer.from("x"));

@@ -41,12 +41,12 @@ const confStates: fc.Arbitrary<ConfState> = fc.record(
   { voters: ids, learners: ids, votersOutgoing: ids, learnersNext: ids, autoLeave: fc.boolean() },
   plain,
 );
-const travellingTypes = Object.values(messageType).filter((type) => isPeerMessageType(type));
+const peerTypes = Object.values(messageType).filter((type) => isPeerMessageType(type));
 const localTypes = Object.values(messageType).filter((type) => !isPeerMessageType(type));
 
 const messages: fc.Arbitrary<Message> = fc.record(
   {
-    type: fc.constantFrom(...travellingTypes),
+    type: fc.constantFrom(...peerTypes),
     to: uint64,
     from: uint64,
     term: position,
@@ -127,8 +127,8 @@ function wireOf(each: Message): WireObject {
   };
 }
 
-describe("peer message codec", () => {
-  it("gives back every message", () => {
+describe("Peer message codec", () => {
+  it("round-trips any message", () => {
     fc.assert(
       fc.property(messages, (each) => {
         assert.deepEqual(decode(encode(each)), each);
@@ -137,7 +137,7 @@ describe("peer message codec", () => {
     );
   });
 
-  it("writes what proto/metastore.proto says, and reads what another encoder of it writes", () => {
+  it("interoperates with a reference encoder for proto/metastore.proto", () => {
     fc.assert(
       fc.property(messages, (each) => {
         assert.deepEqual(reference.decode(encode(each)), wireOf(each));
@@ -147,8 +147,8 @@ describe("peer message codec", () => {
     );
   });
 
-  it("carries the types that travel, and no other: 14 of 24", () => {
-    assert.equal(travellingTypes.length, 14);
+  it("supports the 14 peer message types and rejects the 10 local types", () => {
+    assert.equal(peerTypes.length, 14);
     assert.equal(localTypes.length, 10);
     for (const type of localTypes) {
       assert.throws(() => encode(message(type, 1n, 2n)), AssertionError);
@@ -158,19 +158,19 @@ describe("peer message codec", () => {
     assert.throws(() => decode(Buffer.alloc(0)), DecodeError);
   });
 
-  it("leaves hard states and responses at home", () => {
+  it("does not encode the hardState and responses fields", () => {
     const inner = message(messageType.heartbeat, 1n, 2n);
     const encoded = encode({ ...inner, hardState: { term: 1, vote: 2n, commit: 3 }, responses: [inner] });
     assert.deepEqual(decode(encoded), inner);
   });
 
-  it("passes over fields of a newer version", () => {
+  it("skips unknown fields", () => {
     const each = message(messageType.app, 1n, 2n, { index: 5 });
     const newer = Buffer.concat([encode(each), Buffer.from("78057a0301020382010100", "hex")]);
     assert.deepEqual(decode(newer), each);
   });
 
-  it("refuses terms and indexes of 2^53 and more, and entries of an unknown type", () => {
+  it("rejects terms and indexes of 2^53 or more, and entries of an unknown type", () => {
     const tooLarge = String(2n ** 53n);
     for (const field of ["term", "log_term", "index", "commit", "reject_hint"]) {
       assert.throws(
@@ -187,7 +187,7 @@ describe("peer message codec", () => {
     }
   });
 
-  it("refuses more entries than a frame may hold, before it makes them", () => {
+  it("rejects a message with more entries than the limit", () => {
     const each = message(messageType.app, 1n, 2n, {
       entries: Array.from({ length: 4 }, (_, i) => ({ term: 1, index: i, type: 0, data: Buffer.alloc(0) })),
     });
@@ -195,7 +195,7 @@ describe("peer message codec", () => {
     assert.throws(() => decode(encode(each), 3), /too many entries/);
   });
 
-  it("refuses a snapshot that names more members than any cluster has, before it looks at them", () => {
+  it("rejects a snapshot that lists more than 10,000 members", () => {
     const named = (count: number): Message => {
       const ids = Array.from({ length: count }, (_, i) => BigInt(i + 1));
       const confState = {
@@ -208,12 +208,13 @@ describe("peer message codec", () => {
     };
     assert.equal(decode(encode(named(10_000))).snapshot?.metadata.confState.voters.length, 5_000);
     assert.throws(() => decode(encode(named(10_002))), { name: "DecodeError", message: /too many members/ });
-    // Of several snapshots the last one counts, as everywhere in protobuf; to read the others takes as long.
+    // Protobuf keeps only the last of several snapshot fields, but all of them are decoded and so count
+    // towards the limit.
     const bytes = encode(named(6_000));
     assert.throws(() => decode(Buffer.concat([bytes, bytes])), /too many members/);
   });
 
-  it("takes entry data as views of what it was given", () => {
+  it("decodes entry data without copying it", () => {
     const each = message(messageType.app, 1n, 2n, {
       entries: [{ term: 1, index: 2, type: 0, data: Buffer.from("data") }],
     });
@@ -222,14 +223,14 @@ describe("peer message codec", () => {
     assert.equal(data.buffer, encoded.buffer);
   });
 
-  it("refuses damaged messages with DecodeError alone", () => {
+  it("throws no error other than DecodeError on corrupt input", () => {
     fc.assert(
       fc.property(messages, fc.nat(), fc.integer({ min: 0, max: 255 }), (each, at, byte) => {
         const encoded = Buffer.from(encode(each));
         if (encoded.length > 0) encoded[at % encoded.length] = byte;
-        for (const damaged of [encoded, encoded.subarray(0, at % (encoded.length + 1))]) {
+        for (const corrupt of [encoded, encoded.subarray(0, at % (encoded.length + 1))]) {
           try {
-            decode(damaged);
+            decode(corrupt);
           } catch (error) {
             if (!(error instanceof DecodeError)) throw error;
           }
@@ -239,7 +240,7 @@ describe("peer message codec", () => {
     );
   });
 
-  it("estimates the size of a message well enough to bound a queue", () => {
+  it("estimates a message's size closely enough to bound a queue", () => {
     fc.assert(
       fc.property(messages, (each) => {
         if (each.snapshot !== undefined) return;
@@ -249,8 +250,8 @@ describe("peer message codec", () => {
     );
   });
 
-  it("knows every type of the core", () => {
-    const types: MessageType[] = [...travellingTypes, ...localTypes];
+  it("classifies every Raft message type as either a peer type or a local type", () => {
+    const types: MessageType[] = [...peerTypes, ...localTypes];
     assert.equal(new Set(types).size, Object.keys(messageType).length);
   });
 });

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { messageType } from "../../../../../src/server/raft/index.ts";
 import {
-  introduce,
   isConnected,
   message,
-  PeerWorld,
+  PeerFixture,
   rawStream,
+  startWithPeers,
   streamAcceptance,
   type TestMember,
   until,
@@ -19,11 +19,11 @@ const megabyte = (index: number) =>
     entries: [{ term: 1, index, type: 0, data: Buffer.alloc(1_000_000) }],
   });
 
-describe("The link to a peer", () => {
-  const world = new PeerWorld();
+describe("PeerLink", () => {
+  const world = new PeerFixture();
   afterEach(() => world.close());
 
-  it("tells that messages are lost once in unreachableIntervalMs, not with each", async () => {
+  it("reports an unreachable peer at most once per unreachableIntervalMs", async () => {
     const a = await world.member(1n, {
       limits: { unreachableIntervalMs: 1_000, redialMsMin: 10_000, redialMsMax: 10_000 },
     });
@@ -36,26 +36,30 @@ describe("The link to a peer", () => {
     assert.equal(a.handler.unreachables.length, 1);
     assert.equal(a.observer.count("sendFailed", 2n), 50);
     a.network.send([{ ...heartbeat(), type: messageType.heartbeatResp }]);
-    assert.equal(a.observer.count("heartbeatFailed", 2n), 50, "of all that is dropped, the heartbeats");
+    assert.equal(
+      a.observer.count("heartbeatFailed", 2n),
+      50,
+      "only dropped heartbeats count as heartbeat failures",
+    );
     await until(() => {
       a.network.send([heartbeat()]);
       return a.handler.unreachables.length === 2;
-    }, "told again");
+    }, "the peer is reported again");
   });
 
-  it("counts from the first connection, whichever side has dialled it: who changes the members asks for how long", async () => {
+  it("keeps connectedSinceMs at the first connection when this member later dials the peer too", async () => {
     const [a, b] = [await world.member(1n), await world.member(2n)];
-    introduce(a, [{ ...b, url: "http://127.0.0.1:1" }]);
-    introduce(b, [a]);
-    await until(() => isConnected(a, 2n), "reached by the other");
+    startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
+    startWithPeers(b, [a]);
+    await until(() => isConnected(a, 2n), "the peer has connected");
     const sinceMs = a.network.connectedSinceMs(2n);
     assert.equal(a.observer.count("roundTrip", 2n), 0);
     a.network.setPeers([{ id: 2n, peerUrls: [b.url] }]);
-    await until(() => a.observer.count("roundTrip", 2n) > 0, "reaches the other");
+    await until(() => a.observer.count("roundTrip", 2n) > 0, "this member has dialled the peer");
     assert.equal(a.network.connectedSinceMs(2n), sinceMs);
   });
 
-  it("keeps heartbeats ahead of megabytes that the peer is slow to take", async () => {
+  it("delivers a heartbeat ahead of megabytes of queued appends", async () => {
     const [a, b] = await world.cluster(2);
     for (let i = 1; i <= 25; i++) a!.network.send([megabyte(i)]);
     a!.network.send([heartbeat()]);
@@ -90,18 +94,18 @@ describe("The link to a peer", () => {
     b();
   });
 
-  it("says once what is wrong, and says it when it is right again", async () => {
+  it("logs a repeated connection failure once, and logs when the connection is established or lost", async () => {
     const a = await world.member(1n);
     const b = await world.member(2n);
     // Member b has a leader and does not know a, so it responds with 404 to every attempt.
-    introduce(a, [a, b]);
+    startWithPeers(a, [a, b]);
     b.network.start(b.handler);
-    await until(() => a.log.count("cannot connect to peer; trying again") > 0, "said");
+    await until(() => a.log.count("cannot connect to peer; retrying") > 0, "the failure is logged");
     await delay(200);
-    assert.equal(a.log.count("cannot connect to peer; trying again"), 1);
+    assert.equal(a.log.count("cannot connect to peer; retrying"), 1);
     assert.match(
       String(a.log.lines[0]?.fields["reason"]),
-      /^answered 404: the sender 1 is not a known member/,
+      /^the peer responded with status 404: the sender 1 is not a known member/,
     );
     b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
     await until(() => isConnected(a, 2n), "connected");
@@ -113,11 +117,11 @@ describe("The link to a peer", () => {
     assert.equal(a.observer.count("disconnected", 2n), 1);
   });
 
-  it("keeps a peer whose URLs are changed before it moves, for messages and calls, and follows it then", async () => {
+  it("stays connected if a peer's URLs change before it moves, and then connects to the new URL", async () => {
     const [a, b] = [await world.member(1n), await world.member(2n)];
-    introduce(a, [b]);
-    // It cannot dial back, so that there is no other way.
-    introduce(b, [{ ...a, url: "http://127.0.0.1:1" }]);
+    startWithPeers(a, [b]);
+    // Member b cannot dial back, so only member a's connections exist.
+    startWithPeers(b, [{ ...a, url: "http://127.0.0.1:1" }]);
     await until(() => isConnected(a, 2n), "connected");
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:2"] }]);
     await delay(50);
@@ -125,14 +129,17 @@ describe("The link to a peer", () => {
     assert.equal(String(await a.network.call(2n, "Ask", Buffer.from("x"), 1_000)), "Ask:x");
 
     const moved = await world.member(2n);
-    introduce(moved, [{ ...a, url: "http://127.0.0.1:1" }]);
+    startWithPeers(moved, [{ ...a, url: "http://127.0.0.1:1" }]);
     a.network.setPeers([{ id: 2n, peerUrls: [moved.url] }]);
     await b.network.close();
-    await until(() => a.log.lines.some(({ fields }) => fields["url"] === moved.url), "connected there");
+    await until(
+      () => a.log.lines.some(({ fields }) => fields["url"] === moved.url),
+      "connected at the new URL",
+    );
     await until(() => isConnected(a, 2n), "both streams");
   });
 
-  it("lets what was queued leave when the network closes", async () => {
+  it("sends queued messages before the network closes", async () => {
     const [a, b] = await world.cluster(2, { limits: { closeGraceMs: 2_000 } });
     for (let i = 1; i <= 5; i++) a!.network.send([megabyte(i)]);
     a!.network.send([message(messageType.timeoutNow, 1n, 2n)]);
@@ -140,17 +147,20 @@ describe("The link to a peer", () => {
     await until(() => b!.handler.messages.length === 6, "all six");
   });
 
-  it("does not tell of losses once the network is closed", async () => {
+  it("does not report unreachable peers after the network is closed", async () => {
     const [a, b] = await world.cluster(2);
     await a!.network.close();
-    const told = a!.handler.unreachables.length;
+    const reportsBefore = a!.handler.unreachables.length;
     a!.network.send([heartbeat(), heartbeat(9n)]);
     await b!.network.close();
     await delay(20);
-    assert.equal(a!.handler.unreachables.length, told);
+    assert.equal(a!.handler.unreachables.length, reportsBefore);
   });
 
-  /** A peer 2 of `a` that accepts both streams and then reads nothing; returns what ends it. */
+  /**
+   * Connects `a` to a fake peer 2 that accepts both streams and then reads nothing. Returns a function that
+   * stops the peer.
+   */
   async function stalled(a: TestMember): Promise<() => void> {
     const { createServer } = await import("node:http");
     const sockets: import("node:stream").Duplex[] = [];
@@ -177,8 +187,8 @@ describe("The link to a peer", () => {
     const a = await world.member(1n, { limits: { announcedUrlsMax: 1 } });
     const b = await world.member(2n, { ownUrls });
     ownUrls.push(b.url, "http://127.0.0.1:2");
-    introduce(a, [{ ...b, url: "http://127.0.0.1:1" }]);
-    introduce(b, [a]);
+    startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
+    startWithPeers(b, [a]);
     await until(() => a.observer.count("roundTrip", 2n) > 0, "dialled where the peer listens");
     assert.ok(!a.log.lines.some(({ fields }) => fields["url"] === ownUrls[1]));
   });

@@ -10,7 +10,7 @@ import {
   isConnected,
   memberHeaders,
   message,
-  PeerWorld,
+  PeerFixture,
   streamAcceptance,
   type TestMember,
   until,
@@ -24,10 +24,10 @@ function logged({ log }: TestMember, text: string): string[] {
   return lines.map(({ fields }) => `${fields["url"]} ${fields["reason"]}`);
 }
 
-describe("A stream that this member dials", () => {
+describe("StreamDialer", () => {
   const servers: Server[] = [];
   const sockets = new Set<Duplex>();
-  const world = new PeerWorld();
+  const world = new PeerFixture();
 
   afterEach(async () => {
     await world.close();
@@ -35,7 +35,7 @@ describe("A stream that this member dials", () => {
     for (const server of servers.splice(0)) server.close();
   });
 
-  /** A peer of which the test decides what it does with each upgrade; its URL. */
+  /** Starts a fake peer that handles upgrade requests with `onUpgrade`, and returns its URL. */
   async function peer(
     onUpgrade: (socket: Socket, attempt: number) => void,
     isForBoth = false,
@@ -84,7 +84,10 @@ describe("A stream that this member dials", () => {
   it("tries every URL, and logs why the others failed", async () => {
     const member = await open([NOWHERE, "gopher://x", await peer(acceptAndRespond)]);
     await until(() => isConnected(member, 2n), "connected");
-    assert.match(logged(member, "cannot connect").join("\n"), /:1 .*ECONNREFUSED.*"gopher:\/\/x" is no URL/s);
+    assert.match(
+      logged(member, "cannot connect").join("\n"),
+      /:1 .*ECONNREFUSED.*"gopher:\/\/x" is not a URL/s,
+    );
   });
 
   it("reaches a live URL after dialStaggerMs without waiting for dead URLs to time out", async () => {
@@ -105,13 +108,16 @@ describe("A stream that this member dials", () => {
     assert.ok(timesMs[7]! - timesMs[4]! >= 3 * 39, timesMs.join());
   });
 
-  it("logs the text of a rejection, and believes a removal only from the peer itself", async () => {
+  it("logs the text of a rejection, and accepts a removal notice only from the dialled peer", async () => {
     let sender = "";
     const url = await peer((socket) =>
       socket.end(`HTTP/1.1 410 Gone\r\n${sender}Content-Length: 5\r\n\r\ngone\u0007`),
     );
     const member = await open([url]);
-    await until(() => logged(member, "cannot connect").includes(`${url} answered 410: gone`), "logged");
+    await until(
+      () => logged(member, "cannot connect").includes(`${url} the peer responded with status 410: gone`),
+      "logged",
+    );
     assert.equal(member.handler.stops.length, 0);
     sender = memberHeaders(2n, 1n);
     await until(() => member.handler.stops[0]?.kind === "removed", "stopped");
@@ -125,7 +131,10 @@ describe("A stream that this member dials", () => {
 
   it("abandons an attempt after dialTimeoutMs", async () => {
     const member = await open([await peer(() => {})], { dialTimeoutMs: 60 });
-    await until(() => /no response in time/.test(logged(member, "cannot connect").join()), "timed out");
+    await until(
+      () => /timed out waiting for a response/.test(logged(member, "cannot connect").join()),
+      "timed out",
+    );
   });
 
   it("dials again if a half-open connection stays silent", async () => {
@@ -134,7 +143,7 @@ describe("A stream that this member dials", () => {
     assert.match(logged(member, "lost the connection").join(), /did not respond in time/);
   });
 
-  it("stays connected while data arrives, even if no ping is answered", async () => {
+  it("stays connected while data arrives, even if its pings get no response", async () => {
     const member = await open([await peer(acceptAndRespond)], { linkSilenceHeartbeatsMax: 6 });
     await until(() => isConnected(member, 2n), "connected");
     await delay(500);
@@ -144,7 +153,7 @@ describe("A stream that this member dials", () => {
     );
   });
 
-  it("delivers the peer's messages, and dials again after a forbidden one", async () => {
+  it("delivers the peer's messages, and reconnects after a protocol violation", async () => {
     const frameOf = (from: bigint, to: bigint): Buffer =>
       encodeFrame({ messages: [message(messageType.vote, from, to)], ping: 0, pong: 0 });
     const forbidden = [frameOf(2n, 9n), frameOf(9n, 1n), Buffer.alloc(1_000, 255)];

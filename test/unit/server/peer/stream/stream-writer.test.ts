@@ -7,21 +7,21 @@ import { StreamWriter } from "../../../../../src/server/peer/stream/stream-write
 import { type Message, messageType } from "../../../../../src/server/raft/index.ts";
 import { message } from "../peer-fixture.ts";
 
-/** A socket that takes writes only while it is open for them. */
+/** A fake socket that applies backpressure while `isDraining` is false. */
 class SlowSocket extends Duplex {
   readonly writes: Buffer[] = [];
-  isTaking = true;
+  isDraining = true;
   #waiting: (() => void) | undefined;
 
   override _read(): void {}
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
     this.writes.push(chunk);
-    if (this.isTaking) done();
+    if (this.isDraining) done();
     else this.#waiting = done;
   }
 
-  takeAll(): void {
-    this.isTaking = true;
+  drain(): void {
+    this.isDraining = true;
     this.#waiting?.();
   }
 }
@@ -52,7 +52,7 @@ function open(limits: Partial<PeerLimits> = {}, queueBytesMax = 100_000): Fixtur
   return fixture;
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 const heartbeat = (commit: number): Message => message(messageType.heartbeat, 1n, 2n, { commit });
 const app = (bytes: number, index = 1): Message =>
   message(messageType.app, 1n, 2n, {
@@ -69,13 +69,13 @@ function framesOf(writes: readonly Buffer[]): { messages: readonly Message[]; pi
   return frames;
 }
 
-describe("The sending half of a stream", () => {
-  it("writes all messages of a turn, and the ping, at once", async () => {
+describe("StreamWriter", () => {
+  it("batches the messages and the ping queued in one callback into a single write", async () => {
     const { socket, writer } = open();
     for (let i = 1; i <= 5; i++) assert.ok(writer.enqueue(heartbeat(i)));
     writer.ping(9);
     assert.equal(socket.writes.length, 0);
-    await turn();
+    await nextIteration();
     assert.equal(socket.writes.length, 1);
     const [frame] = framesOf(socket.writes);
     assert.equal(frame?.ping, 9);
@@ -85,48 +85,48 @@ describe("The sending half of a stream", () => {
     );
   });
 
-  it("holds at most its queue and one frame for a peer that does not read", async () => {
+  it("buffers at most its queue and one frame for a peer that does not read", async () => {
     const { socket, writer } = open();
-    socket.isTaking = false;
+    socket.isDraining = false;
     let taken = 0;
     for (let i = 0; i < 1_000; i++) {
       if (writer.enqueue(app(5_000, i))) taken++;
-      await turn();
+      await nextIteration();
     }
     assert.ok(writer.queuedBytes <= 100_000);
-    // What the socket was given before it said stop, and what it was taking.
+    // The socket holds its high-water mark plus the frame that exceeded it.
     assert.ok(socket.writableLength < 16_384 + 6_000);
     assert.ok(taken < 30);
-    socket.takeAll();
-    await turn();
+    socket.drain();
+    await nextIteration();
     const arrived = framesOf(socket.writes).flatMap(({ messages }) => messages.map(({ index }) => index));
     assert.deepEqual(
       arrived,
       Array.from({ length: taken }, (_, i) => i),
     );
-    assert.ok(writer.enqueue(heartbeat(1)), "there is room again");
+    assert.ok(writer.enqueue(heartbeat(1)), "the queue must accept messages again");
   });
 
-  it("refuses messages beyond queueMessagesMax, however small", async () => {
+  it("rejects messages beyond queueMessagesMax, however small they are", async () => {
     const { socket, writer } = open({ queueMessagesMax: 10 }, 1_000_000);
-    socket.isTaking = false;
+    socket.isDraining = false;
     writer.enqueue(app(20_000));
-    await turn();
+    await nextIteration();
     const taken = Array.from({ length: 20 }, (_, i) => writer.enqueue(heartbeat(i))).filter((each) => each);
     assert.equal(taken.length, 10);
   });
 
-  it("takes one message whatever its size when nothing waits", () => {
+  it("accepts a message of any size if the queue is empty", () => {
     const { writer } = open({}, 1_000);
     assert.ok(writer.enqueue(app(50_000)));
     assert.ok(!writer.enqueue(heartbeat(1)));
   });
 
-  it("begins another frame beyond frameBytesTarget", async () => {
+  it("starts a new frame at frameBytesTarget", async () => {
     const { socket, writer } = open({ frameBytesTarget: 10_000 });
     for (let i = 0; i < 9; i++) writer.enqueue(app(3_000, i));
-    await turn();
-    await turn();
+    await nextIteration();
+    await nextIteration();
     const frames = framesOf(socket.writes);
     assert.deepEqual(
       frames.map(({ messages }) => messages.length),
@@ -134,40 +134,40 @@ describe("The sending half of a stream", () => {
     );
   });
 
-  it("drops and reports a message that no frame may hold, and goes on", async () => {
+  it("drops and reports a message that exceeds the frame limits, and continues", async () => {
     const { socket, writer, oversized } = open({ frameBytesMax: 20_000, entriesPerFrameMax: 3 });
     const entry = { term: 1, index: 1, type: 0, data: Buffer.alloc(0) } as const;
     const many = message(messageType.app, 1n, 2n, { entries: [entry, entry, entry, entry] });
     writer.enqueue(many);
-    await turn();
+    await nextIteration();
     const large = app(30_000);
     writer.enqueue(large);
-    await turn();
+    await nextIteration();
     writer.enqueue(heartbeat(5));
-    await turn();
+    await nextIteration();
     assert.deepEqual(oversized, [many, large]);
     assert.equal(framesOf(socket.writes).length, 1);
   });
 
-  it("ends after what was queued has left, and takes nothing more", async () => {
+  it("ends the stream after writing the queued messages, and accepts no more", async () => {
     const { socket, writer } = open();
-    socket.isTaking = false;
+    socket.isDraining = false;
     writer.enqueue(app(20_000));
-    await turn();
+    await nextIteration();
     writer.enqueue(heartbeat(1));
     writer.end();
     assert.ok(!writer.enqueue(heartbeat(2)));
     assert.ok(!socket.writableEnded);
-    socket.takeAll();
-    await turn();
+    socket.drain();
+    await nextIteration();
     assert.ok(socket.writableEnded);
     assert.equal(framesOf(socket.writes).flatMap(({ messages }) => messages).length, 2);
   });
 
-  it("counts the bytes it gives to the socket", async () => {
+  it("reports the number of bytes written to the socket", async () => {
     const fixture = open();
     fixture.writer.enqueue(app(100));
-    await turn();
+    await nextIteration();
     assert.equal(fixture.sentBytes, fixture.socket.writes[0]?.length);
   });
 });
