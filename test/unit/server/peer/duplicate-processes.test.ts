@@ -17,13 +17,13 @@ import {
 const NOWHERE = "http://127.0.0.1:1";
 
 describe("Two processes running on copies of one data directory", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   /** Creates member 1, a second process with the same id, and member 2. */
   async function createMembers(): Promise<[TestMember, TestMember, TestMember]> {
-    const copy = await world.member(1n, { prng: createPrng(77), limits: { duplicateReportMsMin: 0 } });
-    return [await world.member(1n), copy, await world.member(2n)];
+    const copy = await fixture.member(1n, { prng: createPrng(77), limits: { duplicateReportMsMin: 0 } });
+    return [await fixture.member(1n), copy, await fixture.member(2n)];
   }
 
   for (const comesFirst of ["first", "copy"] as const) {
@@ -64,7 +64,7 @@ describe("Two processes running on copies of one data directory", () => {
   });
 
   it("rejects the second process while the first is reconnecting its only stream", async () => {
-    const other = await world.member(2n);
+    const other = await fixture.member(2n);
     other.network.setPeers([{ id: 1n, peerUrls: [NOWHERE] }]);
     other.network.start(other.handler);
     const statuses: string[] = [];
@@ -73,7 +73,7 @@ describe("Two processes running on copies of one data directory", () => {
   });
 
   it("replaces a connection that has been silent for processSilenceMs, as after a power loss", async () => {
-    const other = await world.member(2n, { limits: { processSilenceMs: 0, linkHeartbeatMs: 60_000 } });
+    const other = await fixture.member(2n, { limits: { processSilenceMs: 0, linkHeartbeatMs: 60_000 } });
     other.network.setPeers([{ id: 1n, peerUrls: [NOWHERE] }]);
     other.network.start(other.handler);
     const silent = await rawStream(other, 1n, "bulk");

@@ -19,11 +19,11 @@ const hasSeenOtherCluster = ({ log }: TestMember): boolean =>
   log.lines.some(({ fields }) => /the data of another cluster/.test(String(fields["reason"])));
 
 describe("Identity checks in the peer handshake", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   async function two(): Promise<[TestMember, TestMember]> {
-    return [await world.member(1n), await world.member(2n)];
+    return [await fixture.member(1n), await fixture.member(2n)];
   }
 
   for (const dialling of [1, 2]) {
@@ -102,8 +102,8 @@ describe("Identity checks in the peer handshake", () => {
   });
 
   it("stops a member only if a majority responds with another fingerprint at the URLs in the membership", async () => {
-    const self = await world.member(1n);
-    const others = [await world.member(2n), await world.member(3n)];
+    const self = await fixture.member(1n);
+    const others = [await fixture.member(2n), await fixture.member(3n)];
     self.members.push(...others.flatMap(({ members }) => members));
     for (const other of others) startWithPeers(other, [{ ...self, url: "http://127.0.0.1:1" }]);
     startWithPeers(self, others);
@@ -114,7 +114,7 @@ describe("Identity checks in the peer handshake", () => {
     for (const { id, network } of others) {
       await network.close();
       const listen = [{ host: "127.0.0.1", port: network.ports[0] ?? 0, isTls: false }];
-      const successor = await world.member(id, { listen });
+      const successor = await fixture.member(id, { listen });
       successor.identityInfo = identityWith("y");
       startWithPeers(successor, []);
       await until(() => hasSeenOtherCluster(successor), "dialled at the former address");

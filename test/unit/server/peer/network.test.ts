@@ -5,11 +5,11 @@ import { describePeerNetwork } from "../../../contract/peer-network-suite.ts";
 import { PeerFixture, type TestMember, until } from "./peer-fixture.ts";
 
 describePeerNetwork("The socket-based peer network", async () => {
-  const world = new PeerFixture();
+  const fixture = new PeerFixture();
   const members = new Map<bigint, TestMember>();
   return {
     async create(id): Promise<PeerNetwork> {
-      const member = await world.member(id);
+      const member = await fixture.member(id);
       members.set(id, member);
       return member.network;
     },
@@ -28,17 +28,17 @@ describePeerNetwork("The socket-based peer network", async () => {
     },
     // Upper bound on the data that the kernel buffers for a loopback connection, at both ends together.
     snapshotBytesAheadMax: 16_777_216,
-    close: () => world.close(),
+    close: () => fixture.close(),
   };
 });
 
 describe("createPeerNetwork", () => {
-  const world = new PeerFixture();
-  after(() => world.close());
+  const fixture = new PeerFixture();
+  after(() => fixture.close());
 
   it("warns once if it listens on a non-loopback address without authentication", async () => {
     const warned = async (host: string): Promise<number> => {
-      const { log } = await world.member(1n, { listen: [{ host, port: 0, isTls: false }] });
+      const { log } = await fixture.member(1n, { listen: [{ host, port: 0, isTls: false }] });
       return log.lines.filter(({ message }) => message.startsWith("the peer port is not authenticated"))
         .length;
     };

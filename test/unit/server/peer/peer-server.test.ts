@@ -16,11 +16,11 @@ import {
 } from "./peer-fixture.ts";
 
 describe("PeerServer", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   async function started(limits: Record<string, number> = {}): Promise<TestMember> {
-    const member = await world.member(1n, { limits });
+    const member = await fixture.member(1n, { limits });
     member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     member.network.start(member.handler);
     return member;
@@ -30,7 +30,7 @@ describe("PeerServer", () => {
   const statusOf = (reply: string): number => Number(/^HTTP\/1\.1 (\d{3}) /.exec(reply)?.[1]);
 
   it("serves /version, /members and /health before the network is started", async () => {
-    const { url } = await world.member(0x8e9e05c52164694dn);
+    const { url } = await fixture.member(0x8e9e05c52164694dn);
     const version = await fetch(`${url}/version`);
     assert.equal(version.headers.get("content-type"), "application/json");
     assert.equal(await version.text(), '{"etcdserver":"3.7.0","etcdcluster":"3.7.0","storage":"3.7.0"}');
@@ -45,7 +45,7 @@ describe("PeerServer", () => {
   });
 
   it("applies --host-whitelist to plain-text requests, but not to IP addresses or Raft streams", async () => {
-    const member = await world.member(1n, { hostWhitelist: ["listed.example"] });
+    const member = await fixture.member(1n, { hostWhitelist: ["listed.example"] });
     member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     member.network.start(member.handler);
     const statusFor = async (line: string, host: string): Promise<number> =>
@@ -60,7 +60,7 @@ describe("PeerServer", () => {
   });
 
   it("responds to /health with 503 if the member is unhealthy", async () => {
-    const { url } = await world.member(1n, {
+    const { url } = await fixture.member(1n, {
       status: () => ({
         ...{ members: () => [], isRemoved: () => false, clusterVersion: 0 },
         ...{ identityInfo: unknownIdentityInfo, isHealthy: false, hasLeaderContact: false },
@@ -143,7 +143,7 @@ describe("PeerServer", () => {
   });
 
   it("rejects streams with 503 before the network is started", async () => {
-    const { url } = await world.member(1n);
+    const { url } = await fixture.member(1n);
     assert.equal(statusOf(await rawRequest(url, streamRequest(2n, 1n))), 503);
   });
 
@@ -195,7 +195,7 @@ describe("PeerServer", () => {
       { host: "127.0.0.1", port: 0, isTls: false },
       { host: "127.0.0.1", port, isTls: false },
     ];
-    await assert.rejects(world.member(1n, { listen }), { code: "EADDRINUSE" });
+    await assert.rejects(fixture.member(1n, { listen }), { code: "EADDRINUSE" });
     blocker.close();
   });
 
@@ -204,7 +204,7 @@ describe("PeerServer", () => {
       { host: "127.0.0.1", port: 0, isTls: false },
       { host: "localhost", port: 0, isTls: false },
     ];
-    const { network } = await world.member(1n, { listen });
+    const { network } = await fixture.member(1n, { listen });
     assert.deepEqual(network.addresses, [`127.0.0.1:${network.ports[0]}`, `localhost:${network.ports[1]}`]);
     for (const address of network.addresses)
       assert.equal((await fetch(`http://${address}/version`)).status, 200);
@@ -221,7 +221,7 @@ describe("PeerServer", () => {
     assert.ok(performance.now() - startMs < 1_000);
     await until(() => idle.isClosed && stream.isClosed, "both closed");
     const port = member.network.ports[0] ?? 0;
-    await world.member(1n, { listen: [{ host: "127.0.0.1", port, isTls: false }] });
+    await fixture.member(1n, { listen: [{ host: "127.0.0.1", port, isTls: false }] });
   });
 });
 

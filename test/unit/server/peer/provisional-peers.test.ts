@@ -13,15 +13,15 @@ import {
 } from "./peer-fixture.ts";
 
 describe("A member whose membership is out of date", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   /**
    * Connects member 1, which has no leader and knows no other member, with member 3, a leader that was added
    * later.
    */
   async function behindAndLeader(): Promise<[TestMember, TestMember]> {
-    const [behind, leader] = [await world.member(1n), await world.member(3n)];
+    const [behind, leader] = [await fixture.member(1n), await fixture.member(3n)];
     behind.hasLeaderContact = false;
     startWithPeers(behind, []);
     startWithPeers(leader, [behind]);
@@ -45,7 +45,7 @@ describe("A member whose membership is out of date", () => {
   });
 
   it("stays connected to its leader while it replays a membership without the leader", async () => {
-    const [joiner, leader] = (await world.cluster(2)) as [TestMember, TestMember];
+    const [joiner, leader] = (await fixture.cluster(2)) as [TestMember, TestMember];
     joiner.network.setPeers([]);
     leader.network.send([message(messageType.app, 2n, 1n)]);
     await until(() => joiner.handler.messages.length === 1, "the append arrives");
@@ -69,8 +69,8 @@ describe("A member whose membership is out of date", () => {
 
   it("writes the data-loss marker and stops if it is an empty sole voter and an added member connects", async () => {
     let markerWrites = 0;
-    const rolledBack = await world.member(1n, { markSuperseded: async () => void markerWrites++ });
-    const added = await world.member(2n);
+    const rolledBack = await fixture.member(1n, { markSuperseded: async () => void markerWrites++ });
+    const added = await fixture.member(2n);
     const identity = {
       ...added.identityInfo,
       clusterFingerprint: "x",

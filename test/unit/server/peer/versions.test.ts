@@ -6,11 +6,11 @@ const textsOf = (member: TestMember, text: string): string[] =>
   member.log.lines.filter((line) => line.message === text).map(({ fields }) => String(fields["reason"]));
 
 describe("Peers with different versions", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   it("report the newest cluster version that the other supports while connected", async () => {
-    const [old, fresh] = [await world.member(1n, { versionKnown: 0 }), await world.member(2n)];
+    const [old, fresh] = [await fixture.member(1n, { versionKnown: 0 }), await fixture.member(2n)];
     assert.equal(fresh.network.versionKnown(1n), undefined);
     for (const member of [old, fresh]) startWithPeers(member, [old, fresh]);
     const isKnown = (): boolean =>
@@ -22,7 +22,7 @@ describe("Peers with different versions", () => {
   });
 
   it("refuse to connect, and both log why, if one does not support the cluster version", async () => {
-    const [old, fresh] = [await world.member(1n, { versionKnown: 0 }), await world.member(2n)];
+    const [old, fresh] = [await fixture.member(1n, { versionKnown: 0 }), await fixture.member(2n)];
     fresh.clusterVersion = 1;
     for (const member of [old, fresh]) startWithPeers(member, [old, fresh]);
     const failureMessage = "cannot connect to peer; retrying";

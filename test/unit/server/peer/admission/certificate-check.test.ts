@@ -91,8 +91,8 @@ describe("Peer certificate checks", () => {
   });
 
   describe("on a listener that requires client certificates", () => {
-    const world = new PeerFixture();
-    afterEach(() => world.close());
+    const fixture = new PeerFixture();
+    afterEach(() => fixture.close());
 
     /** Returns the status of the response to a request that is sent with the given certificate. */
     async function statusOf(member: TestMember, presented: CertifiedKey, request: string): Promise<string> {
@@ -117,7 +117,7 @@ describe("Peer certificate checks", () => {
       const ca = await createCa("CA");
       const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
       let [markerWrites, dials] = [0, 0];
-      const member = await world.member(1n, {
+      const member = await fixture.member(1n, {
         ...{
           tls: { rules: { isClientCertRequired: true }, material },
           markSuperseded: async () => void markerWrites++,

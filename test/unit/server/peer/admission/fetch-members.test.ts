@@ -10,10 +10,10 @@ import { CLUSTER_ID, PeerFixture } from "../peer-fixture.ts";
 const clock = new SystemClock();
 
 describe("fetchMembers and findDuplicateProcess", () => {
-  const world = new PeerFixture();
+  const fixture = new PeerFixture();
   const servers: Server[] = [];
   afterEach(async () => {
-    await world.close();
+    await fixture.close();
     for (const server of servers.splice(0)) {
       server.closeAllConnections();
       server.close();
@@ -28,7 +28,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
   }
 
   it("returns the members and the cluster id without losing precision", async () => {
-    const { url } = await world.member(2n ** 64n - 2n);
+    const { url } = await fixture.member(2n ** 64n - 2n);
     const { clusterId, members } = await fetchMembers([url], undefined, 1_000, clock);
     assert.equal(clusterId, CLUSTER_ID);
     assert.deepEqual(members, [
@@ -37,7 +37,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
   });
 
   it("detects a duplicate process only if both the member id and the cluster fingerprint match", async () => {
-    const member = await world.member(5n);
+    const member = await fixture.member(5n);
     const urls = ["http://127.0.0.1:1", member.url];
     const find = (memberId: bigint, fingerprint: string) =>
       findDuplicateProcess({ memberId, clusterId: CLUSTER_ID }, fingerprint, urls, (peerUrls) =>
@@ -51,7 +51,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
   });
 
   it("tries the next URL if one fails", async () => {
-    const { url } = await world.member(5n);
+    const { url } = await fixture.member(5n);
     const { members } = await fetchMembers(["http://127.0.0.1:1", "nonsense", url], undefined, 1_000, clock);
     assert.equal(members[0]?.id, 5n);
   });

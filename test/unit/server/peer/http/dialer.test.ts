@@ -66,11 +66,11 @@ describe("Dialer", () => {
   });
 
   describe("over TLS", () => {
-    const world = new PeerFixture();
-    afterEach(() => world.close());
+    const fixture = new PeerFixture();
+    afterEach(() => fixture.close());
 
     it("carries streams, snapshots, RPCs and the member list with mutual authentication", async () => {
-      const [a, b] = await world.cluster(2, { listen, tls: mutual });
+      const [a, b] = await fixture.cluster(2, { listen, tls: mutual });
       a!.network.send([message(messageType.heartbeat, 1n, 2n)]);
       a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.alloc(400_000)]));
       const response = await a!.network.call(2n, "hello", Buffer.from("x"), 3_000);
@@ -86,8 +86,8 @@ describe("Dialer", () => {
 
     it("rejects and logs a peer that presents no certificate", async () => {
       const [a, b] = [
-        await world.member(1n, { listen, tls: mutual }),
-        await world.member(2n, { tls: undefined }),
+        await fixture.member(1n, { listen, tls: mutual }),
+        await fixture.member(2n, { tls: undefined }),
       ];
       b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
       b.network.start(b.handler);
@@ -99,11 +99,11 @@ describe("Dialer", () => {
     it("rejects a certificate that does not match the peer's URLs, unless SAN verification is skipped", async () => {
       for (const isSanCheckSkipped of [false, true]) {
         const [a, b] = [
-          await world.member(1n, {
+          await fixture.member(1n, {
             listen,
             tls: { ...mutual, rules: { isClientCertRequired: true, isSanCheckSkipped } },
           }),
-          await world.member(2n, { listen, tls: mutual }),
+          await fixture.member(2n, { listen, tls: mutual }),
         ];
         startWithPeers(a, [{ ...b, url: "https://10.255.255.1:1" }]);
         startWithPeers(b, [a]);
@@ -123,8 +123,8 @@ describe("Dialer", () => {
 
     it("sends a peer the reason why its certificate was rejected", async () => {
       const rules = { isClientCertRequired: true, allowedNames: ["n1"] };
-      const a = await world.member(1n, { listen, tls: { ...mutual, rules } });
-      const b = await world.member(2n, { listen, tls: mutual });
+      const a = await fixture.member(1n, { listen, tls: { ...mutual, rules } });
+      const b = await fixture.member(2n, { listen, tls: mutual });
       startWithPeers(b, [a]);
       const reasons = (): string => JSON.stringify(b.log.lines.map(({ fields }) => fields));
       await until(() => reasons().includes("remote error: tls: bad certificate"), "the reason is logged");
@@ -132,11 +132,11 @@ describe("Dialer", () => {
     });
 
     it("rejects a server whose CA is not trusted", async () => {
-      const a = await world.member(1n, {
+      const a = await fixture.member(1n, {
         listen,
         tls: { ...mutual, rules: { isClientCertRequired: false } },
       });
-      const b = await world.member(2n, { listen, tls: withoutCa });
+      const b = await fixture.member(2n, { listen, tls: withoutCa });
       startWithPeers(a, [a, b]);
       startWithPeers(b, [a, b]);
       await until(() => b.log.count("cannot connect to peer; retrying") > 0, "rejected");
@@ -144,7 +144,7 @@ describe("Dialer", () => {
     });
 
     it("keeps serving after plain-text requests and stalled TLS handshakes (GHSA-6vch-q96h-7gc3)", async () => {
-      const a = await world.member(1n, { listen, tls: mutual, limits: { headersTimeoutMs: 100 } });
+      const a = await fixture.member(1n, { listen, tls: mutual, limits: { headersTimeoutMs: 100 } });
       const plain = new URL(a.url);
       plain.protocol = "http:";
       await assert.rejects(fetch(plain));

@@ -15,8 +15,8 @@ const endless = function* (): Generator<Buffer> {
 };
 
 describe("SendScheduler", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   /**
    * Makes `member` stall every incoming snapshot after its first chunk. Returns a counter of the transfers
@@ -32,7 +32,7 @@ describe("SendScheduler", () => {
   }
 
   it("fails a second snapshot to the same peer while the first continues", async () => {
-    const [a, b] = await world.cluster(2);
+    const [a, b] = await fixture.cluster(2);
     const held = stallSnapshots(b!);
     const [first, second] = [stateOf(endless()), stateOf(endless())];
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 7, 3), first);
@@ -43,7 +43,7 @@ describe("SendScheduler", () => {
   });
 
   it("aborts a transfer for a snapshot from a later term, which succeeds on retry", async () => {
-    const [a, b] = await world.cluster(2);
+    const [a, b] = await fixture.cluster(2);
     const held = stallSnapshots(b!);
     const [first, second, third] = [stateOf(endless()), stateOf(endless()), stateOf([Buffer.from("x")])];
     a!.network.sendSnapshot(snapshotMessage(1n, 2n, 7, 3), first);
@@ -60,7 +60,7 @@ describe("SendScheduler", () => {
   });
 
   it("runs at most snapshotSendsMax transfers in total", async () => {
-    const [a, ...others] = await world.cluster(4);
+    const [a, ...others] = await fixture.cluster(4);
     const held = others.map(stallSnapshots);
     const states = others.map(() => stateOf(endless()));
     for (const [i, state] of states.entries())
@@ -78,7 +78,7 @@ describe("SendScheduler", () => {
   });
 
   it("aborts a transfer if the peer is removed from the cluster", async () => {
-    const [a, b] = await world.cluster(2);
+    const [a, b] = await fixture.cluster(2);
     const held = stallSnapshots(b!);
     const state = stateOf(endless());
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), state);
@@ -91,7 +91,7 @@ describe("SendScheduler", () => {
   });
 
   it("backs off exponentially and logs the reason if the peer's disk is full", async () => {
-    const [a, b] = await world.cluster(2, { limits: { snapshotRetryMsMin: 60, snapshotRetryMsMax: 120 } });
+    const [a, b] = await fixture.cluster(2, { limits: { snapshotRetryMsMin: 60, snapshotRetryMsMax: 120 } });
     let tries = 0;
     b!.handler.onSnapshot = async () => {
       tries++;
@@ -120,7 +120,7 @@ describe("SendScheduler", () => {
 
   it("ends the backoff when the peer reconnects, since it may now have disk space", async () => {
     const limits = { snapshotRetryMsMin: 60_000 };
-    const [a, b] = await world.cluster(2, { limits });
+    const [a, b] = await fixture.cluster(2, { limits });
     b!.handler.onSnapshot = async () => {
       throw Object.assign(new Error("full"), { code: "ENOSPC" });
     };
@@ -129,7 +129,7 @@ describe("SendScheduler", () => {
     await delay(20);
     assert.deepEqual(a!.handler.snapshotsSent, []);
     await b!.network.close();
-    const again = await world.member(2n, { limits });
+    const again = await fixture.member(2n, { limits });
     startWithPeers(again, [a!, again]);
     a!.network.setPeers(peersOf([again], 1n));
     await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
@@ -137,7 +137,7 @@ describe("SendScheduler", () => {
   });
 
   it("reports the start and end of a transfer to the observers on both sides", async () => {
-    const [a, b] = await world.cluster(2);
+    const [a, b] = await fixture.cluster(2);
     a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.from("x")]));
     await until(() => a!.handler.snapshotsSent.length === 1, "the outcome is reported");
     await delay(5);

@@ -41,11 +41,11 @@ function endOf(
 }
 
 describe("SnapshotHandler", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   async function listener(limits: Record<string, number> = {}): Promise<TestMember> {
-    const member = await world.member(1n, { limits });
+    const member = await fixture.member(1n, { limits });
     member.network.setPeers([2n, 3n, 4n].map((id) => ({ id, peerUrls: ["http://127.0.0.1:1"] })));
     member.network.start(member.handler);
     return member;

@@ -5,10 +5,10 @@ import type { StateSnapshot } from "../../../../../src/server/state/index.ts";
 import { PeerFixture, snapshotMessage, stateOf, type TestMember, until } from "../peer-fixture.ts";
 
 describe("SnapshotSender", () => {
-  const world = new PeerFixture();
+  const fixture = new PeerFixture();
   const servers: Server[] = [];
   afterEach(async () => {
-    await world.close();
+    await fixture.close();
     for (const server of servers.splice(0)) {
       server.closeAllConnections();
       server.close();
@@ -32,7 +32,7 @@ describe("SnapshotSender", () => {
     peerUrls: readonly string[],
     limits: Record<string, number> = {},
   ): Promise<TestMember> {
-    const member = await world.member(1n, { limits });
+    const member = await fixture.member(1n, { limits });
     member.network.setPeers([{ id: 2n, peerUrls }]);
     member.network.start(member.handler);
     return member;

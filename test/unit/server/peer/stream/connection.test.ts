@@ -10,12 +10,12 @@ const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
 const frameOf = (...messages: Message[]): Buffer => encodeFrame({ messages, ping: 0, pong: 0 });
 
 describe("Connection (dialled by the peer)", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   /** Starts member 1 with a peer 2 that it cannot reach. The tests act as peer 2 over raw connections. */
   async function listener(limits: Record<string, number> = {}): Promise<TestMember> {
-    const member = await world.member(1n, { limits });
+    const member = await fixture.member(1n, { limits });
     member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     member.network.start(member.handler);
     return member;

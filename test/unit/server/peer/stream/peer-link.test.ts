@@ -20,11 +20,11 @@ const megabyte = (index: number) =>
   });
 
 describe("PeerLink", () => {
-  const world = new PeerFixture();
-  afterEach(() => world.close());
+  const fixture = new PeerFixture();
+  afterEach(() => fixture.close());
 
   it("reports an unreachable peer at most once per unreachableIntervalMs", async () => {
-    const a = await world.member(1n, {
+    const a = await fixture.member(1n, {
       limits: { unreachableIntervalMs: 1_000, redialMsMin: 10_000, redialMsMax: 10_000 },
     });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
@@ -48,7 +48,7 @@ describe("PeerLink", () => {
   });
 
   it("keeps connectedSinceMs at the first connection when this member later dials the peer too", async () => {
-    const [a, b] = [await world.member(1n), await world.member(2n)];
+    const [a, b] = [await fixture.member(1n), await fixture.member(2n)];
     startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
     startWithPeers(b, [a]);
     await until(() => isConnected(a, 2n), "the peer has connected");
@@ -60,7 +60,7 @@ describe("PeerLink", () => {
   });
 
   it("delivers a heartbeat ahead of megabytes of queued appends", async () => {
-    const [a, b] = await world.cluster(2);
+    const [a, b] = await fixture.cluster(2);
     for (let i = 1; i <= 25; i++) a!.network.send([megabyte(i)]);
     a!.network.send([heartbeat()]);
     await until(
@@ -73,7 +73,7 @@ describe("PeerLink", () => {
   });
 
   it("stays within bulkQueueBytesMax and urgentQueueBytesMax for a peer that never reads", async () => {
-    const a = await world.member(1n, {
+    const a = await fixture.member(1n, {
       limits: { linkHeartbeatMs: 5_000, bulkQueueBytesMax: 8_000_000, urgentQueueBytesMax: 1_000_000 },
     });
     const b = await stalled(a);
@@ -95,8 +95,8 @@ describe("PeerLink", () => {
   });
 
   it("logs a repeated connection failure once, and logs when the connection is established or lost", async () => {
-    const a = await world.member(1n);
-    const b = await world.member(2n);
+    const a = await fixture.member(1n);
+    const b = await fixture.member(2n);
     // Member b has a leader and does not know a, so it responds with 404 to every attempt.
     startWithPeers(a, [a, b]);
     b.network.start(b.handler);
@@ -118,7 +118,7 @@ describe("PeerLink", () => {
   });
 
   it("stays connected if a peer's URLs change before it moves, and then connects to the new URL", async () => {
-    const [a, b] = [await world.member(1n), await world.member(2n)];
+    const [a, b] = [await fixture.member(1n), await fixture.member(2n)];
     startWithPeers(a, [b]);
     // Member b cannot dial back, so only member a's connections exist.
     startWithPeers(b, [{ ...a, url: "http://127.0.0.1:1" }]);
@@ -128,7 +128,7 @@ describe("PeerLink", () => {
     assert.ok(isConnected(a, 2n));
     assert.equal(String(await a.network.call(2n, "Ask", Buffer.from("x"), 1_000)), "Ask:x");
 
-    const moved = await world.member(2n);
+    const moved = await fixture.member(2n);
     startWithPeers(moved, [{ ...a, url: "http://127.0.0.1:1" }]);
     a.network.setPeers([{ id: 2n, peerUrls: [moved.url] }]);
     await b.network.close();
@@ -140,7 +140,7 @@ describe("PeerLink", () => {
   });
 
   it("sends queued messages before the network closes", async () => {
-    const [a, b] = await world.cluster(2, { limits: { closeGraceMs: 2_000 } });
+    const [a, b] = await fixture.cluster(2, { limits: { closeGraceMs: 2_000 } });
     for (let i = 1; i <= 5; i++) a!.network.send([megabyte(i)]);
     a!.network.send([message(messageType.timeoutNow, 1n, 2n)]);
     await a!.network.close();
@@ -148,7 +148,7 @@ describe("PeerLink", () => {
   });
 
   it("does not report unreachable peers after the network is closed", async () => {
-    const [a, b] = await world.cluster(2);
+    const [a, b] = await fixture.cluster(2);
     await a!.network.close();
     const reportsBefore = a!.handler.unreachables.length;
     a!.network.send([heartbeat(), heartbeat(9n)]);
@@ -184,8 +184,8 @@ describe("PeerLink", () => {
 
   it("dials up to announcedUrlsMax URLs that the peer announces while its member URLs do not respond", async () => {
     const ownUrls: string[] = [];
-    const a = await world.member(1n, { limits: { announcedUrlsMax: 1 } });
-    const b = await world.member(2n, { ownUrls });
+    const a = await fixture.member(1n, { limits: { announcedUrlsMax: 1 } });
+    const b = await fixture.member(2n, { ownUrls });
     ownUrls.push(b.url, "http://127.0.0.1:2");
     startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
     startWithPeers(b, [a]);
@@ -194,7 +194,7 @@ describe("PeerLink", () => {
   });
 
   it("is connected only while both channels have a connection", async () => {
-    const a = await world.member(1n, { limits: { linkHeartbeatMs: 60_000 } });
+    const a = await fixture.member(1n, { limits: { linkHeartbeatMs: 60_000 } });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     a.network.start(a.handler);
     await rawStream(a, 2n);

@@ -27,10 +27,10 @@ function logged({ log }: TestMember, text: string): string[] {
 describe("StreamDialer", () => {
   const servers: Server[] = [];
   const sockets = new Set<Duplex>();
-  const world = new PeerFixture();
+  const fixture = new PeerFixture();
 
   afterEach(async () => {
-    await world.close();
+    await fixture.close();
     for (const socket of sockets) socket.destroy();
     for (const server of servers.splice(0)) server.close();
   });
@@ -55,7 +55,7 @@ describe("StreamDialer", () => {
   }
 
   async function open(peerUrls: readonly string[], limits: Partial<PeerLimits> = {}): Promise<TestMember> {
-    const member = await world.member(1n, { limits });
+    const member = await fixture.member(1n, { limits });
     member.network.setPeers([{ id: 2n, peerUrls }]);
     member.network.start(member.handler);
     return member;
