@@ -1,6 +1,9 @@
 /**
- * Mixed faults on clusters of real processes: npm run test:chaos -- --minutes 5 --seed 1 [--server etcd] [--storage mixed] [--rounds 1]
- * [--seconds 50] [--size 3] [--clients 12] [--only kill,partition] [--canary] [--quiet]. Round n of seed s is seed s + n.
+ * Entry point of `npm run test:chaos`, which runs rounds of randomly mixed faults, each on a new cluster of
+ * real processes (`scenarios/chaos-round.ts`). Round n of a run with seed s uses seed s + n.
+ *
+ * Options: `[--minutes 5] [--seed 1] [--server etcd] [--storage mixed] [--rounds 1] [--seconds 50] [--size 3]
+ * [--clients 12] [--only kill,partition] [--canary] [--quiet]`.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,8 +38,9 @@ async function main(): Promise<number> {
   const endMs = performance.now() + Number(flags.minutes) * 60_000;
   const rounds = flags.rounds === undefined ? Number.POSITIVE_INFINITY : Number(flags.rounds);
   const totals = new ChaosTotals();
-  // The last of an option given twice holds.
-  const others = process.argv.slice(2);
+  // The command that reproduces a round appends to these arguments. If an option is repeated, the last value
+  // wins.
+  const originalArgs = process.argv.slice(2);
   let isKept = flags.keep;
   const say = (text: string): void => {
     if (!flags.quiet) console.log(text);
@@ -48,7 +52,7 @@ async function main(): Promise<number> {
     let report: ChaosReport | undefined;
     try {
       report = await chaosRound({
-        ...{ kind, folder: roundFolder, seed, say, areReadsStale: flags.canary },
+        ...{ kind, folder: roundFolder, seed, log: say, areReadsStale: flags.canary },
         seconds: Math.min(Number(flags.seconds), Math.max(5, (endMs - performance.now()) / 1_000)),
         ...(flags["acknowledged-min"] === undefined
           ? {}
@@ -62,7 +66,7 @@ async function main(): Promise<number> {
     } catch (error) {
       totals.broke(seed, error);
       isKept = true;
-      console.log(`BROKEN seed ${seed}: ${error instanceof Error ? error.stack : error}`);
+      console.log(`ERROR seed ${seed}: ${error instanceof Error ? error.stack : error}`);
       continue;
     }
     totals.add(report);
@@ -73,16 +77,16 @@ async function main(): Promise<number> {
     else {
       isKept = true;
       console.log(
-        `again: npm run test:chaos -- ${[...others, "--rounds", "1", "--seed", String(seed)].join(" ")}`,
+        `to reproduce: npm run test:chaos -- ${[...originalArgs, "--rounds", "1", "--seed", String(seed)].join(" ")}`,
       );
     }
   }
   if (isKept) console.log(`data, logs and histories are kept in ${folder}`);
   else rmSync(folder, { recursive: true, force: true });
   console.log(totals.summary().join("\n"));
-  // The planted fault must be found.
+  // With `--canary`, the run succeeds only if the injected stale reads made a round fail.
   return totals.failedRounds > 0 === flags.canary ? 0 : 1;
 }
 
-// Clients of a round that broke may still be trying to connect.
+// Exit explicitly, because the clients of a round that threw may still be trying to connect.
 process.exit(await main());

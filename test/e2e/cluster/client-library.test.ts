@@ -21,11 +21,14 @@ import { Cluster } from "./harness/index.ts";
 
 const key = "survival/count";
 const reconnects = 50;
-/** The client may say nothing for so long, whatever happens. */
+/** Maximum time for which a watch may emit neither an event nor "disconnected", under any fault. */
 const silenceMsMax = 5_000;
 const root = { name: "root", password: "pw" };
 
-/** Counts up `key`, one revision for each number, until it is stopped; an answer that was lost is looked up. */
+/**
+ * Increments `key`, one revision per value, until it is stopped. After a lost response, it reads the key to
+ * learn the current value.
+ */
 class Counter {
   count = 0;
   #isStopped = false;
@@ -57,50 +60,52 @@ class Counter {
   }
 }
 
-/** What the user of a client sees of one watch and one lease. */
-class Witness {
+/** Records what an application observes of one watch and one lease. */
+class Observer {
   readonly seen: number[] = [];
-  /** Longest time without an event, or a word on why there is none. */
+  /** Longest interval without an event or a "disconnected" notification, in milliseconds. */
   silenceMs = 0;
   lastRevision = 0;
   readonly watcher: Watcher;
   readonly failures: Error[] = [];
-  #heardMs = performance.now();
+  #lastActivityMs = performance.now();
 
   constructor(client: MetaStoreClient, lease: bigint, startRevision: number) {
     this.watcher = client.watch(key, { startRevision });
     this.watcher.on("event", ({ kv, revision }) => {
       this.seen.push(Number(kv.string()));
       this.lastRevision = revision;
-      this.#heard();
+      this.#recordActivity();
     });
-    this.watcher.on("disconnected", () => this.#heard());
+    this.watcher.on("disconnected", () => this.#recordActivity());
     this.watcher.on("error", (error) => this.failures.push(error));
     client.lease.keepAlive(lease).on("lost", (error) => this.failures.push(error));
   }
 
-  #heard(): void {
+  #recordActivity(): void {
     const nowMs = performance.now();
-    this.silenceMs = Math.max(this.silenceMs, nowMs - this.#heardMs);
-    this.#heardMs = nowMs;
+    this.silenceMs = Math.max(this.silenceMs, nowMs - this.#lastActivityMs);
+    this.#lastActivityMs = nowMs;
   }
 }
 
-/** Everything that the title promises, one after the other. */
-async function trouble(
+/**
+ * Injects the faults in turn: dropped connections, a compaction, paused members and a leadership transfer.
+ */
+async function injectFaults(
   cluster: Cluster,
   networks: readonly FakeNetwork[],
   direct: MetaStoreClient,
-  witness: Witness,
+  observer: Observer,
 ) {
   for (let i = 0; i < reconnects; i++) {
-    const again = once(witness.watcher, "created");
+    const recreated = once(observer.watcher, "created");
     for (const network of networks) network.cut();
-    await again;
+    await recreated;
     await sleep(10 * (i % 10));
-    if (i === reconnects / 2) await direct.kv.compact(witness.lastRevision);
+    if (i === reconnects / 2) await direct.kv.compact(observer.lastRevision);
   }
-  // One of them has the watch, and one leads.
+  // Pause every member in turn, which covers both the member that serves the watch and the leader.
   for (const member of cluster.members) {
     member.pause();
     await sleep(silenceMsMax + 1_000);
@@ -115,7 +120,7 @@ async function trouble(
   await sleep(2_000);
 }
 
-async function survive(cluster: Cluster, options: ConnectOptions): Promise<void> {
+async function assertWatchAndLeaseSurvive(cluster: Cluster, options: ConnectOptions): Promise<void> {
   const direct = connect({ ...options, endpoints: cluster.members.map(({ endpoint }) => endpoint) });
   const networks = await Promise.all(
     cluster.members.map(({ endpoint }) => startFakeNetwork(Number(endpoint.split(":")[1]))),
@@ -125,17 +130,17 @@ async function survive(cluster: Cluster, options: ConnectOptions): Promise<void>
     const { header } = await direct.kv.put(key, "0");
     const { id } = await client.lease.grant(10);
     await client.kv.put("survival/lease", "", { lease: id });
-    const witness = new Witness(client, id, header.revision + 1);
+    const observer = new Observer(client, id, header.revision + 1);
     const counter = new Counter(direct);
-    await trouble(cluster, networks, direct, witness);
+    await injectFaults(cluster, networks, direct, observer);
     await counter.stop();
     await sleep(500);
-    assert.deepEqual(witness.failures, []);
+    assert.deepEqual(observer.failures, []);
     assert.deepEqual(
-      witness.seen,
+      observer.seen,
       Array.from({ length: counter.count }, (_, index) => index + 1),
     );
-    assert.ok(witness.silenceMs < silenceMsMax, `silent for ${witness.silenceMs} ms`);
+    assert.ok(observer.silenceMs < silenceMsMax, `the watch was silent for ${observer.silenceMs} ms`);
     assert.equal((await direct.kv.get("survival/lease"))?.version, 1);
   } finally {
     client.close();
@@ -143,7 +148,7 @@ async function survive(cluster: Cluster, options: ConnectOptions): Promise<void>
   }
 }
 
-describe(`A watch and a lease live through ${reconnects} reconnects, a compaction, paused members and a change of leader`, function () {
+describe(`Client library: a watch and a lease under ${reconnects} reconnects, a compaction, paused members and a leadership transfer`, function () {
   this.timeout(180_000);
   let folder = "";
   let cluster: Cluster | undefined;
@@ -156,12 +161,12 @@ describe(`A watch and a lease live through ${reconnects} reconnects, a compactio
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it("on MetaStore", async () => {
+  it("delivers every event once and keeps the lease alive on MetaStore", async () => {
     cluster = await Cluster.start({ kind: "metastore", size: 3, folder, isProxied: false });
-    await survive(cluster, {});
+    await assertWatchAndLeaseSurvive(cluster, {});
   });
 
-  it("on etcd with authentication, whose tokens grow old in 3 s", async function () {
+  it("delivers every event once and keeps the lease alive on etcd with auth tokens that expire after 3 s", async function () {
     const program = process.env["ETCD_PROGRAM"] ?? findProgram("etcd");
     if (program === undefined) skip(this, "etcd is not on the PATH");
     const flags = ["--auth-token-ttl", "3"];
@@ -172,6 +177,6 @@ describe(`A watch and a lease live through ${reconnects} reconnects, a compactio
         stdio: "ignore",
       });
     }
-    await survive(cluster, { user: root });
+    await assertWatchAndLeaseSurvive(cluster, { user: root });
   });
 });

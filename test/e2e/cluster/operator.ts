@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/index.ts";
 import { runIncidentDrill } from "./operator/incident-drill.ts";
-import { broken, report } from "./report.ts";
+import { report, resultFromError } from "./report.ts";
 import type { ScenarioResult } from "./scenarios/scenario.ts";
 
 const { values: flags } = parseArgs({
@@ -40,7 +40,7 @@ async function runDrill(folder: string, storage: string): Promise<ScenarioResult
   try {
     return await runIncidentDrill({ folder, storage, log: log });
   } catch (error) {
-    return broken(error);
+    return resultFromError(error);
   }
 }
 

@@ -1,14 +1,16 @@
 /**
- * The scenarios on clusters of real processes: npm run test:cluster [-- --only kill-leader,catch-up] [--short] [--seed 1]
- * [--server etcd] [--storage memory|rocksdb|mixed] [--keep]. Needs `npm run build`. CATCH_UP_ENTRIES changes the size of catch-up. Ends with the line
- * "N passed, N failed, N skipped".
+ * Entry point of `npm run test:cluster`, which runs the scenarios in `scenarios/` on clusters of real
+ * processes. Requires `npm run build`. The last line of the output is "N passed, N failed, N skipped".
+ *
+ * Options: `[--only kill-leader,catch-up] [--short] [--seed 1] [--server etcd] [--storage
+ * memory|rocksdb|mixed] [--keep]`. `CATCH_UP_ENTRIES` sets the number of entries in the catch-up scenario.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { storageOf } from "../../support/harness/storages.ts";
-import { broken, report } from "./report.ts";
+import { report, resultFromError } from "./report.ts";
 import { scenarios } from "./scenarios/index.ts";
 import type { ScenarioOptions, ScenarioResult } from "./scenarios/scenario.ts";
 
@@ -29,12 +31,12 @@ async function main(): Promise<number> {
   const wanted = flags.only?.split(",");
   const chosen = scenarios.filter(({ name }) => wanted?.includes(name) ?? true);
   const unknown = wanted?.filter((name) => scenarios.every((scenario) => scenario.name !== name)) ?? [];
-  if (unknown.length > 0) throw new Error(`there is no scenario ${unknown.join(", ")}`);
+  if (unknown.length > 0) throw new Error(`unknown scenario: ${unknown.join(", ")}`);
   const folder = mkdtempSync(join(tmpdir(), "metastore-cluster-"));
   let failed = 0;
   console.log(`${kind}, seed ${flags.seed}${flags.short ? ", short" : ""}`);
-  for (const { name, promise, run } of chosen) {
-    console.log(`\n${name}: ${promise}`);
+  for (const { name, guarantee, run } of chosen) {
+    console.log(`\n${name}: ${guarantee}`);
     const beganMs = performance.now();
     const scenarioFolder = join(folder, name);
     mkdirSync(scenarioFolder);
@@ -44,11 +46,11 @@ async function main(): Promise<number> {
         ...{ kind, folder: scenarioFolder, seed: Number(flags.seed) },
         ...(flags.program === undefined ? {} : { program: flags.program }),
         ...(flags.storage === undefined ? {} : { storage: storageOf(flags.storage) }),
-        say: (text: string) => console.log(`  ${text}`),
+        log: (text: string) => console.log(`  ${text}`),
       };
       result = await run(options, flags.short);
     } catch (error) {
-      result = broken(error);
+      result = resultFromError(error);
     }
     const hasFailed = !report(result);
     if (hasFailed) failed += 1;
@@ -62,5 +64,6 @@ async function main(): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-// Not by running out of work: Node 20 then waits at times, spinning, for a request that it has lost.
+// Exit explicitly. Node 20 sometimes spins forever on a request that it has lost, instead of exiting when the
+// event loop is empty.
 process.exit(await main());

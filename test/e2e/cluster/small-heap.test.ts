@@ -5,11 +5,11 @@ import { join } from "node:path";
 import { RawClient, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 
 const KEYS = 14_000;
-const KEYS_AT_ONCE = 100;
+const KEYS_PER_BATCH = 100;
 const value = "x".repeat(10_000);
 
-describe("A member with records on disk and a heap of 100 MB", () => {
-  it("deletes more than the heap holds, in one request, and starts again", async function () {
+describe("RocksDB engine with a 100 MB heap", () => {
+  it("deletes more data than fits in the heap in one request, and restarts afterwards", async function () {
     this.timeout(180_000);
     const folder = mkdtempSync(join(tmpdir(), "metastore-heap-"));
     const server = await ServerProcess.prepare({ kind: "bare", folder, bareCommand: () => [] });
@@ -23,8 +23,8 @@ describe("A member with records on disk and a heap of 100 MB", () => {
       server.spawn();
       await server.ready(60_000);
       const client = new RawClient(server.endpoint);
-      for (let from = 0; from < KEYS; from += KEYS_AT_ONCE) {
-        const keys = Array.from({ length: KEYS_AT_ONCE }, (_, i) => `k${from + i}`);
+      for (let from = 0; from < KEYS; from += KEYS_PER_BATCH) {
+        const keys = Array.from({ length: KEYS_PER_BATCH }, (_, i) => `k${from + i}`);
         await client.putAll(keys.map((key) => [key, value]));
       }
       assert.equal(await client.count("k", "l"), KEYS);
@@ -34,9 +34,9 @@ describe("A member with records on disk and a heap of 100 MB", () => {
       await server.kill();
       server.spawn();
       await server.ready(60_000);
-      const again = new RawClient(server.endpoint);
-      assert.equal(await again.count("k", "l"), 0);
-      again.close();
+      const afterRestart = new RawClient(server.endpoint);
+      assert.equal(await afterRestart.count("k", "l"), 0);
+      afterRestart.close();
     } finally {
       await server.kill();
       rmSync(folder, { recursive: true, force: true });

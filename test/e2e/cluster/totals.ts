@@ -35,7 +35,7 @@ export class ChaosTotals {
         notApplied: sum.notApplied + counts.notApplied,
       });
     }
-    this.#faultsRefused += report.faultsRefused;
+    this.#faultsRefused += report.faultsSkipped;
     this.#violations += report.violations.length;
     if (report.violations.length > 0) this.#failedSeeds.push(report.seed);
     this.#acknowledged += report.acknowledged;
@@ -57,7 +57,7 @@ export class ChaosTotals {
   line(report: ChaosReport): string {
     const faults = [...report.faults.values()].reduce((sum, count) => sum + count, 0);
     return (
-      `seed ${report.seed}: ${report.setting}; ${faults} faults, ${report.acknowledged} acknowledged ` +
+      `seed ${report.seed}: ${report.configuration}; ${faults} faults, ${report.acknowledged} acknowledged ` +
       `(${report.acknowledgedPerSecond.toFixed(0)}/s), revision ${report.verdict.revision}, ` +
       `${report.verdict.watchEventsChecked} watch events, first write ${report.firstWriteMs.toFixed(0)} ms and equal ` +
       `hashes ${report.verdict.convergedMs.toFixed(0)} ms after the faults, ${report.violations.length} violations`

@@ -21,7 +21,7 @@ import {
   repositoryRoot,
 } from "../../support/harness/index.ts";
 import { type Storage, storageOf } from "../../support/harness/storages.ts";
-import { broken, report } from "./report.ts";
+import { report, resultFromError } from "./report.ts";
 import { rollingUpgrade } from "./scenarios/rolling-upgrade.ts";
 import type { ScenarioResult } from "./scenarios/scenario.ts";
 
@@ -110,11 +110,11 @@ async function upgrade(
     console.log(`  ${((performance.now() - beganMs) / 1_000).toFixed(1)} s: ${text}`);
   try {
     return await rollingUpgrade({
-      ...{ kind: "metastore", folder, storage, say, before, after, finalVersion },
+      ...{ kind: "metastore", folder, storage, log: say, before, after, finalVersion },
       ...{ seed: Number(flags.seed), seconds: 60 * Number(flags.minutes) },
     });
   } catch (error) {
-    return broken(error);
+    return resultFromError(error);
   }
 }
 

@@ -29,17 +29,17 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     assert.match(output, /n3 .*unreachable|n3 .*down|is unhealthy/);
   },
   "One member is permanently lost": async ({ hosts, runNextBlock }) => {
-    await hosts.lose("n3");
+    await hosts.loseDisk("n3");
     await runNextBlock();
   },
   "A member has already been bootstrapped": async ({ hosts, runNextBlock }) => {
-    await hosts.lose("n3");
+    await hosts.loseDisk("n3");
     const wiped = await hosts.serve(third);
     assert.match(wiped.output, /has already been bootstrapped, and the data directory does not hold its/);
     await runNextBlock();
   },
   "A majority is permanently lost": async ({ hosts, runNextBlock }) => {
-    await hosts.lose("n2");
+    await hosts.loseDisk("n2");
     await hosts.kill("n3");
     await hosts.stop("n1");
     await runNextBlock();
@@ -50,7 +50,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
   },
   "All members are lost": async ({ hosts, runNextBlock }) => {
     assert.equal((await hosts.run("metastore snapshot save rescued.snap")).exitCode, 0);
-    await hosts.lose("n1", "n2", "n3");
+    await hosts.loseDisk("n1", "n2", "n3");
     await runNextBlock();
   },
   "Adding a member is rejected": async ({ hosts, runNextBlock }) => {
@@ -58,7 +58,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
     await runNextBlock();
   },
   "A new member does not join": async ({ hosts, runNextBlock }) => {
-    await hosts.lose("n3");
+    await hosts.loseDisk("n3");
     const changes = ["member remove n3", "member add n3 --peer-urls http://10.0.0.3:2380 --learner"];
     for (const change of changes) {
       const { exitCode, output } = await hosts.run(`metastore ${change}`);
@@ -72,7 +72,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
   },
   "The data directory belongs to another cluster": async ({ hosts, runNextBlock }) => {
     await hosts.stop("n3");
-    await hosts.lose("n1", "n2");
+    await hosts.loseDisk("n1", "n2");
     await Promise.all([hosts.serve(first), hosts.serve(second)]);
     assert.equal((await hosts.run("metastore put before 1")).exitCode, 0);
     const old = await hosts.serve(third);

@@ -55,7 +55,7 @@ describe("the proxy in front of a member's peer port", () => {
       links,
       nameOf: (id) => ({ a1: "a", b2: "b" })[id],
       names: () => ["a", "b", "target"],
-      carrier: () => "dialler",
+      messageSender: () => "dialler",
       prng: createPrng(1),
     });
   });

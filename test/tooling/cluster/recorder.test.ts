@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { MetaStoreError } from "../../../src/client/index.ts";
 import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
-import { differenceOf } from "../../e2e/cluster/checks/convergence.ts";
+import { findHistoryDifference } from "../../e2e/cluster/checks/convergence.ts";
 import { EventLog } from "../../e2e/cluster/checks/event-log.ts";
 import { Recorder } from "../../e2e/cluster/workload/recorder.ts";
 import type { EventSeen, ModelRequest } from "../../support/checkers/index.ts";
@@ -101,10 +101,10 @@ describe("the log of revisions that the chaos clients keep", () => {
       { revision: 2, events: [put("a", 2)] },
       { revision: 3, events: [put("b", 3)] },
     ];
-    assert.equal(differenceOf(log, log, 1), undefined);
-    assert.equal(differenceOf(log, log.slice(1), 2), undefined);
-    assert.match(differenceOf(log, log.slice(0, 1), 1) ?? "", /log has revision 3.*nothing more/);
+    assert.equal(findHistoryDifference(log, log, 1), undefined);
+    assert.equal(findHistoryDifference(log, log.slice(1), 2), undefined);
+    assert.match(findHistoryDifference(log, log.slice(0, 1), 1) ?? "", /log has revision 3.*nothing more/);
     const other = [log[0]!, { revision: 3, events: [put("c", 3)] }];
-    assert.match(differenceOf(log, other, 1) ?? "", /put b=v3.*put c=v3/);
+    assert.match(findHistoryDifference(log, other, 1) ?? "", /put b=v3.*put c=v3/);
   });
 });

@@ -1,3 +1,8 @@
+/**
+ * The final checks of a scenario: convergence of the members, then the linearizability, watch and lease
+ * checkers of `test/support/checkers` on the recorded history.
+ */
+
 import {
   checkLeases,
   checkStoreHistory,
@@ -7,7 +12,7 @@ import {
 import type { Cluster } from "../harness/index.ts";
 import { until } from "../harness/index.ts";
 import type { Workload } from "../workload/workload.ts";
-import { converge, differenceOf, historyOf } from "./convergence.ts";
+import { converge, findHistoryDifference, readHistory } from "./convergence.ts";
 
 export interface Verdict {
   readonly violations: readonly Violation[];
@@ -15,26 +20,39 @@ export interface Verdict {
   readonly watchEventsChecked: number;
   readonly leasesChecked: number;
   readonly revision: number;
-  /** From the end of the faults until all members had equal hashes. */
+  /** Time from the end of the last fault until all members had equal hashes, in milliseconds. */
   readonly convergedMs: number;
 }
 
 export interface VerdictOptions {
-  /** When the last fault ended. */
+  /** Time at which the last fault ended, from `performance.now()`. */
   readonly healedMs: number;
-  /** From when on all members were up and answered. */
+  /** Time from which all members were running and responding, from `performance.now()`. */
   readonly quietFromMs: number;
   readonly convergeLimitMs?: number;
 }
 
-/** How long a lease that is over may stay in quiet: an election, and etcd's check twice a second. */
+/**
+ * Maximum time that an expired lease may survive in a healthy cluster. It allows for an election and for
+ * etcd's expiry check, which runs twice a second.
+ */
 const LEASE_BOUND_MS = 4_000;
 const LEASE_TTL_MS_MAX = 4_000;
-/** Clocks of one computer do not drift from each other; milliseconds are rounded. */
+/**
+ * Allowed relative clock drift. All processes share one host's clock, so this only covers rounding to
+ * milliseconds.
+ */
 const DRIFT_MAX = 0.001;
 
-/** Ends a workload on a healed cluster and holds everything that its clients saw against everything that the members keep. */
-export async function judge(cluster: Cluster, workload: Workload, options: VerdictOptions): Promise<Verdict> {
+/**
+ * Stops the workload on a healed cluster, then checks everything that the clients observed against the
+ * members' state and history.
+ */
+export async function verifyRun(
+  cluster: Cluster,
+  workload: Workload,
+  options: VerdictOptions,
+): Promise<Verdict> {
   const { recorder } = workload;
   const violations: Violation[] = [];
   const violate = (promise: string, detail: string): void => {
@@ -46,21 +64,24 @@ export async function judge(cluster: Cluster, workload: Workload, options: Verdi
   await converge(cluster, limitMs).catch((error: Error) => violate("equal hashes", error.message));
   const convergedMs = performance.now() - healedMs;
   const leaseLimitMs = LEASE_TTL_MS_MAX * 2 + LEASE_BOUND_MS;
-  await until("short leases take their keys along", leaseLimitMs, () =>
+  await until("the keys of expired leases are deleted", leaseLimitMs, () =>
     workload.leaseKeysLeft === 0 ? true : undefined,
-  ).catch((error: Error) => violate("lease: not for ever", error.message));
+  ).catch((error: Error) => violate("lease: eventual expiry", error.message));
   const converged = await converge(cluster).catch((error: Error) => violate("equal hashes", error.message));
   const revision = converged?.revision ?? recorder.log.last;
   await workload.stopWatches(revision).catch((error: Error) => violate("watch: reliable", error.message));
   if (recorder.log.last > revision)
-    violate("equal hashes", `a watch saw ${recorder.log.last}, members ${revision}`);
+    violate("equal hashes", `a watch saw revision ${recorder.log.last}, but the members are at ${revision}`);
 
   if (converged !== undefined) {
-    // History below is gone; what is left, every member must tell alike.
+    // Every member must report the same history after the compaction revision.
     const after = Math.max(1, converged.compactRevision);
     for (const member of cluster.members) {
-      const told = await historyOf(cluster, member, after, revision).catch((error: Error) => error.message);
-      const problem = typeof told === "string" ? told : differenceOf(recorder.log.revisions, told, after);
+      const history = await readHistory(cluster, member, after, revision).catch(
+        (error: Error) => error.message,
+      );
+      const problem =
+        typeof history === "string" ? history : findHistoryDifference(recorder.log.revisions, history, after);
       if (problem !== undefined) violate("equal histories", `${member.name}: ${problem}`);
     }
   }
@@ -72,8 +93,8 @@ export async function judge(cluster: Cluster, workload: Workload, options: Verdi
     log: recorder.log.revisions,
   });
   violations.push(...store.violations);
-  // Not to know is no pass.
-  if (store.kind === "unknown") violate("linearizability", "the search was given up");
+  // An inconclusive result counts as a failure.
+  if (store.kind === "unknown") violate("linearizability", "the checker gave up before it reached a result");
   if (store.replay !== undefined) violations.push(...checkWatches(recorder.watches, store.replay));
   violations.push(
     ...checkLeases(recorder.leases, { driftMax: DRIFT_MAX, quietFromMs, boundMs: LEASE_BOUND_MS }),

@@ -4,7 +4,7 @@ import type { Member as MemberMessage, StatusResponse } from "../../../../src/co
 const CHANGE_TIMEOUT_MS = 10_000;
 const MOVE_TIMEOUT_MS = 5_000;
 
-/** What an operator does to a cluster through one member. Nothing is tried again. */
+/** Sends status and membership requests to one member. Failed requests are not retried. */
 export class Admin {
   readonly client: MetaStoreClient;
 
@@ -32,7 +32,7 @@ export class Admin {
     await this.client.cluster.memberPromote(id, { timeoutMs: CHANGE_TIMEOUT_MS });
   }
 
-  /** Only the leader takes this. */
+  /** Transfers leadership to `target`. Only the leader accepts this request. */
   async moveLeader(target: bigint): Promise<void> {
     await this.client.maintenance.moveLeader(target, { endpointIndex: 0, timeoutMs: MOVE_TIMEOUT_MS });
   }

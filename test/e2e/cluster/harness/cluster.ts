@@ -1,3 +1,8 @@
+/**
+ * Starts and controls a cluster of MetaStore or etcd processes on this host. The end-to-end tests, the
+ * compatibility tests and the benchmarks use it.
+ */
+
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -5,33 +10,39 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import type { Storage } from "../../../support/harness/storages.ts";
 import { Links } from "./links.ts";
 import { type ClusterKind, Member, reservePort } from "./member.ts";
-import { patiently } from "./patience.ts";
+import { retryFor } from "./patience.ts";
 import { PeerProxy } from "./peer-proxy.ts";
 
 export interface ClusterOptions {
   readonly kind: ClusterKind;
   readonly size: number;
-  /** Takes a folder for each member. */
+  /** Directory in which each member gets a subdirectory for its data and log. */
   readonly folder: string;
-  /** Production defaults when absent. */
+  /** This option and the next two default to the server's own defaults. */
   readonly heartbeatIntervalMs?: number;
   readonly electionTimeoutMs?: number;
   readonly snapshotCount?: number;
   readonly flags?: readonly string[];
-  /** MetaStore's engines: all alike, or every other member's on disk. Its default when absent. */
+  /**
+   * MetaStore's storage engine. With "mixed", every second member uses RocksDB. Defaults to the server's
+   * default.
+   */
   readonly storage?: Storage;
   readonly nodeFlags?: readonly string[];
   readonly program?: string;
-  /** False: members reach each other directly, and links cannot be disturbed. */
+  /** If false, members connect to each other directly and link faults have no effect. Defaults to true. */
   readonly isProxied?: boolean;
-  /** Draws the jitter of slow links. */
+  /** Seed for the jitter of slow links. */
   readonly seed?: number;
 }
 
-/** etcd's and MetaStore's. */
+/** Default election timeout of both etcd and MetaStore. */
 export const DEFAULT_ELECTION_TIMEOUT_MS = 1_000;
 
-/** A cluster of real processes; each member's peer traffic goes through a proxy that can disturb any directed link. */
+/**
+ * A cluster of real processes. Each member's peer port is behind a proxy that can inject faults into any
+ * directed link.
+ */
 export class Cluster {
   readonly kind: ClusterKind;
   readonly links = new Links();
@@ -50,15 +61,15 @@ export class Cluster {
     this.#token = `cluster-${options.seed ?? 0}`;
   }
 
-  /** Starts all members and waits until each has answered a linearizable read. */
+  /** Starts all members and waits until each has served a linearizable read. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options);
     try {
-      const places: Place[] = [];
-      for (let i = 0; i < options.size; i++) places.push(await cluster.#newPlace());
-      const initialCluster = places.map(({ name, url }) => `${name}=${url}`).join(",");
-      for (const place of places) {
-        cluster.#members.push(await cluster.#prepare(place, initialCluster, "new"));
+      const addresses: PeerAddress[] = [];
+      for (let i = 0; i < options.size; i++) addresses.push(await cluster.#allocateAddress());
+      const initialCluster = addresses.map(({ name, url }) => `${name}=${url}`).join(",");
+      for (const address of addresses) {
+        cluster.#members.push(await cluster.#prepare(address, initialCluster, "new"));
       }
       for (const member of cluster.#members) member.spawn();
       await Promise.all(cluster.#members.map((member) => member.ready(60_000)));
@@ -70,7 +81,7 @@ export class Cluster {
     }
   }
 
-  /** Members that were not removed. */
+  /** The members that have not been removed. */
   get members(): readonly Member[] {
     return this.#members;
   }
@@ -83,7 +94,10 @@ export class Cluster {
     return this.#members.filter((member) => member.isUp);
   }
 
-  /** The member that most up members name as their leader, when it is up and says so itself. */
+  /**
+   * Returns the running member that reports itself as leader. If several do, returns the member with the
+   * highest term.
+   */
   async leader(): Promise<Member | undefined> {
     let [leader, leaderTerm]: [Member | undefined, number] = [undefined, -1];
     await Promise.all(
@@ -107,67 +121,69 @@ export class Cluster {
   }
 
   /**
-   * Registers a new member and starts its process; it may not be caught up yet. A cluster that is not ready for the
-   * change (members that connected a moment ago, another change under way) is asked again until `limitMs`.
+   * Adds a member to the cluster and starts its process, without waiting for it to catch up.
+   *
+   * Retries for up to `limitMs` while the cluster rejects the change, for example because members have only
+   * just connected or another change is in progress.
    */
   async add(isLearner: boolean, limitMs = 20_000): Promise<Member> {
-    const place = await this.#newPlace();
+    const address = await this.#allocateAddress();
     try {
-      const listed = await patiently(limitMs, async () => {
+      const listed = await retryFor(limitMs, async () => {
         const { admin } = await this.waitForLeader();
         const before = await admin.members();
-        // An attempt whose answer was lost may have done it.
-        if (before.some(({ peerUrls }) => peerUrls.includes(place.url))) return before;
-        await admin.memberAdd(place.url, isLearner);
+        // An earlier attempt may have succeeded even though its response was lost.
+        if (before.some(({ peerUrls }) => peerUrls.includes(address.url))) return before;
+        await admin.memberAdd(address.url, isLearner);
         return admin.members();
       });
       const urls = listed.flatMap(({ peerUrls, name }) => peerUrls.map((url) => ({ url, name })));
-      // A member that never started has no name yet; the new one finds itself by its URL.
+      // A member that has never started has no name in the list. The new member is identified by its URL.
       const initialCluster = urls
-        .map(({ url, name }) => `${url === place.url ? place.name : name || this.#nameOfUrl(url)}=${url}`)
+        .map(({ url, name }) => `${url === address.url ? address.name : name || this.#nameOfUrl(url)}=${url}`)
         .join(",");
-      const member = await this.#prepare(place, initialCluster, "existing");
-      member.id = listed.find(({ peerUrls }) => peerUrls.includes(place.url))?.id;
+      const member = await this.#prepare(address, initialCluster, "existing");
+      member.id = listed.find(({ peerUrls }) => peerUrls.includes(address.url))?.id;
       if (member.id !== undefined) this.#names.set(member.id.toString(16), member.name);
       this.#members.push(member);
       member.spawn();
       return member;
     } catch (error) {
-      if (!this.#members.some((member) => member.name === place.name)) {
-        await this.#proxies.get(place.name)?.close();
-        this.#proxies.delete(place.name);
+      if (!this.#members.some((member) => member.name === address.name)) {
+        await this.#proxies.get(address.name)?.close();
+        this.#proxies.delete(address.name);
       }
       throw error;
     }
   }
 
-  /** Removes a member by way of another one, and ends its process. */
+  /** Removes a member by sending the request to another member, then kills the removed member's process. */
   async remove(member: Member, limitMs = 20_000): Promise<void> {
     const { id } = member;
-    if (id === undefined) throw new Error(`the id of ${member.name} is not known`);
-    await patiently(limitMs, async () => {
+    if (id === undefined) throw new Error(`the id of ${member.name} is unknown`);
+    await retryFor(limitMs, async () => {
       const leader = await this.waitForLeader();
       const other = leader !== member ? leader : this.upMembers.find((candidate) => candidate !== member);
-      if (other === undefined) throw new Error(`nobody is left to remove ${member.name}`);
+      if (other === undefined) throw new Error(`no other member is running to remove ${member.name}`);
       if ((await other.admin.members()).every((listed) => listed.id !== id)) return;
       await other.admin.memberRemove(id);
     });
-    await this.forget(member);
+    await this.discard(member);
   }
 
-  /** Makes a voter of a learner, once the leader finds it in sync. */
+  /** Promotes a learner to voter, retrying until the leader considers it caught up. */
   async promote(member: Member, limitMs = 20_000): Promise<void> {
     const { id } = member;
-    if (id === undefined) throw new Error(`the id of ${member.name} is not known`);
-    await patiently(limitMs, async () => {
+    if (id === undefined) throw new Error(`the id of ${member.name} is unknown`);
+    await retryFor(limitMs, async () => {
       const { admin } = await this.waitForLeader();
       if ((await admin.members()).some((listed) => listed.id === id && !listed.isLearner)) return;
       await admin.memberPromote(id);
     });
   }
 
-  /** Ends the process of a member that the cluster has removed. */
-  async forget(member: Member): Promise<void> {
+  /** Kills the process and closes the proxy of a member that has been removed from the cluster. */
+  async discard(member: Member): Promise<void> {
     const index = this.#members.indexOf(member);
     if (index >= 0) this.#members.splice(index, 1);
     member.closeAdmin();
@@ -177,7 +193,10 @@ export class Cluster {
     this.#proxies.delete(member.name);
   }
 
-  /** Ends every disturbance: links whole, the paused resumed, the dead started; waits until all are ready. */
+  /**
+   * Ends all faults (restores links, resumes paused members, restarts stopped members) and waits until all
+   * members are ready.
+   */
   async heal(readyLimitMs = 30_000): Promise<void> {
     this.links.heal();
     for (const member of this.#members) {
@@ -199,7 +218,7 @@ export class Cluster {
     this.#proxies.clear();
   }
 
-  async #newPlace(): Promise<Place> {
+  async #allocateAddress(): Promise<PeerAddress> {
     this.#created += 1;
     const name = `m${this.#created}`;
     const peerPort = await reservePort();
@@ -210,25 +229,25 @@ export class Cluster {
       links: this.links,
       nameOf: (id) => this.#names.get(id),
       names: () => this.names,
-      carrier: this.kind === "etcd" ? etcdCarrier : () => "dialler",
+      messageSender: this.kind === "etcd" ? etcdMessageSender : () => "dialler",
       prng: createPrng((this.#options.seed ?? 0) + this.#created),
     });
     this.#proxies.set(name, proxy);
     return { name, peerPort, url: `http://127.0.0.1:${proxy.port}` };
   }
 
-  #prepare(place: Place, initialCluster: string, state: "new" | "existing"): Promise<Member> {
+  #prepare(address: PeerAddress, initialCluster: string, state: "new" | "existing"): Promise<Member> {
     const { folder, heartbeatIntervalMs, electionTimeoutMs, snapshotCount } = this.#options;
-    const memberFolder = join(folder, place.name);
+    const memberFolder = join(folder, address.name);
     mkdirSync(memberFolder, { recursive: true });
     const flag = (name: string, value: number | undefined): string[] =>
       value === undefined ? [] : [`--${name}`, String(value)];
     return Member.prepare({
       kind: this.kind,
-      name: place.name,
+      name: address.name,
       folder: memberFolder,
-      peerPort: place.peerPort,
-      advertisedPeerUrl: place.url,
+      peerPort: address.peerPort,
+      advertisedPeerUrl: address.url,
       initialCluster,
       initialClusterState: state,
       token: this.#token,
@@ -236,7 +255,7 @@ export class Cluster {
         ...flag("heartbeat-interval", heartbeatIntervalMs),
         ...flag("election-timeout", electionTimeoutMs),
         ...flag("snapshot-count", snapshotCount),
-        ...this.#storageFlags(place),
+        ...this.#storageFlags(address),
         ...(this.#options.flags ?? []),
       ],
       nodeFlags: this.#options.nodeFlags ?? [],
@@ -244,7 +263,7 @@ export class Cluster {
     });
   }
 
-  #storageFlags({ name }: Place): string[] {
+  #storageFlags({ name }: PeerAddress): string[] {
     const { storage } = this.#options;
     if (storage === undefined) return [];
     const isEven = Number(name.slice(1)) % 2 === 0;
@@ -253,8 +272,8 @@ export class Cluster {
 
   async #learnIds(members: readonly Member[]): Promise<void> {
     for (const member of members) {
-      const { header } = await patiently(10_000, () => member.admin.status(5_000));
-      if (header === undefined) throw new Error(`${member.name} answers without a header`);
+      const { header } = await retryFor(10_000, () => member.admin.status(5_000));
+      if (header === undefined) throw new Error(`the status response of ${member.name} has no header`);
       member.id = header.memberId;
       this.#names.set(header.memberId.toString(16), member.name);
     }
@@ -265,13 +284,16 @@ export class Cluster {
   }
 }
 
-interface Place {
+interface PeerAddress {
   readonly name: string;
   readonly peerPort: number;
   readonly url: string;
 }
 
-/** In etcd the receiver asks for the stream of messages and the sender answers with it; all else is pushed. */
-function etcdCarrier(requestLine: string): "dialler" | "target" {
+/**
+ * Returns the side of an etcd peer connection that sends Raft messages. For a stream, the receiver dials and
+ * the messages arrive in the response. Everything else is sent by the dialler.
+ */
+function etcdMessageSender(requestLine: string): "dialler" | "target" {
   return requestLine.startsWith("GET /raft/stream/") ? "target" : "dialler";
 }

@@ -1,28 +1,35 @@
+/**
+ * Forwards one direction of a connection through `PeerProxy`, and applies the link's current fault to the
+ * bytes.
+ */
+
 import type { Socket } from "node:net";
 import type { Prng } from "../../../../src/lib/prng.ts";
 import type { LinkFault } from "./links.ts";
 
-interface Piece {
+interface Chunk {
   readonly bytes: Buffer;
   readonly dueMs: number;
 }
 
-/** Bytes held for a slow or stalled link before the sender is made to wait. */
-const HELD_BYTES_MAX = 256 * 1024;
+/**
+ * Maximum number of bytes buffered for a slow or stalled link before backpressure is applied to the sender.
+ */
+const BUFFERED_BYTES_MAX = 256 * 1024;
 
-/** One direction of a proxied connection: takes bytes from `source` and hands them to `sink` as the link's fault says. */
+/** Copies bytes from `source` to `sink`, delaying, holding or dropping them according to the link's fault. */
 export class Flow {
   readonly #source: Socket;
   readonly #sink: Socket;
   readonly #fault: () => LinkFault | undefined;
   readonly #prng: Prng;
-  #held: Piece[] = [];
-  #heldBytes = 0;
+  #buffered: Chunk[] = [];
+  #bufferedBytes = 0;
   #lastDueMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #isSourceEnded = false;
   #isSinkFull = false;
-  /** Bytes of this connection are gone for good: it can only be reset. */
+  /** True once bytes have been dropped. The stream then has a gap, so the connection can only be reset. */
   hasDropped = false;
 
   constructor(source: Socket, sink: Socket, fault: () => LinkFault | undefined, prng: Prng) {
@@ -30,7 +37,7 @@ export class Flow {
     this.#sink = sink;
     this.#fault = fault;
     this.#prng = prng;
-    source.on("data", (bytes: Buffer) => this.take(bytes));
+    source.on("data", (bytes: Buffer) => this.push(bytes));
     source.once("end", () => this.#ended());
     source.once("close", () => this.#ended());
     sink.on("drain", () => {
@@ -39,7 +46,7 @@ export class Flow {
     });
   }
 
-  take(bytes: Buffer): void {
+  push(bytes: Buffer): void {
     const fault = this.#fault();
     if (fault?.kind === "drop") {
       this.hasDropped = true;
@@ -52,16 +59,16 @@ export class Flow {
       dueMs = Math.max(dueMs + fault.delayMs + jitterMs, this.#lastDueMs + wireMs);
     }
     this.#lastDueMs = Math.max(dueMs, this.#lastDueMs);
-    this.#held.push({ bytes, dueMs: this.#lastDueMs });
-    this.#heldBytes += bytes.length;
+    this.#buffered.push({ bytes, dueMs: this.#lastDueMs });
+    this.#bufferedBytes += bytes.length;
     this.#pump();
-    if (this.#heldBytes > HELD_BYTES_MAX) this.#source.pause();
+    if (this.#bufferedBytes > BUFFERED_BYTES_MAX) this.#source.pause();
   }
 
-  /** The link's fault is another one now. */
+  /** Applies a change of the link's fault to the buffered bytes. */
   refresh(): void {
     if (this.#fault()?.kind !== "slow") {
-      this.#held = this.#held.map(({ bytes }) => ({ bytes, dueMs: 0 }));
+      this.#buffered = this.#buffered.map(({ bytes }) => ({ bytes, dueMs: 0 }));
       this.#lastDueMs = 0;
     }
     this.#pump();
@@ -69,29 +76,29 @@ export class Flow {
 
   stop(): void {
     clearTimeout(this.#timer);
-    this.#held = [];
+    this.#buffered = [];
   }
 
   #pump(): void {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     const kind = this.#fault()?.kind;
-    // Neither bytes nor the end of the stream get through.
+    // These faults block both data and the end of the stream.
     if (kind === "stall" || kind === "drop") return;
     const nowMs = performance.now();
     while (!this.#isSinkFull) {
-      const piece = this.#held[0];
-      if (piece === undefined) break;
-      if (piece.dueMs > nowMs) {
-        this.#timer = setTimeout(() => this.#pump(), piece.dueMs - nowMs);
+      const chunk = this.#buffered[0];
+      if (chunk === undefined) break;
+      if (chunk.dueMs > nowMs) {
+        this.#timer = setTimeout(() => this.#pump(), chunk.dueMs - nowMs);
         return;
       }
-      this.#held.shift();
-      this.#heldBytes -= piece.bytes.length;
-      if (!this.#sink.destroyed) this.#isSinkFull = !this.#sink.write(piece.bytes);
+      this.#buffered.shift();
+      this.#bufferedBytes -= chunk.bytes.length;
+      if (!this.#sink.destroyed) this.#isSinkFull = !this.#sink.write(chunk.bytes);
     }
-    if (this.#heldBytes <= HELD_BYTES_MAX && this.#source.isPaused()) this.#source.resume();
-    if (this.#isSourceEnded && this.#held.length === 0) this.#sink.end();
+    if (this.#bufferedBytes <= BUFFERED_BYTES_MAX && this.#source.isPaused()) this.#source.resume();
+    if (this.#isSourceEnded && this.#buffered.length === 0) this.#sink.end();
   }
 
   #ended(): void {

@@ -7,21 +7,30 @@ import { createDeferred } from "../../../../src/lib/async/deferred.ts";
 import { repositoryRoot } from "../../../support/harness/index.ts";
 import { reservePort } from "./member.ts";
 
-export interface Ran {
+export interface CommandResult {
   readonly exitCode: number | null;
-  /** stdout, then stderr. */
+  /** Combined stdout and stderr. */
   readonly output: string;
 }
 
 const program = join(repositoryRoot, "bin", "run.js");
-/** Some wait for others that are started later. */
+/**
+ * Maximum time to wait for a member to serve. It is long because some members wait for others that start
+ * later.
+ */
 const readyMsMax = 80_000;
-/** A member that was started just now counts as healthy after five seconds. */
+/**
+ * Maximum time to retry a command that is rejected because a member has been connected for less than five
+ * seconds.
+ */
 const healthyMsMax = 10_000;
 
 /**
- * The hosts 10.0.0.N of a page for operators, on this computer: its commands are run as they stand there, with the addresses
- * that the hosts have here. A line that serves goes on in the background, and so does one that waits for a server.
+ * Runs the commands of the operations documentation on this host, mapping the example addresses 10.0.0.N:PORT
+ * to free loopback ports.
+ *
+ * `metastore serve` runs in the background. So does `metastore member replace`, which waits for the new
+ * member to start.
  */
 export class Hosts {
   readonly folder: string;
@@ -42,40 +51,47 @@ export class Hosts {
     return hosts;
   }
 
-  /** Runs the lines of a block one after the other; each must succeed, but health may tell of members that are down. */
+  /**
+   * Runs the lines of a command block in order and returns their output. Every line must succeed, except that
+   * `cluster status` and `cluster health` may report unhealthy members.
+   */
   async runBlock(block: string): Promise<string> {
-    const waiting: { readonly line: string; readonly ran: Promise<Ran> }[] = [];
+    const waiting: { readonly line: string; readonly result: Promise<CommandResult> }[] = [];
     let output = "";
-    const check = (line: string, ran: Ran): void => {
-      output += ran.output;
-      const isReport = /^metastore cluster (status|health)/.test(line) && ran.exitCode === 9;
-      if (ran.exitCode !== 0 && !isReport)
-        throw new Error(`${line}\nended with ${ran.exitCode}: ${ran.output.slice(-1_000)}`);
+    const check = (line: string, result: CommandResult): void => {
+      output += result.output;
+      const isReport = /^metastore cluster (status|health)/.test(line) && result.exitCode === 9;
+      if (result.exitCode !== 0 && !isReport)
+        throw new Error(`${line}\nexited with code ${result.exitCode}: ${result.output.slice(-1_000)}`);
     };
     for (const line of block.trim().split("\n")) {
       const [, from, to] = /^mv (\S+) (\S+)$/.exec(line) ?? [];
       if (from !== undefined && to !== undefined) renameSync(join(this.folder, from), join(this.folder, to));
-      else if (line.startsWith("export ")) this.#export(this.onThisHost(line.slice(7)));
-      else if (line.startsWith("metastore serve ")) waiting.push({ line, ran: this.serve(line) });
+      else if (line.startsWith("export ")) this.#export(this.localize(line.slice(7)));
+      else if (line.startsWith("metastore serve ")) waiting.push({ line, result: this.serve(line) });
       else if (line.startsWith("metastore member replace ")) {
-        const guided = createDeferred<void>();
-        const ran = this.run(line, (output) => {
-          if (output.includes("Start it with:")) guided.resolve();
+        const instructionsPrinted = createDeferred<void>();
+        const result = this.run(line, (output) => {
+          if (output.includes("Start it with:")) instructionsPrinted.resolve();
         });
-        waiting.push({ line, ran });
-        // The next line is what it tells to type.
-        await Promise.race([guided.promise, ran]);
+        waiting.push({ line, result });
+        // The block's next line is the `serve` command that this command prints, so wait until it has been
+        // printed.
+        await Promise.race([instructionsPrinted.promise, result]);
       } else {
-        for (const each of waiting.splice(0)) check(each.line, await each.ran);
+        for (const each of waiting.splice(0)) check(each.line, await each.result);
         check(line, await this.run(line));
       }
     }
-    for (const each of waiting) check(each.line, await each.ran);
+    for (const each of waiting) check(each.line, await each.result);
     return output;
   }
 
-  /** One command to its end. `onOutput` gets all that it has said so far. */
-  async run(line: string, onOutput: (output: string) => void = () => {}): Promise<Ran> {
+  /**
+   * Runs one command until it exits. `onOutput` is called with all of the output so far whenever there is
+   * more.
+   */
+  async run(line: string, onOutput: (output: string) => void = () => {}): Promise<CommandResult> {
     const endMs = performance.now() + healthyMsMax;
     for (;;) {
       const child = this.#spawn(line);
@@ -86,20 +102,23 @@ export class Hosts {
           onOutput(output.join(""));
         });
       await once(child, "close");
-      const ran = { exitCode: child.exitCode, output: output.join("") };
-      const isTooEarly = /has been connected for 5 seconds/.test(ran.output) && performance.now() < endMs;
-      if (!isTooEarly) return ran;
+      const result = { exitCode: child.exitCode, output: output.join("") };
+      const isTooEarly = /has been connected for 5 seconds/.test(result.output) && performance.now() < endMs;
+      if (!isTooEarly) return result;
       await sleep(500);
     }
   }
 
-  /** Starts a server. Answers once it serves, with exit code 0, has ended, or does neither for long, with none. */
-  async serve(line: string): Promise<Ran> {
+  /**
+   * Starts a member. Resolves with exit code 0 once it serves, with its exit code if it exits first, or with
+   * null after `readyMsMax`.
+   */
+  async serve(line: string): Promise<CommandResult> {
     const name = /--name (\S+)/.exec(line)?.[1] ?? "alone";
     const child = this.#spawn(line);
     this.#servers.set(name, child);
     let output = "";
-    const log = createWriteStream(this.logOf(name), { flags: "a" });
+    const log = createWriteStream(this.logPath(name), { flags: "a" });
     child.stderr?.pipe(log);
     return await new Promise((resolve) => {
       const end = (exitCode: number | null): void => {
@@ -115,24 +134,24 @@ export class Hosts {
     });
   }
 
-  logOf(name: string): string {
+  logPath(name: string): string {
     return join(this.folder, `${name}.log`);
   }
 
-  logged(name: string): string {
-    return readFileSync(this.logOf(name), "utf8");
+  readLog(name: string): string {
+    return readFileSync(this.logPath(name), "utf8");
   }
 
   async kill(...names: readonly string[]): Promise<void> {
-    for (const name of names) await this.#end(name, "SIGKILL");
+    for (const name of names) await this.#terminate(name, "SIGKILL");
   }
 
   async stop(name: string): Promise<void> {
-    await this.#end(name, "SIGTERM");
+    await this.#terminate(name, "SIGTERM");
   }
 
-  /** The disk is gone. */
-  async lose(...names: readonly string[]): Promise<void> {
+  /** Simulates a lost disk by killing the members and deleting their data directories. */
+  async loseDisk(...names: readonly string[]): Promise<void> {
     await this.kill(...names);
     for (const name of names)
       rmSync(join(this.folder, `${name}.metastore`), { recursive: true, force: true });
@@ -142,7 +161,7 @@ export class Hosts {
     await this.kill(...this.#servers.keys());
   }
 
-  async #end(name: string, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
+  async #terminate(name: string, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     const child = this.#servers.get(name);
     this.#servers.delete(name);
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -151,8 +170,8 @@ export class Hosts {
   }
 
   #spawn(line: string): ChildProcess {
-    const [, ...words] = this.onThisHost(line).split(/\s+/);
-    return spawn(process.execPath, [program, ...words], {
+    const [, ...args] = this.localize(line).split(/\s+/);
+    return spawn(process.execPath, [program, ...args], {
       cwd: this.folder,
       env: { PATH: process.env["PATH"], ...this.#variables },
       stdio: ["ignore", "pipe", "pipe"],
@@ -164,11 +183,14 @@ export class Hosts {
     this.#variables[name] = value;
   }
 
-  /** The line with the addresses that the hosts have here. */
-  onThisHost(line: string): string {
+  /**
+   * Returns `line` without its trailing comment and with the example addresses replaced by loopback
+   * addresses.
+   */
+  localize(line: string): string {
     return line.replace(/\s+#.*$/, "").replace(/10\.0\.0\.\d+:\d+/g, (address) => {
       const port = this.#ports.get(address);
-      if (port === undefined) throw new Error(`${address} is none of the hosts`);
+      if (port === undefined) throw new Error(`${address} is not one of the example addresses`);
       return `127.0.0.1:${port}`;
     });
   }

@@ -1,12 +1,17 @@
-/** What happens to the bytes that travel from one member to another. */
+/**
+ * The table of network faults between members. Tests change it, and each `PeerProxy` applies it to its
+ * connections.
+ */
+
+/** A fault that affects the bytes sent from one member to another. */
 export type LinkFault =
-  /** They wait, and arrive once the fault is over: packets lost, TCP trying again. */
+  /** Bytes are held and delivered when the fault ends, as when TCP retransmits lost packets. */
   | { readonly kind: "stall" }
-  /** They vanish; the connection they were on is reset once the fault is over. */
+  /** Bytes are discarded. A connection that lost bytes is reset when the fault ends. */
   | { readonly kind: "drop" }
-  /** Connections are reset, new ones too. */
+  /** Existing and new connections are reset. */
   | { readonly kind: "reset" }
-  /** Each piece comes late, in order, and no more than so many bytes a second. */
+  /** Bytes are delayed and limited to `bytesPerSecond`, but stay in order. */
   | {
       readonly kind: "slow";
       readonly delayMs: number;
@@ -15,8 +20,11 @@ export type LinkFault =
     };
 
 /**
- * "all": every byte from one member to the other, answers to what the other sent included, as when packets are lost.
- * "messages": only what carries raft messages; acknowledgements on the way back still arrive.
+ * The traffic that a fault affects.
+ *
+ * - "all": every byte in that direction, including responses to the other member's requests, as with packet
+ *   loss.
+ * - "messages": only the direction of a connection that carries Raft messages. Responses still arrive.
  */
 export type LinkScope = "all" | "messages";
 
@@ -25,18 +33,21 @@ interface LinkRule {
   readonly scope: LinkScope;
 }
 
-/** The state of every directed link between members, by name. Links without a rule are whole. */
+/** The current fault of each directed link, by member name. A link without a rule is healthy. */
 export class Links {
   readonly #rules = new Map<string, LinkRule>();
   readonly #listeners = new Set<() => void>();
 
-  /** Calls `listener` after each change; answers the function that ends this. */
+  /** Calls `listener` after each change. Returns a function that unsubscribes it. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Every link from one of `from` to one of `to`. */
+  /**
+   * Sets the fault of every link from a member in `from` to a member in `to`. An undefined fault restores the
+   * links.
+   */
   set(
     from: readonly string[],
     to: readonly string[],
@@ -54,7 +65,7 @@ export class Links {
     this.#changed();
   }
 
-  /** Both directions between two groups. */
+  /** Sets a fault in both directions between two groups of members. */
   split(left: readonly string[], right: readonly string[], fault: LinkFault): void {
     this.set(left, right, fault);
     this.set(right, left, fault);
@@ -69,7 +80,10 @@ export class Links {
     return this.#rules.size;
   }
 
-  /** What holds for bytes from `sender` to `receiver`; `carriesMessages` false: for answers to messages. */
+  /**
+   * Returns the fault for bytes from `sender` to `receiver`. `carriesMessages` is false for the response
+   * direction of a connection.
+   */
   faultOf(sender: string, receiver: string, carriesMessages: boolean): LinkFault | undefined {
     const rule = this.#rules.get(`${sender}>${receiver}`);
     if (rule === undefined || (rule.scope === "messages" && !carriesMessages)) return undefined;

@@ -1,8 +1,13 @@
+/** Runs one member of a `Cluster` as a child process. */
+
 import { join } from "node:path";
 import { findProgram, freePorts, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
 import { Admin } from "./admin.ts";
 
-/** "metastore" is the built server of this repository, or of the one at `program`. */
+/**
+ * The server under test. "metastore" is this repository's build, unless the `program` option names another
+ * build.
+ */
 export type ClusterKind = "metastore" | "etcd";
 
 export interface MemberOptions {
@@ -14,26 +19,29 @@ export interface MemberOptions {
   readonly initialCluster: string;
   readonly initialClusterState: "new" | "existing";
   readonly token: string;
-  /** Further flags, for every member alike. */
+  /** Additional server flags. */
   readonly flags: readonly string[];
   readonly nodeFlags: readonly string[];
-  /** Another etcd, or another bin/run.js. */
+  /** Path of the etcd binary or the `bin/run.js` to run instead of the default. */
   readonly program: string | undefined;
 }
 
-/** Ports given out by this process: a port is free to others until its server listens. */
-const given = new Set<number>();
+/**
+ * Ports that this process has allocated. The operating system considers a port free until its server listens,
+ * so it could return a port twice.
+ */
+const reservedPorts = new Set<number>();
 
 export async function reservePort(): Promise<number> {
   for (;;) {
     const [port] = (await freePorts(1)) as [number];
-    if (given.has(port)) continue;
-    given.add(port);
+    if (reservedPorts.has(port)) continue;
+    reservedPorts.add(port);
     return port;
   }
 }
 
-/** One member of a cluster under test, as a process that can be killed, stopped, paused and started again. */
+/** A member process that can be killed, stopped, paused and restarted. */
 export class Member {
   readonly name: string;
   readonly advertisedPeerUrl: string;
@@ -43,7 +51,7 @@ export class Member {
   #admin: Admin | undefined;
   #spawnedMs = 0;
   #state: "running" | "paused" | "down" = "down";
-  /** The member's id in the cluster; known once it has answered. */
+  /** The member id, or undefined until the cluster has reported it. */
   id: bigint | undefined;
 
   private constructor(options: MemberOptions, process: ServerProcess) {
@@ -61,8 +69,8 @@ export class Member {
         folder: options.folder,
         bareCommand: (port) => commandLine(options, port),
       });
-      if (given.has(process.clientPort)) continue;
-      given.add(process.clientPort);
+      if (reservedPorts.has(process.clientPort)) continue;
+      reservedPorts.add(process.clientPort);
       return new Member(options, process);
     }
   }
@@ -88,7 +96,7 @@ export class Member {
     return this.#process;
   }
 
-  /** From the next start on it runs another build: the bin/run.js or the etcd at `program`. */
+  /** Switches to the `bin/run.js` or etcd binary at `program`, starting with the next `spawn()`. */
   setProgram(program: string): void {
     this.#process.setCommand(commandLine({ ...this.#options, program }, this.#process.clientPort));
   }
@@ -99,9 +107,9 @@ export class Member {
     this.#state = "running";
   }
 
-  /** Waits, `limitMs` from now at most, until it answers a linearizable read. */
+  /** Waits up to `limitMs` until the member serves a linearizable read. */
   async ready(limitMs = 30_000): Promise<void> {
-    // The process counts from its spawn.
+    // `ServerProcess.ready()` measures its limit from the spawn, not from now.
     await this.#process.ready(performance.now() - this.#spawnedMs + limitMs);
   }
 
@@ -110,7 +118,7 @@ export class Member {
     await this.#process.kill();
   }
 
-  /** SIGTERM; answers the exit code and how long it took. */
+  /** Stops the member with SIGTERM. Returns its exit code and the time it took to exit. */
   async stop(): Promise<{ exitCode: number | null; tookMs: number }> {
     this.#state = "down";
     const beganMs = performance.now();
@@ -128,7 +136,7 @@ export class Member {
     this.#state = "running";
   }
 
-  /** The process ends by itself: a removed member does. */
+  /** Resolves when the process exits, for example after the member has been removed from the cluster. */
   get exited(): Promise<void> {
     return this.#process.exited;
   }
@@ -158,6 +166,6 @@ function commandLine(options: MemberOptions, clientPort: number): string[] {
     return [process.execPath, ...options.nodeFlags, program, "serve", ...flags];
   }
   const program = options.program ?? findProgram("etcd");
-  if (program === undefined) throw new Error("there is no etcd on the PATH");
+  if (program === undefined) throw new Error("etcd is not on the PATH");
   return [program, ...flags, "--logger", "zap", "--log-level", "warn"];
 }

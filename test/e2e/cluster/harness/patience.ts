@@ -1,7 +1,9 @@
+/** Helpers that retry an action or poll a condition until a time limit. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Tries again every 100 ms until `attempt` does not reject; throws its last error after `limitMs`. */
-export async function patiently<T>(limitMs: number, attempt: () => Promise<T>): Promise<T> {
+/** Calls `attempt` every 100 ms until it succeeds. Throws its last error after `limitMs`. */
+export async function retryFor<T>(limitMs: number, attempt: () => Promise<T>): Promise<T> {
   const deadlineMs = performance.now() + limitMs;
   for (;;) {
     try {
@@ -13,7 +15,10 @@ export async function patiently<T>(limitMs: number, attempt: () => Promise<T>): 
   }
 }
 
-/** Waits until `holds` answers something; throws after `limitMs`. */
+/**
+ * Polls `holds` until it returns a value other than undefined or false, and returns that value. Throws after
+ * `limitMs`.
+ */
 export async function until<T>(
   title: string,
   limitMs: number,
@@ -22,9 +27,10 @@ export async function until<T>(
 ): Promise<T> {
   const deadlineMs = performance.now() + limitMs;
   for (;;) {
-    const answer = await holds();
-    if (answer !== undefined && answer !== false) return answer;
-    if (performance.now() >= deadlineMs) throw new Error(`not within ${limitMs} ms: ${title}`);
+    const result = await holds();
+    if (result !== undefined && result !== false) return result;
+    if (performance.now() >= deadlineMs)
+      throw new Error(`timed out after ${limitMs} ms waiting until ${title}`);
     await sleep(periodMs);
   }
 }

@@ -1,32 +1,42 @@
+/** A TCP proxy for peer traffic that injects the network faults set in `Links`. */
+
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { Prng } from "../../../../src/lib/prng.ts";
 import { Flow } from "./flow.ts";
 import type { LinkFault, Links } from "./links.ts";
 
 export interface PeerProxyOptions {
-  /** The member behind this proxy. */
+  /** Name of the member behind this proxy. */
   readonly name: string;
-  /** Where it really listens for peers. */
+  /** Port on which that member listens for peers. */
   readonly targetPort: number;
   readonly links: Links;
-  /** The name of the member with this id in hexadecimal; undefined while it is not known. */
+  /**
+   * Returns the name of the member with the given hexadecimal id, or undefined if the id is not known yet.
+   */
   readonly nameOf: (memberId: string) => string | undefined;
-  /** The names of all members. */
+  /** Returns the names of all members. */
   readonly names: () => readonly string[];
   /**
-   * Which way raft messages travel on a connection that begins with this request line: etcd's receivers dial and are
-   * answered with the stream, MetaStore's senders dial and write it.
+   * Returns the side that sends Raft messages on a connection that starts with `requestLine`. In etcd, the
+   * receiver dials and reads the message stream from the response. In MetaStore, the sender dials and writes
+   * the stream.
    */
-  readonly carrier: (requestLine: string) => "dialler" | "target";
+  readonly messageSender: (requestLine: string) => "dialler" | "target";
   readonly prng: Prng;
 }
 
-/** A request head longer than this is none of a peer's. */
+/**
+ * Maximum number of bytes to buffer while looking for the end of the HTTP request head. Peers send shorter
+ * heads.
+ */
 const HEAD_BYTES_MAX = 16_384;
 
 /**
- * Stands in front of one member's peer port; the others are told this port. All members see the same URL, so the first
- * request head on each connection tells who dialled: both etcd's peers and ours name themselves in X-Server-From.
+ * Proxies one member's peer port. The member advertises the proxy's port as its peer URL.
+ *
+ * All peers dial the same URL, so the proxy identifies the dialler by the `X-Server-From` header of the first
+ * request on each connection. Both etcd and MetaStore send this header.
  */
 export class PeerProxy {
   readonly #server: Server;
@@ -43,7 +53,10 @@ export class PeerProxy {
     });
   }
 
-  /** Listens on a port that the system chooses: this process outlives every restart of the member. */
+  /**
+   * Starts a proxy on a port that the operating system chooses. The proxy keeps the port across restarts of
+   * the member.
+   */
   static async listen(options: PeerProxyOptions): Promise<PeerProxy> {
     const proxy = new PeerProxy(options);
     await new Promise<void>((resolve, reject) => {
@@ -55,7 +68,7 @@ export class PeerProxy {
 
   get port(): number {
     const address = this.#server.address();
-    if (address === null || typeof address === "string") throw new Error("the proxy does not listen");
+    if (address === null || typeof address === "string") throw new Error("the proxy is not listening");
     return address.port;
   }
 
@@ -89,8 +102,8 @@ class ProxiedConnection {
   refresh(): void {
     const faults = [this.#fault("dialler"), this.#fault("target")];
     const isReset = this.#target !== undefined && faults.some((fault) => fault?.kind === "reset");
-    const isMaimed = this.#flows.some((flow, side) => flow.hasDropped && faults[side]?.kind !== "drop");
-    if (isReset || isMaimed) this.reset();
+    const hasLostBytes = this.#flows.some((flow, side) => flow.hasDropped && faults[side]?.kind !== "drop");
+    if (isReset || hasLostBytes) this.reset();
     else for (const flow of this.#flows) flow.refresh();
   }
 
@@ -112,13 +125,13 @@ class ProxiedConnection {
     this.#dialled.off("close", this.#closedEarly);
     const head = end < 0 ? text : text.slice(0, end);
     this.#diallerId = /^x-server-from:[ \t]*([0-9a-f]+)[ \t]*$/im.exec(head)?.[1];
-    this.#messagesFrom = this.#options.carrier(head.split("\r\n", 1)[0] ?? "");
+    this.#messagesFrom = this.#options.messageSender(head.split("\r\n", 1)[0] ?? "");
     this.#open();
   };
 
   #open(): void {
-    const isRefused = this.#fault("dialler")?.kind === "reset" || this.#fault("target")?.kind === "reset";
-    if (isRefused) {
+    const isBlocked = this.#fault("dialler")?.kind === "reset" || this.#fault("target")?.kind === "reset";
+    if (isBlocked) {
       this.reset();
       return;
     }
@@ -129,7 +142,8 @@ class ProxiedConnection {
       noDelay: true,
     });
     this.#target = target;
-    // An error of one side ends both, unless the link is cut: then the other side learns of it when it is whole.
+    // An error on one side resets both sides. If the link is cut, the other side must not notice until the
+    // link is restored.
     const failed = (): void => {
       const kinds = [this.#fault("dialler")?.kind, this.#fault("target")?.kind];
       if (!kinds.includes("stall") && !kinds.includes("drop")) this.reset();
@@ -146,7 +160,7 @@ class ProxiedConnection {
     };
     this.#dialled.once("close", closed);
     target.once("close", closed);
-    forward.take(this.#head);
+    forward.push(this.#head);
     this.#head = Buffer.alloc(0);
   }
 
@@ -159,7 +173,7 @@ class ProxiedConnection {
         ? links.faultOf(other, name, carriesMessages)
         : links.faultOf(name, other, carriesMessages);
     if (dialler !== undefined) return faultWith(dialler);
-    // Whoever it is, it cannot pass where nobody can.
+    // The dialler is unknown. Block it only if the links with all other members are blocked.
     const faults = names()
       .filter((other) => other !== name)
       .map(faultWith);

@@ -9,8 +9,8 @@ import { reservePort } from "./member.ts";
 const portPattern = /(?<=:|--port )\d{4}\b/g;
 
 /**
- * One bash on this computer, into which the blocks of a page are typed as somebody does who copies them. Only the ports are
- * others, which are free. A command that fails ends it.
+ * A bash session that runs command blocks from the documentation as if a reader had pasted them, except that
+ * port numbers are replaced by free ports. A failing command ends the session.
  */
 export class Terminal {
   readonly folder: string;
@@ -18,10 +18,10 @@ export class Terminal {
   readonly #ports = new Map<string, number>();
   readonly #ended: Promise<unknown>;
   #output = "";
-  #waiting: { readonly mark: string; readonly seen: Deferred<void> } | undefined;
+  #waiting: { readonly endMarker: string; readonly seen: Deferred<void> } | undefined;
   #typed = 0;
 
-  /** Everything is made in `folder`, which is there already. */
+  /** Starts the shell in `folder`, which must exist and also serves as the home directory. */
   constructor(folder: string) {
     this.folder = folder;
     const programs = join(folder, "bin");
@@ -30,38 +30,41 @@ export class Terminal {
     this.#shell = spawn("bash", ["-e"], {
       cwd: folder,
       env: { PATH: `${programs}:${process.env["PATH"]}`, HOME: folder },
-      // Of its own group, so that what it leaves in the background ends with it.
+      // Use a separate process group, so that `close()` also kills background jobs.
       detached: true,
     });
     this.#ended = once(this.#shell, "exit");
     for (const stream of [this.#shell.stdout, this.#shell.stderr]) {
       stream?.on("data", (text) => {
         this.#output += text;
-        if (this.#waiting && this.#output.includes(this.#waiting.mark)) this.#waiting.seen.resolve();
+        if (this.#waiting && this.#output.includes(this.#waiting.endMarker)) this.#waiting.seen.resolve();
       });
     }
   }
 
-  /** Answers what the block has printed, and what went on in the background meanwhile. Rejects when a command fails. */
+  /**
+   * Runs a block and returns its output, including what background jobs printed meanwhile. Rejects if a
+   * command fails.
+   */
   async type(block: string): Promise<string> {
     this.#typed += 1;
     const script = join(this.folder, `block-${this.#typed}.sh`);
     writeFileSync(script, await this.#onFreePorts(block));
-    const mark = `(end of block ${this.#typed})`;
+    const endMarker = `(end of block ${this.#typed})`;
     this.#output = "";
-    this.#waiting = { mark, seen: createDeferred<void>() };
-    this.#shell.stdin?.write(`. ${script} </dev/null; echo "${mark}"\n`);
+    this.#waiting = { endMarker, seen: createDeferred<void>() };
+    this.#shell.stdin?.write(`. ${script} </dev/null; echo "${endMarker}"\n`);
     await Promise.race([this.#waiting.seen.promise, this.#ended]);
     const output = this.#output;
-    if (!output.includes(mark)) throw new Error(`${block}\nwas broken off: ${output.slice(-2_000)}`);
-    return output.replace(mark, "");
+    if (!output.includes(endMarker)) throw new Error(`${block}\nfailed: ${output.slice(-2_000)}`);
+    return output.replace(endMarker, "");
   }
 
   async close(): Promise<void> {
     try {
       process.kill(-this.#shell.pid!, "SIGKILL");
     } catch {
-      // Nothing of it runs any more.
+      // The process group has already exited.
     }
     await this.#ended;
   }

@@ -1,37 +1,52 @@
+/**
+ * The faults that `Nemesis` chooses from: killed and paused processes, network partitions, slow links and
+ * administrative operations.
+ */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Prng } from "../../../../src/lib/prng.ts";
 import type { Cluster, Member } from "../harness/index.ts";
-import { between, lossOf, minorityOf, shuffled, victimOf } from "./targets.ts";
+import { between, pickLinkCut, pickMinority, pickVictim, shuffled } from "./targets.ts";
 
 export interface FaultContext {
   readonly cluster: Cluster;
   readonly prng: Prng;
-  /** History up to here is in the log of the run: before it may be compacted. */
+  /**
+   * Returns the highest revision in the run's event log. Compacting up to this revision loses no event that
+   * the checks need.
+   */
   readonly loggedRevision: () => number;
-  /** Compacts by way of a member, as an operation of the history; false when it was refused. */
+  /**
+   * Compacts through `member` and records the operation in the history. Returns false if the request failed.
+   */
   readonly compact: (member: Member, revision: number) => Promise<boolean>;
-  /** Tells why something was not done. */
-  readonly note: (text: string) => void;
-  /** True: end the fault early. */
+  /** Logs why a fault could not be injected. */
+  readonly log: (text: string) => void;
+  /** Returns true once the run is over, in which case the fault must end early. */
   readonly isStopped: () => boolean;
 }
 
 export interface Fault {
   readonly name: string;
   readonly weight: number;
-  /** "members": at most one of these at a time. "links": likewise. "alone": nothing else meanwhile. */
+  /**
+   * What the fault affects. One "members" fault and one "links" fault can be active at the same time. An
+   * "alone" fault excludes all others.
+   */
   readonly touches: "members" | "links" | "alone";
-  /** Injects, holds and undoes it. False: there was nothing to do it to. */
+  /**
+   * Injects the fault, waits, and undoes it. Returns false if the fault had no target or its request failed.
+   */
   apply(context: FaultContext): Promise<boolean>;
 }
 
-/** Holds a fault, unless the run ends. */
+/** Waits for `holdMs` or until the run ends. */
 async function hold({ isStopped }: FaultContext, holdMs: number): Promise<void> {
   const endMs = performance.now() + holdMs;
   while (!isStopped() && performance.now() < endMs) await sleep(Math.min(50, holdMs));
 }
 
-async function withoutMembers(
+async function killAndRestart(
   context: FaultContext,
   victims: readonly Member[],
   downMs: number,
@@ -43,8 +58,8 @@ async function withoutMembers(
   return up.length > 0;
 }
 
-/** The links as they are drawn by `cut`, for a while. */
-async function withLinks(context: FaultContext, holdMs: number, cut: () => void): Promise<boolean> {
+/** Calls `cut` to set link faults, waits for `holdMs`, and restores all links. */
+async function withLinkFault(context: FaultContext, holdMs: number, cut: () => void): Promise<boolean> {
   cut();
   await hold(context, holdMs);
   context.cluster.links.heal();
@@ -58,8 +73,8 @@ export const faults: readonly Fault[] = [
     touches: "members",
     async apply(context) {
       const { cluster, prng } = context;
-      const [downMs, victim] = [between(prng, 100, 3_000), await victimOf(cluster, prng)];
-      return victim !== undefined && withoutMembers(context, [victim], downMs);
+      const [downMs, victim] = [between(prng, 100, 3_000), await pickVictim(cluster, prng)];
+      return victim !== undefined && killAndRestart(context, [victim], downMs);
     },
   },
   {
@@ -70,7 +85,7 @@ export const faults: readonly Fault[] = [
       const { cluster, prng } = context;
       const count = Math.floor(cluster.members.length / 2) + 1;
       const victims = shuffled(cluster.members, prng).slice(0, count);
-      return withoutMembers(context, victims, between(prng, 100, 1_500));
+      return killAndRestart(context, victims, between(prng, 100, 1_500));
     },
   },
   {
@@ -79,7 +94,7 @@ export const faults: readonly Fault[] = [
     touches: "members",
     apply(context) {
       const { cluster, prng } = context;
-      return withoutMembers(context, [...cluster.members], between(prng, 50, 1_000));
+      return killAndRestart(context, [...cluster.members], between(prng, 50, 1_000));
     },
   },
   {
@@ -88,7 +103,7 @@ export const faults: readonly Fault[] = [
     touches: "members",
     async apply(context) {
       const { cluster, prng } = context;
-      const [downMs, victim] = [between(prng, 50, 1_500), await victimOf(cluster, prng)];
+      const [downMs, victim] = [between(prng, 50, 1_500), await pickVictim(cluster, prng)];
       if (victim === undefined) return false;
       await victim.stop();
       await hold(context, downMs);
@@ -102,7 +117,7 @@ export const faults: readonly Fault[] = [
     touches: "members",
     async apply(context) {
       const { cluster, prng } = context;
-      const [pausedMs, victim] = [between(prng, 300, 5_000), await victimOf(cluster, prng)];
+      const [pausedMs, victim] = [between(prng, 300, 5_000), await pickVictim(cluster, prng)];
       if (victim === undefined) return false;
       victim.pause();
       await hold(context, pausedMs);
@@ -116,20 +131,20 @@ export const faults: readonly Fault[] = [
     touches: "links",
     apply(context) {
       const { cluster, prng } = context;
-      const { minority, majority } = minorityOf(cluster, prng);
-      const [fault, holdMs] = [lossOf(prng), between(prng, 500, 6_000)];
-      return withLinks(context, holdMs, () => cluster.links.split(minority, majority, fault));
+      const { minority, majority } = pickMinority(cluster, prng);
+      const [fault, holdMs] = [pickLinkCut(prng), between(prng, 500, 6_000)];
+      return withLinkFault(context, holdMs, () => cluster.links.split(minority, majority, fault));
     },
   },
   {
-    name: "partition, leader alone",
+    name: "partition, leader isolated",
     weight: 6,
     touches: "links",
     async apply(context) {
       const { cluster, prng } = context;
-      const [fault, holdMs, leader] = [lossOf(prng), between(prng, 500, 6_000), await cluster.leader()];
+      const [fault, holdMs, leader] = [pickLinkCut(prng), between(prng, 500, 6_000), await cluster.leader()];
       if (leader === undefined) return false;
-      return withLinks(context, holdMs, () => cluster.links.split([leader.name], cluster.names, fault));
+      return withLinkFault(context, holdMs, () => cluster.links.split([leader.name], cluster.names, fault));
     },
   },
   {
@@ -138,12 +153,12 @@ export const faults: readonly Fault[] = [
     touches: "links",
     async apply(context) {
       const { cluster, prng } = context;
-      const [fault, holdMs] = [lossOf(prng), between(prng, 500, 6_000)];
+      const [fault, holdMs] = [pickLinkCut(prng), between(prng, 500, 6_000)];
       const [shape, scope] = [prng.below(3), prng.below(2) === 0 ? "all" : "messages"] as const;
       const [one, other] = shuffled(cluster.names, prng);
-      const victim = (await victimOf(cluster, prng))?.name ?? one;
+      const victim = (await pickVictim(cluster, prng))?.name ?? one;
       if (victim === undefined || one === undefined || other === undefined) return false;
-      return withLinks(context, holdMs, () => {
+      return withLinkFault(context, holdMs, () => {
         const { links, names } = cluster;
         if (shape === 0) links.set([victim], names, fault, scope);
         else if (shape === 1) links.set(names, [victim], fault, scope);
@@ -152,26 +167,26 @@ export const faults: readonly Fault[] = [
     },
   },
   {
-    name: "bridge: two halves that only one member sees both of",
+    name: "bridge: two halves connected only through one member",
     weight: 4,
     touches: "links",
     apply(context) {
       const { cluster, prng } = context;
       const [, ...rest] = shuffled(cluster.names, prng);
       const half = Math.ceil(rest.length / 2);
-      const [fault, holdMs] = [lossOf(prng), between(prng, 500, 6_000)];
-      return withLinks(context, holdMs, () =>
+      const [fault, holdMs] = [pickLinkCut(prng), between(prng, 500, 6_000)];
+      return withLinkFault(context, holdMs, () =>
         cluster.links.split(rest.slice(0, half), rest.slice(half), fault),
       );
     },
   },
   {
-    name: "swizzle: members cut off one by one, back in another order",
+    name: "swizzle: members isolated one by one, reconnected in another order",
     weight: 3,
     touches: "links",
     async apply(context) {
       const { cluster, prng } = context;
-      const fault = lossOf(prng);
+      const fault = pickLinkCut(prng);
       const [away, back] = [shuffled(cluster.names, prng), shuffled(cluster.names, prng)];
       for (const name of away) {
         cluster.links.split([name], cluster.names, fault);
@@ -199,22 +214,22 @@ export const faults: readonly Fault[] = [
         bytesPerSecond: between(prng, 20_000, 1_000_000),
       } as const;
       const [isAll, holdMs] = [prng.below(2) === 0, between(prng, 1_000, 6_000)];
-      const victim = (await victimOf(cluster, prng))?.name;
+      const victim = (await pickVictim(cluster, prng))?.name;
       const from = isAll || victim === undefined ? cluster.names : [victim];
-      return withLinks(context, holdMs, () => cluster.links.split(from, cluster.names, slow));
+      return withLinkFault(context, holdMs, () => cluster.links.split(from, cluster.names, slow));
     },
   },
   {
-    name: "leader moved",
+    name: "leadership transfer",
     weight: 4,
     touches: "members",
-    async apply({ cluster, prng, note }) {
+    async apply({ cluster, prng, log }) {
       const pick = prng.below(1_000);
       const leader = await cluster.leader();
       const others = cluster.upMembers.filter((member) => member !== leader && member.id !== undefined);
       const target = others[pick % Math.max(1, others.length)]?.id;
       if (leader === undefined || target === undefined) return false;
-      return didHappen(leader.admin.moveLeader(target), note);
+      return didSucceed(leader.admin.moveLeader(target), log);
     },
   },
   {
@@ -233,11 +248,11 @@ export const faults: readonly Fault[] = [
     name: "defragment",
     weight: 1,
     touches: "members",
-    async apply({ cluster, prng, note }) {
-      const member = await victimOf(cluster, prng);
+    async apply({ cluster, prng, log }) {
+      const member = await pickVictim(cluster, prng);
       if (member === undefined) return false;
       const options = { endpointIndex: 0, timeoutMs: 5_000 };
-      return didHappen(member.admin.client.maintenance.defragment(options), note);
+      return didSucceed(member.admin.client.maintenance.defragment(options), log);
     },
   },
   {
@@ -250,29 +265,32 @@ export const faults: readonly Fault[] = [
   },
 ];
 
-async function replaceMember({ cluster, prng, note }: FaultContext): Promise<boolean> {
-  const leaver = await victimOf(cluster, prng);
+async function replaceMember({ cluster, prng, log }: FaultContext): Promise<boolean> {
+  const replaced = await pickVictim(cluster, prng);
   let added: Member | undefined;
   try {
     added = await cluster.add(true, 15_000);
     await cluster.promote(added, 20_000);
-    if (leaver !== undefined) await cluster.remove(leaver, 20_000);
+    if (replaced !== undefined) await cluster.remove(replaced, 20_000);
     return true;
   } catch (error) {
-    note(String(error));
-    // A learner left behind would be one more member than the rest of the run counts on.
+    log(String(error));
+    // Remove the new member, because the rest of the run assumes the original cluster size.
     if (added !== undefined && cluster.members.length > 1) await cluster.remove(added, 20_000);
     return false;
   }
 }
 
-/** Whether a request of an operator was granted. What it asks for may be refused under faults; then nothing happened. */
-async function didHappen(request: Promise<unknown>, note: (text: string) => void): Promise<boolean> {
+/**
+ * Returns whether an administrative request succeeded. Requests may fail during faults, so an error is only
+ * logged.
+ */
+async function didSucceed(request: Promise<unknown>, log: (text: string) => void): Promise<boolean> {
   try {
     await request;
     return true;
   } catch (error) {
-    note(String(error));
+    log(String(error));
     return false;
   }
 }

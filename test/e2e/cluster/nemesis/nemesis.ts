@@ -1,3 +1,7 @@
+/**
+ * Injects randomly chosen faults into a cluster during a chaos round. The name "nemesis" comes from Jepsen.
+ */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { Cluster } from "../harness/index.ts";
@@ -7,54 +11,57 @@ import { between } from "./targets.ts";
 export interface NemesisOptions extends Pick<FaultContext, "loggedRevision" | "compact"> {
   readonly cluster: Cluster;
   readonly seed: number;
-  /** Names, or parts of names, of the faults to draw from; absent: all. */
+  /** Restricts the faults to those whose name contains one of these strings. Defaults to all faults. */
   readonly only?: readonly string[];
-  /** Told what is done, and why something was not. */
-  readonly note?: (text: string) => void;
+  /** Receives the name of each fault, and the reason if a fault could not be injected. */
+  readonly log?: (text: string) => void;
 }
 
-/** Pause between faults, in which the cluster gets on its feet again. */
+/** Range of the pause between two faults, during which the cluster can recover. */
 const PAUSE_MS = { low: 500, high: 4_000 } as const;
 
-/** Draws faults from a seed and does them to a cluster: what, for how long and to which kind of member. */
+/** Injects faults whose kind, duration and target are derived from a seed. */
 export class Nemesis {
   readonly #options: NemesisOptions;
-  readonly #bag: readonly Fault[];
-  /** How often each fault was done. */
+  readonly #weightedFaults: readonly Fault[];
+  /** Number of times that each fault was injected, by name. */
   readonly counts = new Map<string, number>();
-  /** How often there was nothing to do it to, or it was refused. */
-  refusedCount = 0;
+  /** Number of faults that had no target or whose request failed. */
+  skippedCount = 0;
 
   constructor(options: NemesisOptions) {
     this.#options = options;
     const { only } = options;
     const chosen = faults.filter(({ name }) => only?.some((part) => name.includes(part)) ?? true);
-    if (chosen.length === 0) throw new Error(`no fault is called ${only?.join(" or ")}`);
-    this.#bag = chosen.flatMap((fault) => Array.from({ length: fault.weight }, () => fault));
+    if (chosen.length === 0) throw new Error(`no fault name contains ${only?.join(" or ")}`);
+    this.#weightedFaults = chosen.flatMap((fault) => Array.from({ length: fault.weight }, () => fault));
   }
 
   get faultCount(): number {
     return [...this.counts.values()].reduce((sum, count) => sum + count, 0);
   }
 
-  /** Two hands: one for processes and requests, one for links, so that faults overlap; some want both. */
+  /**
+   * Injects faults for `forMs`. Two loops run concurrently so that faults overlap: one for processes and
+   * requests, and one for links. An "alone" fault blocks both.
+   */
   async run(forMs: number): Promise<void> {
     const endMs = performance.now() + forMs;
     const isStopped = (): boolean => performance.now() >= endMs;
     const prng = createPrng(this.#options.seed);
-    const draws = (of: (fault: Fault) => boolean): Fault[] => this.#bag.filter(of);
+    const select = (of: (fault: Fault) => boolean): Fault[] => this.#weightedFaults.filter(of);
     const busy = { alone: false, links: false, members: false };
-    const hand = async (touched: "members" | "links", seed: number): Promise<void> => {
-      const own = createPrng(seed);
-      const bag = draws(
+    const injectLoop = async (touched: "members" | "links", seed: number): Promise<void> => {
+      const loopPrng = createPrng(seed);
+      const candidates = select(
         ({ touches }) => touches === touched || (touches === "alone" && touched === "members"),
       );
-      while (bag.length > 0 && !isStopped()) {
+      while (candidates.length > 0 && !isStopped()) {
         await sleep(
-          Math.min(between(own, PAUSE_MS.low, PAUSE_MS.high), Math.max(0, endMs - performance.now())),
+          Math.min(between(loopPrng, PAUSE_MS.low, PAUSE_MS.high), Math.max(0, endMs - performance.now())),
         );
-        const fault = bag[own.below(bag.length)]!;
-        const faultSeed = own.below(2 ** 31);
+        const fault = candidates[loopPrng.below(candidates.length)]!;
+        const faultSeed = loopPrng.below(2 ** 31);
         if (busy.alone) continue;
         if (fault.touches === "alone") {
           busy.alone = true;
@@ -70,14 +77,14 @@ export class Nemesis {
         }
       }
     };
-    await Promise.all([hand("members", prng.below(2 ** 31)), hand("links", prng.below(2 ** 31))]);
+    await Promise.all([injectLoop("members", prng.below(2 ** 31)), injectLoop("links", prng.below(2 ** 31))]);
   }
 
   async #apply(fault: Fault, seed: number, isStopped: () => boolean): Promise<void> {
-    const { note = () => {}, ...shared } = this.#options;
-    note(fault.name);
-    const wasDone = await fault.apply({ ...shared, prng: createPrng(seed), note, isStopped });
+    const { log = () => {}, ...shared } = this.#options;
+    log(fault.name);
+    const wasDone = await fault.apply({ ...shared, prng: createPrng(seed), log, isStopped });
     if (wasDone) this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
-    else this.refusedCount += 1;
+    else this.skippedCount += 1;
   }
 }

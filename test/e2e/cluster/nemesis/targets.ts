@@ -1,3 +1,5 @@
+/** Seeded random choices of the targets and parameters of faults. */
+
 import type { Prng } from "../../../../src/lib/prng.ts";
 import type { Cluster, LinkFault, Member } from "../harness/index.ts";
 
@@ -12,22 +14,25 @@ export function between(prng: Prng, low: number, high: number): number {
   return low + prng.below(high - low);
 }
 
-/** One way of losing what is on a link. */
-export function lossOf(prng: Prng): LinkFault {
+/** Returns a random fault that cuts a link. */
+export function pickLinkCut(prng: Prng): LinkFault {
   const kinds = ["stall", "drop", "reset"] as const;
   return { kind: kinds[prng.below(kinds.length)]! };
 }
 
-/** The leader in three draws out of five, else anyone that is up; undefined when nobody is. */
-export async function victimOf(cluster: Cluster, prng: Prng): Promise<Member | undefined> {
+/**
+ * Returns the leader with probability 3/5, and otherwise a random running member. Returns undefined if no
+ * member is running.
+ */
+export async function pickVictim(cluster: Cluster, prng: Prng): Promise<Member | undefined> {
   const [wantsLeader, pick] = [prng.below(5) < 3, prng.below(1_000)];
   const leader = wantsLeader ? await cluster.leader() : undefined;
   const { upMembers } = cluster;
   return leader ?? upMembers[pick % Math.max(1, upMembers.length)];
 }
 
-/** A random minority, and the rest. */
-export function minorityOf(cluster: Cluster, prng: Prng): { minority: string[]; majority: string[] } {
+/** Splits the member names into a random minority and the remaining majority. */
+export function pickMinority(cluster: Cluster, prng: Prng): { minority: string[]; majority: string[] } {
   const names = shuffled(cluster.names, prng);
   const largest = Math.floor((names.length - 1) / 2);
   const size = 1 + prng.below(Math.max(1, largest));

@@ -14,7 +14,7 @@ const certificates = {
   "peer-trusted-ca-file": tlsFile("cert"),
 };
 
-describe("the addresses of members, as operators change them", function () {
+describe("Changing peer URLs", function () {
   this.timeout(90_000);
   let folder: string;
   const members: OperatedMember[] = [];
@@ -22,7 +22,7 @@ describe("the addresses of members, as operators change them", function () {
     folder = mkdtempSync(join(tmpdir(), "metastore-operator-"));
   });
   afterEach(async () => {
-    await Promise.all(members.splice(0).map((member) => member.end()));
+    await Promise.all(members.splice(0).map((member) => member.close()));
     rmSync(folder, { recursive: true, force: true });
   });
 
@@ -31,8 +31,8 @@ describe("the addresses of members, as operators change them", function () {
     return [...members];
   }
 
-  /** Three members at `url` of each, which have been connected for a moment. */
-  async function three(flags: Readonly<Record<string, string>>): Promise<OperatedMember[]> {
+  /** Starts a cluster of three members, each listening at its `url`. */
+  async function startThree(flags: Readonly<Record<string, string>>): Promise<OperatedMember[]> {
     const all = await prepare(3);
     const cluster = clusterOf(all);
     await Promise.all(all.map((each) => each.start({ ...listenAt(each.url), ...cluster, ...flags })));
@@ -40,7 +40,7 @@ describe("the addresses of members, as operators change them", function () {
   }
 
   for (const storage of ["memory", "rocksdb"]) {
-    it(`a URL that is mistyped in member add stops nothing, and is corrected (${storage})`, async () => {
+    it(`keeps serving after member add with a mistyped URL, and member update corrects the URL (${storage})`, async () => {
       const [first, second] = (await prepare(2)) as [OperatedMember, OperatedMember];
       await first.start({ ...listenAt(first.url), ...clusterOf([first]), storage });
       const mistyped = `http://127.0.0.99:${second.peerPort}`;
@@ -53,7 +53,7 @@ describe("the addresses of members, as operators change them", function () {
       await first.client.cluster.memberUpdate(member.id, [second.url], { timeoutMs: 5_000 });
       const joining = { ...clusterOf([first, second]), "initial-cluster-state": "existing" };
       await second.start({ ...listenAt(second.url), ...joining, storage });
-      await until("both vote", 10_000, async () => {
+      await until("both members are voters", 10_000, async () => {
         const { members: listed } = await first.client.cluster.memberList({ timeoutMs: 5_000 });
         return listed.every(({ isLearner }) => !isLearner) || undefined;
       });
@@ -61,10 +61,10 @@ describe("the addresses of members, as operators change them", function () {
     });
   }
 
-  it("member update ahead of the moves of all members cuts none of them off", async () => {
-    // This engine's state knows no earlier URLs at a start, as after a snapshot.
+  it("keeps all members connected if every peer URL is updated before any member moves", async () => {
+    // After a restart, this engine's state has no record of earlier URLs, as is the case after a snapshot.
     const storage = "rocksdb";
-    const all = await three({ storage });
+    const all = await startThree({ storage });
     const moved = new Map<OperatedMember, string>();
     for (const member of all) {
       const [port] = (await freePorts(1)) as [number];
@@ -73,7 +73,7 @@ describe("the addresses of members, as operators change them", function () {
       await all[2]!.client.cluster.memberUpdate(await member.id(), [url], { timeoutMs: 5_000 });
       for (const each of all) await each.put(`${member.name} by ${each.name}`);
     }
-    // One after the other is started again where it was, as for an upgrade.
+    // Restart each member at its old URL, as in a rolling upgrade.
     for (const member of all) {
       await member.stop();
       await member.start({ ...listenAt(member.url), ...clusterOf(all), storage });
@@ -86,7 +86,10 @@ describe("the addresses of members, as operators change them", function () {
     }
   });
 
-  /** One at a time; the others serve meanwhile. */
+  /**
+   * Moves one member after another to a new URL with the next of `schemes`, and checks that the others serve
+   * meanwhile.
+   */
   async function moveTo(
     schemes: readonly ("http" | "https")[],
     all: readonly OperatedMember[],
@@ -104,12 +107,12 @@ describe("the addresses of members, as operators change them", function () {
     for (const [i, scheme] of schemes.entries()) await move(all[i % all.length]!, scheme);
   }
 
-  it("members that have certificates go from http to https, and back", async () => {
-    await moveTo(["https", "https", "https", "http"], await three(certificates));
+  it("migrates members that already have certificates from http to https and back", async () => {
+    await moveTo(["https", "https", "https", "http"], await startThree(certificates));
   });
 
-  it("members get certificates with their move from http to https", async () => {
-    await moveTo(["https", "https", "https"], await three({}));
+  it("migrates members from http to https if each gets its certificates only when it moves", async () => {
+    await moveTo(["https", "https", "https"], await startThree({}));
   });
 });
 

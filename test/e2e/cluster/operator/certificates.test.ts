@@ -10,14 +10,14 @@ import { certificate, createCa } from "../../../unit/tls/tls-fixture.ts";
 import { until } from "../harness/index.ts";
 import { OperatedMember } from "./operated-member.ts";
 
-/** What a client trusts and shows. */
+/** A client's trusted CAs, certificate and private key. */
 interface Identity {
   readonly ca: Buffer;
   readonly cert: Buffer;
   readonly key: Buffer;
 }
 
-describe("the certificates of members, as operators replace them", function () {
+describe("Certificate rotation", function () {
   this.timeout(120_000);
   let folder: string;
   const members: OperatedMember[] = [];
@@ -25,22 +25,25 @@ describe("the certificates of members, as operators replace them", function () {
     folder = mkdtempSync(join(tmpdir(), "metastore-operator-"));
   });
   afterEach(async () => {
-    await Promise.all(members.splice(0).map((member) => member.end()));
+    await Promise.all(members.splice(0).map((member) => member.close()));
     rmSync(folder, { recursive: true, force: true });
   });
 
   const file = (name: string): string => join(folder, name);
-  const place = (name: string, text: string): void => writeFileSync(file(name), text);
-  const placePair = (name: string, { cert, key }: CertifiedKey): void => {
-    place(`${name}.pem`, cert);
-    place(`${name}.key`, key);
+  const writeFile = (name: string, text: string): void => writeFileSync(file(name), text);
+  const writeKeyPair = (name: string, { cert, key }: CertifiedKey): void => {
+    writeFile(`${name}.pem`, cert);
+    writeFile(`${name}.key`, key);
   };
 
-  /** Three members that ask clients and each other for certificates; their endpoints for clients. */
-  async function three(ca: CertifiedKey): Promise<string[]> {
-    place("ca.pem", ca.cert);
+  /**
+   * Starts three members that require certificates from clients and peers. Returns their TLS client
+   * endpoints.
+   */
+  async function startThree(ca: CertifiedKey): Promise<string[]> {
+    writeFile("ca.pem", ca.cert);
     for (const name of ["m1", "m2", "m3"]) {
-      placePair(name, await certificate(name, { issuer: ca }));
+      writeKeyPair(name, await certificate(name, { issuer: ca }));
       members.push(await OperatedMember.prepare(folder, name));
     }
     const ports = await freePorts(3);
@@ -49,7 +52,7 @@ describe("the certificates of members, as operators replace them", function () {
     const start = (member: OperatedMember, i: number): Promise<void> => {
       const pair = { cert: file(`${member.name}.pem`), key: file(`${member.name}.key`), ca: file("ca.pem") };
       return member.start({
-        // The plain port is for the test, which asks there whether the member is ready.
+        // The test uses the plaintext port to check that the member is ready.
         "listen-client-urls": `${member.clientUrl},https://127.0.0.1:${ports[i]}`,
         ...{ "initial-cluster": cluster, "initial-advertise-peer-urls": urlOf(member) },
         ...{ "cert-file": pair.cert, "key-file": pair.key, "trusted-ca-file": pair.ca },
@@ -60,23 +63,23 @@ describe("the certificates of members, as operators replace them", function () {
     return ports.map((port) => `https://127.0.0.1:${port}`);
   }
 
-  const taken = (times: number): Promise<unknown> =>
-    until(`all members have taken new certificates ${times} times`, 10_000, async () => {
-      // One line for the side of clients, one for that of members.
-      const lines = members.map((member) => member.logged("reloaded the TLS certificates"));
+  const waitForReloads = (times: number): Promise<unknown> =>
+    until(`all members have reloaded their certificates ${times} times`, 10_000, async () => {
+      // Each reload logs one line for the client certificates and one for the peer certificates.
+      const lines = members.map((member) => member.countInLog("reloaded the TLS certificates"));
       return lines.every((count) => count >= 2 * times) || undefined;
     });
 
-  it("a new authority and new certificates come under load, without a restart and without a failed request", async () => {
-    const [old, now] = [await createCa("Old"), await createCa("New")];
-    const endpoints = await three(old);
+  it("replaces the CA and all certificates under load without a restart or a failed request", async () => {
+    const [oldCa, newCa] = [await createCa("Old"), await createCa("New")];
+    const endpoints = await startThree(oldCa);
     const identityOf = async (ca: CertifiedKey): Promise<Identity> => {
       const { cert, key } = await certificate("client", { issuer: ca });
       return { ca: readFileSync(file("ca.pem")), cert: Buffer.from(cert), key: Buffer.from(key) };
     };
-    let identity = await identityOf(old);
+    let identity = await identityOf(oldCa);
     const load = { isOver: false, written: 0, failures: [] as unknown[] };
-    const write = async (isEachAnew: boolean, name: string): Promise<void> => {
+    const write = async (reconnectsEachTime: boolean, name: string): Promise<void> => {
       let used = identity;
       let client = connect({ endpoints, tls: used });
       while (!load.isOver) {
@@ -87,38 +90,40 @@ describe("the certificates of members, as operators replace them", function () {
           load.failures.push(error);
         }
         // A client that stayed connected with its old certificate would be disconnected in the last step.
-        if (!isEachAnew && used === identity) continue;
+        if (!reconnectsEachTime && used === identity) continue;
         client.close();
         used = identity;
         client = connect({ endpoints, tls: used });
       }
       client.close();
     };
-    const writers = [false, false, true, true].map((isEachAnew, i) => write(isEachAnew, `writer ${i}`));
+    const writers = [false, false, true, true].map((reconnectsEachTime, i) =>
+      write(reconnectsEachTime, `writer ${i}`),
+    );
 
-    place("ca.pem", old.cert + now.cert);
-    await taken(1);
-    identity = await identityOf(now);
-    for (const { name } of members) placePair(name, await certificate(name, { issuer: now }));
-    await taken(2);
+    writeFile("ca.pem", oldCa.cert + newCa.cert);
+    await waitForReloads(1);
+    identity = await identityOf(newCa);
+    for (const { name } of members) writeKeyPair(name, await certificate(name, { issuer: newCa }));
+    await waitForReloads(2);
     await sleep(500);
-    place("ca.pem", now.cert);
-    await taken(3);
-    identity = await identityOf(now);
+    writeFile("ca.pem", newCa.cert);
+    await waitForReloads(3);
+    identity = await identityOf(newCa);
     await sleep(1_000);
     load.isOver = true;
     await Promise.all(writers);
 
     assert.deepEqual(load.failures, []);
-    assert.ok(load.written > 100, `${load.written} writes`);
+    assert.ok(load.written > 100, `only ${load.written} writes succeeded`);
     const late = connect({
       endpoints,
-      tls: { ...(await identityOf(old)), ca: identity.ca },
+      tls: { ...(await identityOf(oldCa)), ca: identity.ca },
       retryRoundsMax: 1,
     });
     await assert.rejects(late.kv.put("late", "x", { timeoutMs: 3_000 }));
     late.close();
-    // Members connect anew, with the new certificates alone.
+    // The two remaining members must form a quorum with only the new certificates.
     await members[0]!.stop();
     await members[1]!.put("two are left");
   });

@@ -23,7 +23,7 @@ const addresses = [1, 2, 3, 4].map((host) => `10.0.0.${host}:2379`);
 export async function runIncidentDrill({ folder, storage, log }: DrillOptions): Promise<ScenarioResult> {
   mkdirSync(folder, { recursive: true });
   const hosts = await Hosts.prepare(folder, storage);
-  const endpoints = hosts.onThisHost(addresses.join(","));
+  const endpoints = hosts.localize(addresses.join(","));
   const writers = Writers.start(CLIENTS, endpoints);
   try {
     await hosts.runBlock(`export METASTORE_ENDPOINTS=${addresses}\n${runbook.get("Example cluster")?.[0]}`);
@@ -33,7 +33,7 @@ export async function runIncidentDrill({ folder, storage, log }: DrillOptions): 
       await run({ hosts, writers, log });
       await writers.waitForProgress();
       const lost = await writers.findLostWrites();
-      if (lost.length > 0) return { violations: lost.map((text) => `${title}: ${text}`), figures: {} };
+      if (lost.length > 0) return { violations: lost.map((text) => `${title}: ${text}`), stats: {} };
     }
     await writers.stop();
     return await checkFinalState(endpoints.split(",").slice(0, 3), writers);
@@ -60,7 +60,7 @@ async function checkFinalState(endpoints: readonly string[], writers: Writers): 
     );
     return {
       violations: [...violations, ...errorTexts],
-      figures: {
+      stats: {
         "acknowledged writes": counts.get("put")?.ok ?? 0,
         "writes verified on each member": writers.acknowledged.size,
         "failed calls": [...errors.values()].reduce((sum, count) => sum + count, 0),

@@ -23,7 +23,7 @@ export interface Incident {
    * Causes the incident, checks the documented symptoms and runs the documented fix. The cluster is healthy
    * again afterwards.
    */
-  readonly run: (situation: IncidentContext) => Promise<void>;
+  readonly run: (context: IncidentContext) => Promise<void>;
 }
 
 const blockOf = (section: string, index = 0): string =>
@@ -53,13 +53,13 @@ export const incidents: readonly Incident[] = [
   { title: "the data directories of two members are swapped", run: swapDirectories },
   { title: "a member is started on a copy of another member's data directory", run: copyDirectory },
   { title: "members are replaced", run: replaceMembers },
-  { title: "all peer URLs are updated before any member moves", run: (situation) => moveAll(situation) },
+  { title: "all peer URLs are updated before any member moves", run: (context) => moveAll(context) },
   { title: "the members switch their peer URLs from http to https, one at a time", run: moveAllToHttps },
 ];
 
 async function bootstrapAgain({ hosts, writers, log }: IncidentContext): Promise<void> {
   for (const name of names) await hosts.stop(name);
-  await hosts.lose("n1", "n2");
+  await hosts.loseDisk("n1", "n2");
   log(`${writers.rollBackTo(new Map())} writes discarded on purpose: the cluster starts empty`);
   await hosts.runBlock(`${first}\n${second}`);
   await writers.waitForProgress();
@@ -73,14 +73,14 @@ async function restore({ hosts, writers, log }: IncidentContext): Promise<void> 
   await hosts.runBlock("metastore snapshot save backup.snap");
   const kept = writers.upTo(await revisionOf(hosts, "backup.snap"));
   await writers.waitForProgress();
-  await hosts.lose(...names);
+  await hosts.loseDisk(...names);
 
   await hosts.runBlock([second, third].join("\n"));
   await writers.waitForProgress();
   await hosts.runBlock(restored(1));
   const alone = hosts.serve(first);
   for (const name of names) await waitForLogLine(hosts, name, "cluster ID mismatch");
-  await hosts.lose("n2", "n3");
+  await hosts.loseDisk("n2", "n3");
   log(`${writers.rollBackTo(kept)} writes discarded on purpose: they were made after the backup`);
   await hosts.runBlock([restored(2), restored(3), second, third].join("\n"));
   assert.equal((await alone).exitCode, 0);
@@ -92,7 +92,7 @@ async function restore({ hosts, writers, log }: IncidentContext): Promise<void> 
   );
 
   for (const name of names) await hosts.stop(name);
-  await hosts.lose("n1", "n2");
+  await hosts.loseDisk("n1", "n2");
   log(`${writers.rollBackTo(kept)} writes discarded on purpose: the same backup is restored again`);
   await hosts.runBlock([restored(1), restored(2)].join("\n"));
   await hosts.runBlock(`${first}\n${second}`);
@@ -105,7 +105,7 @@ async function loseDiskAndPower({ hosts, writers }: IncidentContext): Promise<vo
   await hosts.stop("n1");
   await writers.waitForProgress();
   await hosts.kill("n2", "n3");
-  await hosts.lose("n3");
+  await hosts.loseDisk("n3");
   const stale = hosts.serve(first);
   const wiped = /has already been bootstrapped, and the data directory does not hold its data/;
   await assertStartFails(hosts, third, wiped);
@@ -117,12 +117,12 @@ async function loseDiskAndPower({ hosts, writers }: IncidentContext): Promise<vo
 
 async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> {
   const section = "A majority is permanently lost";
-  await hosts.lose("n2");
+  await hosts.loseDisk("n2");
   // After the next acknowledged write, both n1 and n3 have every write so far.
   await writers.waitForProgress();
   await hosts.kill("n3");
   await hosts.stop("n1");
-  const alreadyLogged = hosts.logged("n1").length;
+  const alreadyLogged = hosts.readLog("n1").length;
   const waits = hosts.serve(first);
   await waitForLogLine(
     hosts,
@@ -142,7 +142,7 @@ async function loseMajority({ hosts, writers }: IncidentContext): Promise<void> 
   await hosts.runBlock(blockOf(section, 1));
   await writers.waitForProgress();
   await assertStartFails(hosts, third, /the member has been permanently removed from the cluster/);
-  await hosts.lose("n3");
+  await hosts.loseDisk("n3");
 
   // Add a second voter with a peer URL at which no member listens.
   await hosts.runBlock(`metastore member add n2 --peer-urls ${peerUrl(4)}`);
@@ -176,7 +176,7 @@ async function copyDirectory({ hosts, writers }: IncidentContext): Promise<void>
   await writers.waitForProgress();
   const copy = `metastore serve --name n4 --listen-client-urls http://10.0.0.4:2379 --initial-advertise-peer-urls ${peerUrl(4)} --initial-cluster ${allPeers},n4=${peerUrl(4)}`;
   await assertStartFails(hosts, copy, /member n1 .*is already running.*metastore member add/s);
-  await hosts.lose("n4");
+  await hosts.loseDisk("n4");
 }
 
 async function replaceMembers({ hosts, writers }: IncidentContext): Promise<void> {
@@ -187,12 +187,12 @@ async function replaceMembers({ hosts, writers }: IncidentContext): Promise<void
   assert.notEqual(exitCode, 0, output);
   assert.match(output, /no quorum .*: \d+ of \d+ voting members are needed/);
   await hosts.runBlock(second);
-  await hosts.lose("n3");
+  await hosts.loseDisk("n3");
   await hosts.runBlock(blockOf("One member is permanently lost"));
   await writers.waitForProgress();
   const [, serveThird = ""] = blockOf("A member has already been bootstrapped").split("\n");
   await hosts.runBlock(`metastore member replace n4 --name n3 --peer-urls ${peerUrl(3)}\n${serveThird}`);
-  await hosts.lose("n4");
+  await hosts.loseDisk("n4");
 }
 
 /**
@@ -242,7 +242,7 @@ async function assertStartFails(hosts: Hosts, line: string, reason: RegExp): Pro
 
 /** Waits until the log of member `name` contains `text` at or after the character offset `after`. */
 async function waitForLogLine(hosts: Hosts, name: string, text: string, after = 0): Promise<void> {
-  await until(`${name} logs "${text}"`, 20_000, () => hosts.logged(name).includes(text, after));
+  await until(`${name} logs "${text}"`, 20_000, () => hosts.readLog(name).includes(text, after));
 }
 
 async function waitUntilHealthy(hosts: Hosts): Promise<void> {

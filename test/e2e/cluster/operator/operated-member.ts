@@ -3,10 +3,13 @@ import { join } from "node:path";
 import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
 import { freePorts, repositoryRoot, ServerProcess } from "../../../support/harness/index.ts";
 
-/** One member as an operator runs it: started again with other flags, its data and its port for clients stay. */
+/**
+ * A member process that a test can restart with different flags. Its data directory and client port stay the
+ * same.
+ */
 export class OperatedMember {
   readonly name: string;
-  /** A free port for other members. */
+  /** A free port for the member's peer URL. */
   readonly peerPort: number;
   readonly #process: ServerProcess;
   readonly client: MetaStoreClient;
@@ -32,17 +35,17 @@ export class OperatedMember {
     return `http://127.0.0.1:${this.peerPort}`;
   }
 
-  /** Where the test asks whether it is ready. */
+  /** The plaintext client URL, which the test uses to check readiness. */
   get clientUrl(): string {
     return `http://${this.#process.endpoint}`;
   }
 
-  /** How many lines of its log say this. */
-  logged(text: string): number {
+  /** Returns how often `text` occurs in the member's log. */
+  countInLog(text: string): number {
     return readFileSync(join(this.#process.folder, "server.log"), "utf8").split(text).length - 1;
   }
 
-  /** Resolves once it answers a linearizable read. */
+  /** Starts the member with `flags` and waits until it serves a linearizable read. */
   async start(flags: Readonly<Record<string, string>>): Promise<void> {
     const { clientUrl } = this;
     const all = {
@@ -58,7 +61,7 @@ export class OperatedMember {
     await this.#process.ready(60_000);
   }
 
-  /** SIGTERM. */
+  /** Stops the member with SIGTERM. */
   async stop(): Promise<void> {
     await this.#process.stop();
   }
@@ -71,7 +74,7 @@ export class OperatedMember {
     await this.client.kv.put(key, "v", { timeoutMs: 4_000 });
   }
 
-  async end(): Promise<void> {
+  async close(): Promise<void> {
     this.client.close();
     await this.#process.kill();
   }

@@ -10,27 +10,32 @@ import { until } from "../harness/index.ts";
 
 const program = [process.execPath, join(repositoryRoot, "bin", "run.js")];
 
-/** One host of a cluster: a unit file that always says the same, a disk, and at most one process. */
+/**
+ * One host of a cluster, with fixed flags (as in a systemd unit), a data directory and at most one process.
+ */
 interface Host {
   readonly name: string;
   readonly peerUrl: string;
   readonly process: ServerProcess;
   readonly dataDir: string;
-  /** Added to a cluster that runs. */
+  /** If true, the member starts with `--initial-cluster-state=existing`. */
   readonly isJoining?: boolean;
-  /** Started with --force-new-cluster. */
+  /** If true, the member starts with `--force-new-cluster`. */
   readonly isForced?: boolean;
-  /** Its --initial-cluster-token. */
+  /** Value of `--initial-cluster-token`. */
   readonly token?: string;
 }
 
-/** What operators do to the disks of three members: the scripts of the issue "By the book", each with its right end. */
-describe("Members whose data is not what their flags say", function () {
+/**
+ * Each test loses, swaps, copies or restores data directories as an operator might, and checks that the
+ * members detect it.
+ */
+describe("Member identity checks on lost, swapped, copied and restored data directories", function () {
   this.timeout(60_000);
   let folder: string;
   let hosts: Host[] = [];
   beforeEach(async () => {
-    folder = mkdtempSync(join(tmpdir(), "metastore-who-"));
+    folder = mkdtempSync(join(tmpdir(), "metastore-identity-"));
     hosts = await Promise.all(["m1", "m2", "m3"].map((name) => hostOf(name)));
   });
   afterEach(async () => {
@@ -60,16 +65,16 @@ describe("Members whose data is not what their flags say", function () {
         "initial-cluster-state": isJoining === true ? "existing" : "new",
         ...(token !== undefined && { "initial-cluster-token": token }),
       };
-      const given = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+      const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
       const force = isForced === true ? ["--force-new-cluster"] : [];
-      process.setCommand([...program, "serve", ...given, ...force]);
+      process.setCommand([...program, "serve", ...args, ...force]);
       process.spawn();
     }
   }
 
   const logOf = ({ name }: Host): string => readFileSync(join(folder, name, "server.log"), "utf8");
 
-  /** They serve, and have told the others their names. */
+  /** Waits until the members serve and have published their names to the cluster. */
   async function ready(...started: readonly Host[]): Promise<void> {
     await Promise.all(started.map((host) => host.process.ready(30_000)));
     const isNamed = (host: Host): boolean => {
@@ -81,8 +86,8 @@ describe("Members whose data is not what their flags say", function () {
     while (!started.every(isNamed)) await delay(20);
   }
 
-  /** What it has said by the time that it has ended by itself. */
-  async function lastWords(host: Host): Promise<string> {
+  /** Waits for the member to exit and returns its final error message. */
+  async function exitMessage(host: Host): Promise<string> {
     await host.process.exited;
     return logOf(host).split("\nError: ").at(-1) ?? "";
   }
@@ -106,12 +111,12 @@ describe("Members whose data is not what their flags say", function () {
     }
   }
 
-  const metastore = (command: string, ...given: readonly string[]): Promise<unknown> => {
+  const metastore = (command: string, ...args: readonly string[]): Promise<unknown> => {
     const [node = "", ...script] = program;
-    return promisify(execFile)(node, [...script, "snapshot", command, ...given]);
+    return promisify(execFile)(node, [...script, "snapshot", command, ...args]);
   };
 
-  /** A backup with one key, of all members. */
+  /** Starts all members, writes one key, saves a backup and stops the members. */
   async function saveAndStop(): Promise<void> {
     const [first] = hosts as [Host];
     spawn("memory", ...hosts);
@@ -121,7 +126,7 @@ describe("Members whose data is not what their flags say", function () {
     await Promise.all(hosts.map((host) => host.process.stop()));
   }
 
-  /** From one member to two. */
+  /** Grows a single-member cluster by adding `second`. */
   async function grow(first: Host, second: Host): Promise<void> {
     const added = [...program.slice(1), "member", "add", second.name, "--peer-urls", second.peerUrl];
     await promisify(execFile)(program[0]!, [...added, "--endpoints", first.process.endpoint]);
@@ -130,7 +135,7 @@ describe("Members whose data is not what their flags say", function () {
     await ready(second);
   }
 
-  /** One member of a backup, and one that was added after. */
+  /** Restores `first` from a backup as a single-member cluster, then adds `second`. */
   async function restoreAndGrow(first: Host, second: Host): Promise<void> {
     hosts = [first];
     await saveAndStop();
@@ -153,7 +158,7 @@ describe("Members whose data is not what their flags say", function () {
   }
 
   for (const storage of ["memory", "rocksdb"]) {
-    it(`a lost disk and a power cut lose no acknowledged write (${storage})`, async () => {
+    it(`loses no acknowledged write if one disk is lost during a power failure (${storage})`, async () => {
       const [away, stays, loses] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
@@ -162,13 +167,13 @@ describe("Members whose data is not what their flags say", function () {
       await Promise.all([stays.process.kill(), loses.process.kill()]);
       rmSync(loses.dataDir, { recursive: true });
       spawn(storage, away, loses);
-      assert.match(await lastWords(loses), /has already been bootstrapped.*metastore member replace/s);
+      assert.match(await exitMessage(loses), /has already been bootstrapped.*metastore member replace/s);
       spawn(storage, stays);
       await ready(away, stays);
       assert.deepEqual(await keysAt(away), ["acked1", "acked2"]);
     });
 
-    it(`a cluster begun anew does not hear the one old directory that was forgotten (${storage})`, async () => {
+    it(`rejects a leftover old data directory after the cluster was bootstrapped again (${storage})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
@@ -180,7 +185,7 @@ describe("Members whose data is not what their flags say", function () {
       await put(first, "real1");
       spawn(storage, old);
       assert.match(
-        await lastWords(old),
+        await exitMessage(old),
         /belongs to a different cluster.*move this member's --data-dir aside/s,
       );
       renameSync(old.dataDir, `${old.dataDir}.old`);
@@ -189,7 +194,7 @@ describe("Members whose data is not what their flags say", function () {
       assert.deepEqual(await keysAt(old), ["real1"]);
     });
 
-    it(`the one member that has the data left goes on by force once those that began empty are stopped (${storage})`, async () => {
+    it(`recovers the only member with data by --force-new-cluster after the members that started empty are stopped (${storage})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
@@ -199,7 +204,7 @@ describe("Members whose data is not what their flags say", function () {
       spawn(storage, first, second);
       await ready(first, second);
       spawn(storage, old);
-      assert.match(await lastWords(old), /belongs to a different cluster.*To keep this member's data/s);
+      assert.match(await exitMessage(old), /belongs to a different cluster.*To keep this member's data/s);
       await Promise.all([first, second].map((host) => host.process.stop()));
       spawn(storage, { ...old, isForced: true });
       await ready(old);
@@ -207,8 +212,8 @@ describe("Members whose data is not what their flags say", function () {
     });
   }
 
-  for (const isAtOnce of [false, true]) {
-    it(`a backup restored a second time does not hear the one directory of the first time (${isAtOnce ? "all start at once" : "it starts last"})`, async () => {
+  for (const startsTogether of [false, true]) {
+    it(`rejects a data directory from the first restore after the same backup is restored again (${startsTogether ? "all members start together" : "the old member starts last"})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       await saveAndStop();
       await Promise.all(hosts.map(restore));
@@ -217,91 +222,97 @@ describe("Members whose data is not what their flags say", function () {
       await put(first, "drill");
       await Promise.all(hosts.map((host) => host.process.stop()));
       await Promise.all([first, second].map(restore));
-      if (isAtOnce) spawn("memory", old, first, second);
+      if (startsTogether) spawn("memory", old, first, second);
       else spawn("memory", first, second);
       await ready(first, second);
       await put(first, "real");
-      if (!isAtOnce) spawn("memory", old);
+      if (!startsTogether) spawn("memory", old);
       assert.match(
-        await lastWords(old),
+        await exitMessage(old),
         /belongs to a different cluster.*restore the backup that they used/s,
       );
       assert.deepEqual(await keysAt(second), ["base", "real"]);
     });
   }
 
-  const waitings = (host: Host): number =>
+  const countWaitingLines = (host: Host): number =>
     logOf(host).split("not serving: this member has no data").length - 1;
 
-  async function beginAnew(host: Host, token: string): Promise<void> {
+  async function wipeAndRestart(host: Host, token: string): Promise<void> {
     await host.process.stop();
     rmSync(host.dataDir, { recursive: true });
     spawn("memory", { ...host, token });
   }
 
-  it("a cluster is begun anew with another token member after member, and not before the last old one is", async () => {
+  it("bootstraps with a new token, one member at a time, only after the last old member has been wiped", async () => {
     const [first, second, last] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
     await put(first, "old");
     for (const host of [first, second]) {
-      await beginAnew(host, "anew");
-      await until("it says that it waits", 20_000, () => waitings(host) > 0);
+      await wipeAndRestart(host, "new-token");
+      await until("the member logs that it is waiting", 20_000, () => countWaitingLines(host) > 0);
     }
-    // The two would be a majority, and the only one with data is away.
+    // The two empty members would form a majority, and the only member with data is down.
     await last.process.stop();
-    const said = waitings(second);
-    await until("it says so again and again", 20_000, () => waitings(second) > said + 1);
+    const countBefore = countWaitingLines(second);
+    await until(
+      "the member repeats that it is waiting",
+      20_000,
+      () => countWaitingLines(second) > countBefore + 1,
+    );
     for (const { process } of [first, second]) {
       const client = new RawClient(process.endpoint);
       await assert.rejects(client.range("old", { timeoutMs: 500 }).finally(() => client.close()));
     }
-    await beginAnew(last, "anew");
+    await wipeAndRestart(last, "new-token");
     await ready(...hosts);
     await put(last, "new");
     assert.deepEqual(await keysAt(first), ["new"]);
   });
 
-  it("who waits beside an old cluster disturbs nobody, can be stopped, and goes by its flags at the next start", async () => {
+  it("lets an empty member with a wrong token wait without disrupting the cluster, stop cleanly, and use its new flags at the next start", async () => {
     const [mistaken, second] = hosts as [Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
-    await beginAnew(mistaken, "mistyped");
-    await until("it says that it waits", 20_000, () => waitings(mistaken) > 0);
+    await wipeAndRestart(mistaken, "mistyped");
+    await until("the member logs that it is waiting", 20_000, () => countWaitingLines(mistaken) > 0);
     await put(second, "kept");
     await mistaken.process.stop();
     assert.doesNotMatch(logOf(mistaken), /\nError: /);
-    const said = waitings(mistaken);
+    const countBefore = countWaitingLines(mistaken);
     spawn("memory", { ...mistaken, token: "mistyped" });
-    await until("it waits again", 20_000, () => waitings(mistaken) > said);
+    await until("the member is waiting again", 20_000, () => countWaitingLines(mistaken) > countBefore);
     await mistaken.process.kill();
     spawn("memory", mistaken);
-    assert.match(await lastWords(mistaken), /has already been bootstrapped/);
+    assert.match(await exitMessage(mistaken), /has already been bootstrapped/);
     assert.deepEqual(await keysAt(second), ["kept"]);
   });
 
-  it("a member with a token of its own that has lost its disk ends as any other", async () => {
+  it("rejects a member that has lost its disk in a cluster with a custom token", async () => {
     spawn("memory", ...hosts.map((host) => ({ ...host, token: "ours" })));
     await ready(...hosts);
-    await beginAnew(hosts[0]!, "ours");
-    assert.match(await lastWords(hosts[0]!), /has already been bootstrapped.*metastore member replace/s);
+    await wipeAndRestart(hosts[0]!, "ours");
+    assert.match(await exitMessage(hosts[0]!), /has already been bootstrapped.*metastore member replace/s);
   });
 
-  it("an empty member that finds restored ones ends, and joins them with the flags that it is told", async () => {
+  it("makes an empty member exit if its peers were restored from a backup, and lets it join with the suggested flag", async () => {
     const [restored, , empty] = hosts as [Host, Host, Host];
     await saveAndStop();
     for (const { dataDir } of hosts) rmSync(dataDir, { recursive: true });
     await restore(restored);
     spawn("memory", empty);
-    await until("it waits for the others", 20_000, () => existsSync(join(empty.dataDir, "member")));
+    await until("the member has created its data directory", 20_000, () =>
+      existsSync(join(empty.dataDir, "member")),
+    );
     spawn("memory", restored);
-    assert.match(await lastWords(empty), /expects this member.*--initial-cluster-state=existing/s);
+    assert.match(await exitMessage(empty), /expects this member.*--initial-cluster-state=existing/s);
     spawn("memory", { ...empty, isJoining: true });
     await ready(restored, empty);
     assert.deepEqual(await keysAt(empty), ["base"]);
   });
 
-  it("the first member of a cluster that has grown does not go on alone when its disk is lost", async () => {
+  it("does not let the founding member of a grown cluster serve alone after it loses its disk", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
@@ -310,25 +321,33 @@ describe("Members whose data is not what their flags say", function () {
     await grow(first, second);
     await first.process.stop();
     rmSync(first.dataDir, { recursive: true });
-    const servings = (): number => logOf(first).split("ready to serve").length;
-    const refused = /has already been bootstrapped, and the data directory does not hold/;
+    const countServingLines = (): number => logOf(first).split("ready to serve").length;
+    const alreadyBootstrapped = /has already been bootstrapped, and the data directory does not hold/;
     hosts = [first];
     spawn("memory", first);
-    assert.match(await lastWords(first), refused);
-    const before = servings();
+    assert.match(await exitMessage(first), alreadyBootstrapped);
+    const before = countServingLines();
     spawn("memory", first);
-    assert.match(await lastWords(first), refused);
+    assert.match(await exitMessage(first), alreadyBootstrapped);
     await second.process.kill();
     spawn("memory", first);
-    assert.match(await lastWords(first), refused, "after a power cut, before the other is back");
-    assert.equal(servings(), before, "a service that starts it again does not make it serve");
+    assert.match(
+      await exitMessage(first),
+      alreadyBootstrapped,
+      "the member must also exit after a power failure, while the other member is still down",
+    );
+    assert.equal(countServingLines(), before, "automatic restarts must not make the member serve");
     spawn("memory", { ...first, isForced: true });
     await ready(first);
-    assert.deepEqual(await keysAt(first), [], "who says so keeps what it holds");
+    assert.deepEqual(
+      await keysAt(first),
+      [],
+      "with --force-new-cluster, the member serves its own empty state",
+    );
     hosts.push(second);
   });
 
-  it("nor does it when it has served empty while the others were away, and its flags name them by then", async () => {
+  it("rejects a founding member that served empty while the others were down, once its flags list them", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
@@ -343,10 +362,10 @@ describe("Members whose data is not what their flags say", function () {
     await first.process.stop();
     hosts = [first, second];
     spawn("memory", first, second);
-    assert.match(await lastWords(first), /has already been bootstrapped/);
+    assert.match(await exitMessage(first), /has already been bootstrapped/);
   });
 
-  it("a member that is restored a second time goes on beside one that was added after the first time", async () => {
+  it("keeps a member that was restored again serving when a member added after the first restore connects", async () => {
     const [first, second] = hosts as [Host, Host];
     await restoreAndGrow(first, second);
     await put(first, "drill1", "drill2", "drill3");
@@ -357,21 +376,23 @@ describe("Members whose data is not what their flags say", function () {
     await ready(first);
     hosts.push(second);
     spawn("memory", second);
-    await until("the old one has come", 20_000, () => /rejected a peer connection/.test(logOf(first)));
+    await until("the member of the first restore is rejected", 20_000, () =>
+      /rejected a peer connection/.test(logOf(first)),
+    );
     await put(first, "real");
     assert.deepEqual(await keysAt(first), ["base", "real"]);
   });
 
-  it("a restored member whose disk is lost finds the members that were added, where its flags name them", async () => {
+  it("rejects a restored member that has lost its disk if its flags list the members added since", async () => {
     const [first, second] = hosts as [Host, Host];
     await restoreAndGrow(first, second);
     await first.process.kill();
     rmSync(first.dataDir, { recursive: true });
     spawn("memory", first);
-    assert.match(await lastWords(first), /has already been bootstrapped/);
+    assert.match(await exitMessage(first), /has already been bootstrapped/);
   });
 
-  it("swapped directories are refused with the name of the member whose they are", async () => {
+  it("rejects swapped data directories and names the member that each belongs to", async () => {
     const [, second, third] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
@@ -380,11 +401,11 @@ describe("Members whose data is not what their flags say", function () {
     renameSync(third.dataDir, second.dataDir);
     renameSync(join(folder, "x"), third.dataDir);
     spawn("memory", second, third);
-    assert.match(await lastWords(second), /is the data directory of member m3 .* describe member m2 /);
-    assert.match(await lastWords(third), /is the data directory of member m2 .* describe member m3 /);
+    assert.match(await exitMessage(second), /is the data directory of member m3 .* describe member m2 /);
+    assert.match(await exitMessage(third), /is the data directory of member m2 .* describe member m3 /);
   });
 
-  it("a copied directory is refused while the member runs where the others know it to be", async () => {
+  it("rejects a copied data directory while the original member is running at its registered URL", async () => {
     const [first] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
@@ -395,10 +416,10 @@ describe("Members whose data is not what their flags say", function () {
     await ready(first);
     hosts.push(copy);
     spawn("memory", copy);
-    assert.match(await lastWords(copy), /member m1 .* is already running at http.*metastore member add/s);
+    assert.match(await exitMessage(copy), /member m1 .* is already running at http.*metastore member add/s);
   });
 
-  it("a member whose copy has gone on while it was down is not heard, and ends", async () => {
+  it("makes a member exit if a copy of its data directory took its place while it was down", async () => {
     const [first, second] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
@@ -411,7 +432,7 @@ describe("Members whose data is not what their flags say", function () {
     await put(second, "acked");
     spawn("memory", first);
     assert.match(
-      await lastWords(first),
+      await exitMessage(first),
       /another process runs as this member.*Only one process may run as a member/s,
     );
     assert.deepEqual(await keysAt(copy), ["acked"]);

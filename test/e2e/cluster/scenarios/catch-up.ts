@@ -1,3 +1,7 @@
+/**
+ * Scenario: a follower that has missed more entries than the leader's log retains catches up from a snapshot.
+ */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -7,22 +11,25 @@ import { Cluster, type Member, until } from "../harness/index.ts";
 import { clusterOptions, type ScenarioOptions, type ScenarioResult, withCluster } from "./scenario.ts";
 
 export interface CatchUpOptions extends ScenarioOptions {
-  /** Written while one member is down. */
+  /** Number of entries to write while the follower is down. */
   readonly entries: number;
   readonly writers?: number;
   readonly snapshotCount?: number;
-  /** Which part of the throughput without the returning member the others must keep. */
+  /** Minimum write throughput during the catch-up, as a fraction of the throughput before it. */
   readonly keptMin?: number;
 }
 
 const BASELINE_MS = 5_000;
-/** A member this many entries behind follows by the log. */
-const FOLLOWS_LAG = 2_000;
-const MEANWHILE_MS_MIN = 2_000;
+/** The follower counts as caught up once it is at most this many entries behind the leader. */
+const CAUGHT_UP_LAG_MAX = 2_000;
+const MEASUREMENT_MS_MIN = 2_000;
 const CATCH_UP_LIMIT_MS = 300_000;
 const VALUE_PADDING = "x".repeat(64);
 
-/** A member that missed more than the log keeps comes back by a snapshot, while the others go on serving. */
+/**
+ * Runs the scenario. Checks that a snapshot is sent, that the other members keep serving, and that no write
+ * is lost.
+ */
 export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> {
   const { entries, writers = 64, snapshotCount, keptMin = 0.5 } = options;
   const more = snapshotCount === undefined ? {} : { snapshotCount };
@@ -36,38 +43,40 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
         `${entries} entries are written`,
         entries * 10 + 60_000,
         () => {
-          load.throwIfBroken();
+          load.throwIfFailed();
           return load.acknowledged >= entries ? true : undefined;
         },
         100,
       );
       const baseline = await load.rate(() => sleep(BASELINE_MS));
-      options.say(`${load.acknowledged} entries written, ${baseline.toFixed(0)}/s without the late member`);
+      options.log(
+        `${load.acknowledged} entries written, ${baseline.toFixed(0)}/s while the follower is down`,
+      );
       const sentBefore = await snapshotsSent(cluster);
       const beganMs = performance.now();
       late.spawn();
       let caughtUpMs = Number.NaN;
       const during = await load.rate(async () => {
         caughtUpMs = await until(
-          "the late member follows",
+          "the follower has caught up",
           CATCH_UP_LIMIT_MS,
           async () => {
-            load.throwIfBroken();
+            load.throwIfFailed();
             const [behind, ahead] = await Promise.all(
               [late, leader].map((member) => member.admin.status(2_000).catch(() => undefined)),
             );
             if (behind === undefined || ahead === undefined) return undefined;
             const lag = ahead.raftAppliedIndex - behind.raftAppliedIndex;
-            return lag <= FOLLOWS_LAG ? performance.now() - beganMs : undefined;
+            return lag <= CAUGHT_UP_LAG_MAX ? performance.now() - beganMs : undefined;
           },
           100,
         );
-        // A rate over less than that says nothing.
-        await sleep(Math.max(0, MEANWHILE_MS_MIN - caughtUpMs));
+        // Measure for a minimum time, because the rate over a shorter interval is too noisy.
+        await sleep(Math.max(0, MEASUREMENT_MS_MIN - caughtUpMs));
       });
       const snapshots = (await snapshotsSent(cluster)) - sentBefore;
       await load.stop();
-      const violations = await load.lost(cluster);
+      const violations = await load.findLostWrites(cluster);
       const converged = await converge(cluster, 30_000).catch((error: Error) => {
         violations.push(error.message);
         return undefined;
@@ -75,17 +84,17 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
       const kept = during / baseline;
       if (kept < keptMin) {
         violations.push(
-          `the others kept ${(100 * kept).toFixed(0)} % of their throughput, asked for ${100 * keptMin} %`,
+          `throughput during the catch-up was ${(100 * kept).toFixed(0)} % of the baseline, expected at least ${100 * keptMin} %`,
         );
       }
-      if (snapshots === 0) violations.push("by metrics and logs no snapshot was sent");
+      if (snapshots === 0) violations.push("neither the metrics nor the logs show that a snapshot was sent");
       return {
         violations,
         figures: {
           entries: load.acknowledged,
           "writes/s before": Math.round(baseline),
-          "writes/s meanwhile": Math.round(during),
-          "kept %": Math.round(100 * kept),
+          "writes/s during catch-up": Math.round(during),
+          "throughput retained %": Math.round(100 * kept),
           "caught up after ms": Math.round(caughtUpMs),
           "snapshots sent": snapshots,
           "equal hashes after ms": Math.round(converged?.tookMs ?? Number.NaN),
@@ -97,7 +106,10 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
   });
 }
 
-/** Writers with a key each, one put in flight each; what was acknowledged is known by key. */
+/**
+ * Concurrent writers, each with its own key and one put in flight. Tracks the last acknowledged value of each
+ * key.
+ */
 class Load {
   readonly #client: RawClient;
   readonly #acknowledged: number[];
@@ -114,11 +126,11 @@ class Load {
     this.#running = this.#sent.map((_, writer) => this.#write(writer));
   }
 
-  throwIfBroken(): void {
+  throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Writes acknowledged a second while `period` lasts. */
+  /** Returns the number of acknowledged writes per second while `period` runs. */
   async rate(period: () => Promise<void>): Promise<number> {
     const [before, beganMs] = [this.acknowledged, performance.now()];
     await period();
@@ -131,9 +143,12 @@ class Load {
     this.#client.close();
   }
 
-  /** Acknowledged writes that a member does not have. */
-  async lost(cluster: Cluster): Promise<string[]> {
-    const lost: string[] = [];
+  /**
+   * Returns a description of each key whose value on some member is older than the last acknowledged write or
+   * was never sent.
+   */
+  async findLostWrites(cluster: Cluster): Promise<string[]> {
+    const findLostWrites: string[] = [];
     for (const member of cluster.members) {
       const client = new RawClient(member.endpoint);
       try {
@@ -142,14 +157,14 @@ class Load {
         for (const [writer, serial] of this.#acknowledged.entries()) {
           const found = values.get(keyOf(writer)) ?? 0;
           if (found < serial || found > this.#sent[writer]!) {
-            lost.push(`${member.name}: ${keyOf(writer)} is ${found}, acknowledged ${serial}`);
+            findLostWrites.push(`${member.name}: ${keyOf(writer)} is ${found}, acknowledged ${serial}`);
           }
         }
       } finally {
         client.close();
       }
     }
-    return lost;
+    return findLostWrites;
   }
 
   async #write(writer: number): Promise<void> {
@@ -161,7 +176,7 @@ class Load {
         this.acknowledged += 1;
       }
     } catch (error) {
-      // The leader stays up: no write may fail.
+      // The leader stays up, so any failed write fails the scenario.
       this.#failure ??= error;
     }
   }
@@ -171,7 +186,10 @@ function keyOf(writer: number): string {
   return `load/${String(writer).padStart(4, "0")}`;
 }
 
-/** Snapshots sent so far: by the members' metrics (etcd shows the counter from the first on), or by what our log says. */
+/**
+ * Returns the number of snapshots sent so far, according to the members' metrics or MetaStore's log. etcd
+ * exposes the counter only after the first snapshot.
+ */
 async function snapshotsSent(cluster: Cluster): Promise<number> {
   let [counted, logged] = [0, 0];
   for (const { folder, process } of cluster.upMembers) {

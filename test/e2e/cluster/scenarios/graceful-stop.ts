@@ -1,15 +1,17 @@
+/** Scenario: a leader that receives SIGTERM transfers leadership before it exits. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { judge } from "../checks/verdict.ts";
+import { verifyRun } from "../checks/verdict.ts";
 import { Cluster, until } from "../harness/index.ts";
 import { Prober } from "../workload/prober.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
+  describeViolations,
   quantile,
   type ScenarioOptions,
   type ScenarioResult,
-  textsOf,
   withCluster,
   withWorkload,
 } from "./scenario.ts";
@@ -21,7 +23,10 @@ export interface GracefulStopOptions extends ScenarioOptions {
 const NEW_LEADER_LIMIT_MS = 500;
 const EXIT_LIMIT_MS = 1_500;
 
-/** SIGTERM on the leader: it hands over before it goes. */
+/**
+ * Stops and restarts the leader repeatedly. Checks how quickly a new leader takes over and the old leader
+ * exits.
+ */
 export async function gracefulStop(options: GracefulStopOptions): Promise<ScenarioResult> {
   const prng = createPrng(options.seed);
   return withCluster(await Cluster.start(clusterOptions(options, 3)), (cluster) =>
@@ -36,7 +41,7 @@ export async function gracefulStop(options: GracefulStopOptions): Promise<Scenar
           const leader = await cluster.waitForLeader();
           const beganMs = performance.now();
           const stopping = leader.stop();
-          const elected = until("another leader", 15_000, () => cluster.leader(), 5).then(
+          const elected = until("another member is the leader", 15_000, () => cluster.leader(), 5).then(
             () => performance.now() - beganMs,
           );
           const probing = prober.firstAcknowledged({ members: () => cluster.upMembers, limitMs: 15_000 });
@@ -48,20 +53,23 @@ export async function gracefulStop(options: GracefulStopOptions): Promise<Scenar
           electedMs!.push(newLeaderMs);
           exitedMs!.push(tookMs);
           outagesMs!.push(outageMs ?? Number.POSITIVE_INFINITY);
-          // etcd ends by the signal itself.
-          if (cluster.kind === "metastore" && exitCode !== 0) violations.push(`exit code ${exitCode}`);
+          // etcd exits by re-raising the signal, so only MetaStore's exit code is checked.
+          if (cluster.kind === "metastore" && exitCode !== 0)
+            violations.push(`the leader exited with code ${exitCode}`);
           leader.spawn();
           await leader.ready();
         }
         const healedMs = performance.now();
         await prober.close();
-        const verdict = await judge(cluster, workload, { healedMs, quietFromMs: healedMs });
-        violations.push(...textsOf(verdict, workload.recorder));
+        const verdict = await verifyRun(cluster, workload, { healedMs, quietFromMs: healedMs });
+        violations.push(...describeViolations(verdict, workload.recorder));
         const [elected, exited] = [quantile(electedMs!, 1), quantile(exitedMs!, 1)];
         if (elected > NEW_LEADER_LIMIT_MS)
-          violations.push(`a new leader after ${elected.toFixed(0)} ms, limit ${NEW_LEADER_LIMIT_MS}`);
+          violations.push(
+            `a new leader took over after ${elected.toFixed(0)} ms, limit ${NEW_LEADER_LIMIT_MS} ms`,
+          );
         if (exited > EXIT_LIMIT_MS)
-          violations.push(`the process ended after ${exited.toFixed(0)} ms, limit ${EXIT_LIMIT_MS}`);
+          violations.push(`the process exited after ${exited.toFixed(0)} ms, limit ${EXIT_LIMIT_MS} ms`);
         return {
           violations,
           figures: {

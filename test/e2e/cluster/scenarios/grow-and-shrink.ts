@@ -1,24 +1,29 @@
+/** Scenario: membership changes under load. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { judge } from "../checks/verdict.ts";
+import { verifyRun } from "../checks/verdict.ts";
 import { Cluster } from "../harness/index.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
+  describeViolations,
   type ScenarioOptions,
   type ScenarioResult,
-  textsOf,
   withCluster,
   withWorkload,
 } from "./scenario.ts";
 
 export interface GrowAndShrinkOptions extends ScenarioOptions {
   readonly clients?: number;
-  /** How often from three to five and back. */
+  /** Number of times to grow from three members to five and shrink back. */
   readonly cycles?: number;
 }
 
-/** From one member to three, to five and back to three while clients write: no error but those a retry helps against. */
+/**
+ * Grows a cluster from one member to three and five, then shrinks it to three. Clients may see only retryable
+ * errors.
+ */
 export async function growAndShrink(options: GrowAndShrinkOptions): Promise<ScenarioResult> {
   const prng = createPrng(options.seed);
   const { clients = 16, cycles = 1 } = options;
@@ -29,34 +34,34 @@ export async function growAndShrink(options: GrowAndShrinkOptions): Promise<Scen
         let changes = 0;
         const grow = async (size: number): Promise<void> => {
           while (cluster.members.length < size) {
-            // The even ones begin as learners, the others as voters at once.
+            // The second and fourth members are added as learners, and the others directly as voters.
             const isLearner = cluster.members.length % 2 === 1;
             const member = await cluster.add(isLearner, 30_000);
-            // A learner serves no reads: it is ready when it can be promoted.
+            // A learner serves no linearizable reads, so promote it before waiting for it to be ready.
             if (isLearner) await cluster.promote(member, 30_000);
             await member.ready();
             changes += isLearner ? 2 : 1;
-            options.say(`${cluster.members.length} members`);
+            options.log(`${cluster.members.length} members`);
             await sleep(300);
           }
         };
         await grow(3);
         for (let cycle = 0; cycle < cycles; cycle++) {
           await grow(5);
-          // A follower first, then the leader itself.
+          // Remove a follower first, then the leader.
           const leader = await cluster.waitForLeader();
           await cluster.remove(cluster.members.find((member) => member !== leader)!, 30_000);
           await sleep(300);
           await cluster.remove(await cluster.waitForLeader(), 30_000);
           changes += 2;
-          options.say(`${cluster.members.length} members`);
+          options.log(`${cluster.members.length} members`);
           await sleep(1_000);
         }
         const healedMs = performance.now();
-        const verdict = await judge(cluster, workload, { healedMs, quietFromMs: healedMs });
+        const verdict = await verifyRun(cluster, workload, { healedMs, quietFromMs: healedMs });
         const { recorder } = workload;
         return {
-          violations: textsOf(verdict, recorder),
+          violations: describeViolations(verdict, recorder),
           figures: {
             "membership changes": changes,
             clients,

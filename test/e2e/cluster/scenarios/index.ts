@@ -1,3 +1,5 @@
+/** The list of scenarios that `npm run test:cluster` and `scenarios.test.ts` run. */
+
 import { catchUp } from "./catch-up.ts";
 import { gracefulStop } from "./graceful-stop.ts";
 import { growAndShrink } from "./grow-and-shrink.ts";
@@ -8,9 +10,9 @@ import type { ScenarioOptions, ScenarioResult } from "./scenario.ts";
 
 export interface Scenario {
   readonly name: string;
-  /** What it shows, as a sentence. */
-  readonly promise: string;
-  /** Minutes at most: for the full size, and for the short one that tests run. */
+  /** The guarantee that the scenario checks. Used as the test title. */
+  readonly guarantee: string;
+  /** Time limits of the full and the short variant, in minutes. The mocha tests run the short variant. */
   readonly minutes: readonly [full: number, short: number];
   run(options: ScenarioOptions, isShort: boolean): Promise<ScenarioResult>;
 }
@@ -18,44 +20,46 @@ export interface Scenario {
 export const scenarios: readonly Scenario[] = [
   {
     name: "kill-leader",
-    promise: "writes go on within two election time-outs of the leader's death, and none is lost",
+    guarantee: "writes resume within two election timeouts after the leader is killed, and no write is lost",
     minutes: [15, 1],
     run: (options, isShort) => killLeader({ ...options, kills: isShort ? 3 : 50 }),
   },
   {
     name: "minority-3",
-    promise: "a leader alone acknowledges no write and serves no linearizable read",
+    guarantee: "an isolated leader acknowledges no write and serves no linearizable read",
     minutes: [5, 1],
     run: (options, isShort) => minorityPartition({ ...options, size: 3, rounds: isShort ? 2 : 12 }),
   },
   {
     name: "minority-5",
-    promise: "a leader with one follower out of four does not either",
+    guarantee:
+      "a leader partitioned with one of its four followers acknowledges no write and serves no linearizable read",
     minutes: [5, 1],
     run: (options, isShort) => minorityPartition({ ...options, size: 5, rounds: isShort ? 1 : 12 }),
   },
   {
     name: "paused-leader",
-    promise: "a leader that wakes up answers no stale linearizable read",
+    guarantee: "a leader that resumes after a pause serves no stale linearizable read",
     minutes: [10, 1],
     run: (options, isShort) => pausedLeader({ ...options, rounds: isShort ? 2 : 30 }),
   },
   {
     name: "grow-and-shrink",
-    promise: "a cluster grows from one member to five and shrinks to three under its clients",
+    guarantee: "a cluster grows from one member to five and shrinks to three under load",
     minutes: [10, 2],
     run: (options, isShort) =>
       growAndShrink({ ...options, clients: isShort ? 6 : 16, cycles: isShort ? 1 : 3 }),
   },
   {
     name: "graceful-stop",
-    promise: "a leader that is asked to stop hands over first",
+    guarantee: "a leader transfers leadership before it exits on SIGTERM",
     minutes: [5, 1],
     run: (options, isShort) => gracefulStop({ ...options, rounds: isShort ? 3 : 20 }),
   },
   {
     name: "catch-up",
-    promise: "a member that missed more than the log keeps comes back by a snapshot while the others serve",
+    guarantee:
+      "a member that is behind the retained log catches up from a snapshot while the others keep serving",
     minutes: [30, 2],
     run: (options, isShort) =>
       catchUp(

@@ -1,15 +1,17 @@
+/** Scenario: failover after the leader crashes. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { judge } from "../checks/verdict.ts";
+import { verifyRun } from "../checks/verdict.ts";
 import { Cluster } from "../harness/index.ts";
 import { Prober } from "../workload/prober.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
+  describeViolations,
   quantile,
   type ScenarioOptions,
   type ScenarioResult,
-  textsOf,
   withCluster,
   withWorkload,
 } from "./scenario.ts";
@@ -20,8 +22,11 @@ export interface KillLeaderOptions extends ScenarioOptions {
 }
 
 /**
- * The leader is killed again and again under load: writes go on within two election time-outs, and none is lost. The
- * members reach each other without a proxy, so that a dead process refuses connections as it does in life.
+ * Kills the leader repeatedly under load. Writes must resume within two election timeouts, and no write may
+ * be lost.
+ *
+ * The members connect without proxies, so that connections to a dead process are refused as they are in
+ * production.
  */
 export async function killLeader(options: KillLeaderOptions): Promise<ScenarioResult> {
   const prng = createPrng(options.seed);
@@ -46,12 +51,12 @@ export async function killLeader(options: KillLeaderOptions): Promise<ScenarioRe
           else outagesMs.push(tookMs);
           leader.spawn();
           await leader.ready();
-          if (kill % 10 === 0) options.say(`${kill} kills, the last outage ${tookMs?.toFixed(0)} ms`);
+          if (kill % 10 === 0) options.log(`${kill} kills, last outage ${tookMs?.toFixed(0)} ms`);
         }
         const healedMs = performance.now();
         await prober.close();
-        const verdict = await judge(cluster, workload, { healedMs, quietFromMs: healedMs });
-        violations.push(...textsOf(verdict, recorder));
+        const verdict = await verifyRun(cluster, workload, { healedMs, quietFromMs: healedMs });
+        violations.push(...describeViolations(verdict, recorder));
         const limitMs = 2 * cluster.electionTimeoutMs;
         const p99 = quantile(outagesMs, 0.99);
         if (p99 > limitMs) {

@@ -1,15 +1,17 @@
+/** Scenario: the leader is on the minority side of a network partition. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { judge } from "../checks/verdict.ts";
+import { verifyRun } from "../checks/verdict.ts";
 import { Cluster, type LinkFault } from "../harness/index.ts";
 import { Prober } from "../workload/prober.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
+  describeViolations,
   quantile,
   type ScenarioOptions,
   type ScenarioResult,
-  textsOf,
   withCluster,
   withWorkload,
 } from "./scenario.ts";
@@ -23,8 +25,8 @@ export interface MinorityPartitionOptions extends ScenarioOptions {
 const faults: readonly LinkFault[] = [{ kind: "stall" }, { kind: "drop" }, { kind: "reset" }];
 
 /**
- * The leader is cut off with less than half of the members: nothing sent to them from then on is acknowledged or read,
- * the others go on, and in the end all have equal hashes.
+ * Partitions the cluster repeatedly. The minority must acknowledge no write and serve no linearizable read
+ * sent after the cut. The majority must keep serving, and all members must end up with equal hashes.
  */
 export async function minorityPartition(options: MinorityPartitionOptions): Promise<ScenarioResult> {
   const prng = createPrng(options.seed);
@@ -37,7 +39,7 @@ export async function minorityPartition(options: MinorityPartitionOptions): Prom
         const prober = new Prober(cluster, recorder);
         const violations: string[] = [];
         const outagesMs: number[] = [];
-        let asked = 0;
+        let requestCount = 0;
         let healedMs = 0;
         for (let round = 0; round < options.rounds; round++) {
           await sleep(500);
@@ -52,10 +54,11 @@ export async function minorityPartition(options: MinorityPartitionOptions): Prom
             fault,
           );
           const endMs = performance.now() + holdMs;
-          // An answer counts while the links are cut; afterwards the members may well find each other and answer.
+          // Only a response during the partition is a violation. After it, the members reconnect and may
+          // complete pending requests.
           let isCut = true;
-          const check = (what: string) => (answer: unknown) => {
-            if (isCut && answer !== undefined && answer !== false) {
+          const check = (what: string) => (result: unknown) => {
+            if (isCut && result !== undefined && result !== false) {
               violations.push(`round ${round}: a minority (${fault.kind}) ${what} after it was cut off`);
             }
           };
@@ -63,11 +66,11 @@ export async function minorityPartition(options: MinorityPartitionOptions): Prom
             .firstAcknowledged({ members: () => majority, limitMs: holdMs })
             .then((tookMs) => {
               if (tookMs !== undefined) outagesMs.push(tookMs);
-              else violations.push(`round ${round}: the majority took no write within ${holdMs} ms`);
+              else violations.push(`round ${round}: the majority acknowledged no write within ${holdMs} ms`);
             });
           while (performance.now() < endMs) {
             for (const member of minority) {
-              asked += 2;
+              requestCount += 2;
               void prober.put(member).then(check("acknowledged a write"));
               void prober.read(member).then(check("served a linearizable read"));
             }
@@ -79,14 +82,14 @@ export async function minorityPartition(options: MinorityPartitionOptions): Prom
           healedMs = performance.now();
         }
         await prober.close();
-        const verdict = await judge(cluster, workload, { healedMs, quietFromMs: healedMs });
-        violations.push(...textsOf(verdict, recorder));
+        const verdict = await verifyRun(cluster, workload, { healedMs, quietFromMs: healedMs });
+        violations.push(...describeViolations(verdict, recorder));
         return {
           violations,
           figures: {
             rounds: options.rounds,
             members: options.size,
-            "calls to minorities": asked,
+            "requests to the minority": requestCount,
             "majority's first write p50 ms": Math.round(quantile(outagesMs, 0.5)),
             "majority's first write max ms": Math.round(quantile(outagesMs, 1)),
             "equal hashes after ms": Math.round(verdict.convergedMs),

@@ -1,14 +1,16 @@
+/** Scenario: a deposed leader must not serve stale reads after a long pause. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { judge } from "../checks/verdict.ts";
+import { verifyRun } from "../checks/verdict.ts";
 import { Cluster } from "../harness/index.ts";
 import { Prober } from "../workload/prober.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
+  describeViolations,
   type ScenarioOptions,
   type ScenarioResult,
-  textsOf,
   withCluster,
   withWorkload,
 } from "./scenario.ts";
@@ -21,8 +23,9 @@ const READS_WAITING = 16;
 const READS_AFTER = 100;
 
 /**
- * The leader sleeps while the others elect another and take writes. Reads wait in its sockets for the moment it wakes,
- * when it still believes to lead; none may answer what was true when it fell asleep.
+ * Pauses the leader with SIGSTOP while the others elect a new leader and accept writes. Linearizable reads
+ * queue in the old leader's sockets, so that it handles them on resuming, while it still considers itself the
+ * leader. No read may return the state from before the pause.
  */
 export async function pausedLeader(options: PausedLeaderOptions): Promise<ScenarioResult> {
   const prng = createPrng(options.seed);
@@ -33,25 +36,25 @@ export async function pausedLeader(options: PausedLeaderOptions): Promise<Scenar
         const { recorder } = workload;
         const prober = new Prober(cluster, recorder);
         const violations: string[] = [];
-        let [answered, asked] = [0, 0];
+        let [servedCount, sentCount] = [0, 0];
         for (let round = 0; round < options.rounds; round++) {
           await sleep(300);
           const leader = await cluster.waitForLeader();
           const others = cluster.members.filter((member) => member !== leader);
-          // So that there is a connection for the reads to wait on.
+          // Open a connection on which the reads can queue.
           await prober.put(leader);
           await prober.read(leader);
           leader.pause();
           try {
             const tookMs = await prober.firstAcknowledged({ members: () => others, limitMs: 15_000 });
-            if (tookMs === undefined) throw new Error("the others took no write within 15 s");
+            if (tookMs === undefined) throw new Error("the other members acknowledged no write within 15 s");
             const writtenRevision = recorder.log.last;
             const check = (revision: number | undefined): void => {
               if (revision === undefined) return;
-              answered += 1;
+              servedCount += 1;
               if (revision >= writtenRevision) return;
               violations.push(
-                `round ${round}: a read answered revision ${revision}, ${writtenRevision} was written`,
+                `round ${round}: a read returned revision ${revision} after revision ${writtenRevision} was written`,
               );
             };
             const reads: Promise<void>[] = [];
@@ -62,7 +65,7 @@ export async function pausedLeader(options: PausedLeaderOptions): Promise<Scenar
               reads.push(prober.read(leader, 8_000).then(check));
               if (i % 10 === 9) await sleep(2);
             }
-            asked += reads.length;
+            sentCount += reads.length;
             await Promise.all(reads);
           } finally {
             if (leader.state === "paused") leader.resume();
@@ -70,15 +73,15 @@ export async function pausedLeader(options: PausedLeaderOptions): Promise<Scenar
         }
         const healedMs = performance.now();
         await prober.close();
-        const verdict = await judge(cluster, workload, { healedMs, quietFromMs: healedMs });
-        violations.push(...textsOf(verdict, recorder));
-        if (answered === 0) violations.push("vacuous: no read was answered by a leader that woke");
+        const verdict = await verifyRun(cluster, workload, { healedMs, quietFromMs: healedMs });
+        violations.push(...describeViolations(verdict, recorder));
+        if (servedCount === 0) violations.push("inconclusive: no read sent to a resumed leader succeeded");
         return {
           violations,
           figures: {
             pauses: options.rounds,
-            "reads of the woken": asked,
-            "of which answered": answered,
+            "reads sent to the resumed leader": sentCount,
+            "reads served": servedCount,
             "operations checked": verdict.operationsChecked,
           },
         };

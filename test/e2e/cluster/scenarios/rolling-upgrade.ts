@@ -1,37 +1,50 @@
+/**
+ * Scenario: a rolling upgrade from one build of MetaStore to another under load. `upgrade.ts` prepares the
+ * two builds.
+ */
+
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng } from "../../../../src/lib/prng.ts";
-import { judge } from "../checks/verdict.ts";
-import { Cluster, type Member, patiently, until } from "../harness/index.ts";
+import { verifyRun } from "../checks/verdict.ts";
+import { Cluster, type Member, retryFor, until } from "../harness/index.ts";
 import { Workload } from "../workload/workload.ts";
 import {
   clusterOptions,
+  describeViolations,
   type ScenarioOptions,
   type ScenarioResult,
-  textsOf,
   withCluster,
   withWorkload,
 } from "./scenario.ts";
 
 export interface RollingUpgradeOptions extends ScenarioOptions {
-  /** The bin/run.js of the build that the cluster begins with, and of the one that it is to run at the end. */
+  /** Path of the old build's `bin/run.js`. `after` is the same for the new build. */
   readonly before: string;
   readonly after: string;
-  /** The name of the newest cluster version that `after` supports. */
+  /** The highest cluster version that the new build supports. */
   readonly finalVersion: string;
-  /** How long clients work, about. */
+  /** Approximate duration of the workload, in seconds. */
   readonly seconds: number;
 }
 
-/** Few entries make a snapshot, and few are kept: who was away a moment gets the state from a leader of either build. */
+/**
+ * Snapshot often and retain few entries, so that a member that was down briefly needs a snapshot from a
+ * leader of either build.
+ */
 const SNAPSHOT_FLAGS = ["--snapshot-count", "400", "--snapshot-catchup-entries", "50"];
 const COMPACT_EVERY_MS = 1_000;
 const KEPT_REVISIONS = 200;
 const READY_LIMIT_MS = 60_000;
-/** Members ask each other ten times a second. */
+/**
+ * Maximum time for the members to agree on the new cluster version. They poll each other ten times a second.
+ */
 const AGREED_LIMIT_MS = 10_000;
-/** Upgrades, steps back and leaders moved in one run, which share its time. */
+/**
+ * Number of phases between which the duration of the run is divided. A phase follows each restart and
+ * leadership transfer.
+ */
 const PHASES = 10;
 
 interface Versions {
@@ -39,7 +52,7 @@ interface Versions {
   readonly etcdcluster: string;
 }
 
-/** From one build to the next under its clients, member by member, with one step back while that is possible. */
+/** Upgrades one member at a time, and rolls one member back while the cluster version still allows it. */
 export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<ScenarioResult> {
   const more = { program: options.before, isProxied: false, flags: SNAPSHOT_FLAGS };
   const seed = createPrng(options.seed).below(2 ** 31);
@@ -47,16 +60,16 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Sc
     withWorkload(
       Workload.start(cluster, { clients: 8, leaseClients: 2, watchers: 4, seed, pauseMs: 10 }),
       async (workload) => {
-        const roll = new Roll(cluster, workload, options);
-        await roll.run();
+        const upgrade = new Upgrade(cluster, workload, options);
+        await upgrade.run();
         const healedMs = performance.now();
-        const verdict = await judge(cluster, workload, { healedMs, quietFromMs: healedMs });
+        const verdict = await verifyRun(cluster, workload, { healedMs, quietFromMs: healedMs });
         const { recorder } = workload;
         return {
-          violations: [...roll.violations, ...textsOf(verdict, recorder)],
+          violations: [...upgrade.violations, ...describeViolations(verdict, recorder)],
           figures: {
-            starts: roll.starts,
-            "leaders moved": roll.moves,
+            starts: upgrade.starts,
+            "leadership transfers": upgrade.transfers,
             acknowledged: recorder.acknowledged,
             "retryable errors": [...recorder.errors.values()].reduce((sum, count) => sum + count, 0),
             "operations checked": verdict.operationsChecked,
@@ -69,15 +82,15 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Sc
   );
 }
 
-/** The steps of the upgrade, and what was wrong on the way. */
-class Roll {
+/** Performs the steps of the upgrade and collects the violations. */
+class Upgrade {
   readonly violations: string[] = [];
   starts = 0;
-  moves = 0;
+  transfers = 0;
   readonly #cluster: Cluster;
   readonly #workload: Workload;
   readonly #options: RollingUpgradeOptions;
-  #before = "";
+  #initialVersion = "";
 
   constructor(cluster: Cluster, workload: Workload, options: RollingUpgradeOptions) {
     this.#cluster = cluster;
@@ -90,60 +103,65 @@ class Roll {
     const [first, second, third] = this.#cluster.members as [Member, Member, Member];
     const compacting = setInterval(() => this.#compact(), COMPACT_EVERY_MS);
     try {
-      this.#before = (await versionsOf(first)).etcdcluster;
-      await this.#stay();
-      await this.#change(first, after, "upgraded");
-      await this.#lead(first);
-      await this.#change(second, before, "restarted in the old build under a new leader");
-      await this.#change(first, before, "gone back");
-      await this.#change(first, after, "upgraded again");
-      await this.#lead(second);
-      await this.#change(second, after, "upgraded while it leads");
-      await this.#lead(third);
-      await this.#staysAt(this.#before);
-      await this.#change(third, after, "upgraded while it leads");
-      await this.#agrees(this.#cluster.members);
-      await this.#keepsOldBuildsOut(third);
+      this.#initialVersion = (await versionsOf(first)).etcdcluster;
+      await this.#waitOnePhase();
+      await this.#restartWith(first, after, "upgraded");
+      await this.#transferLeadershipTo(first);
+      await this.#restartWith(second, before, "restarted on the old build under an upgraded leader");
+      await this.#restartWith(first, before, "rolled back");
+      await this.#restartWith(first, after, "upgraded again");
+      await this.#transferLeadershipTo(second);
+      await this.#restartWith(second, after, "upgraded while it was the leader");
+      await this.#transferLeadershipTo(third);
+      await this.#checkClusterVersion(this.#initialVersion);
+      await this.#restartWith(third, after, "upgraded while it was the leader");
+      await this.#waitForFinalVersion(this.#cluster.members);
+      await this.#checkOldBuildIsRejected(third);
     } finally {
       clearInterval(compacting);
     }
   }
 
-  /** A learner of the old build comes too late: it is told so by name, and serves once its build is the new one. */
-  async #keepsOldBuildsOut(member: Member): Promise<void> {
-    const { before, after, say } = this.#options;
+  /**
+   * Checks that the old build can no longer run once the cluster version has been raised. A new learner must
+   * log the version conflict, and an existing member must exit. Both must work again on the new build.
+   */
+  async #checkOldBuildIsRejected(member: Member): Promise<void> {
+    const { before, after, log } = this.#options;
     const late = await this.#cluster.add(true, READY_LIMIT_MS);
-    const told = /incompatible version: the cluster is at [\d.]+, which/;
+    const incompatible = /incompatible version: the cluster is at [\d.]+, which/;
     await until(
-      "the old build is told why it is kept out",
+      "the old build logs that its version is incompatible",
       READY_LIMIT_MS,
-      () => told.test(logOf(late)) || undefined,
+      () => incompatible.test(logOf(late)) || undefined,
     );
-    say(`${late.name} of the old build is kept out`);
+    log(`${late.name} is rejected on the old build`);
     await this.#start(late, after);
     await this.#cluster.promote(late, READY_LIMIT_MS);
     await late.ready(READY_LIMIT_MS);
-    say(`${late.name} of the new build takes part`);
+    log(`${late.name} has joined on the new build`);
     await member.stop();
     member.setProgram(before);
     member.spawn();
     await member.exited;
     if (!/written by a newer MetaStore/.test(logOf(member))) {
-      this.violations.push(`the old build does not say that ${member.name}'s data is newer`);
+      this.violations.push(
+        `the old build did not report that ${member.name}'s data was written by a newer version`,
+      );
     }
-    say(`${member.name} cannot go back any more, and says so`);
+    log(`${member.name} can no longer be rolled back`);
     await member.kill();
     await this.#start(member, after);
     await member.ready(READY_LIMIT_MS);
   }
 
-  async #change(member: Member, program: string, what: string): Promise<void> {
+  async #restartWith(member: Member, program: string, what: string): Promise<void> {
     const { exitCode } = await member.stop();
     if (exitCode !== 0) this.violations.push(`${member.name} stopped with exit code ${exitCode}`);
     await this.#start(member, program);
     await member.ready(READY_LIMIT_MS);
-    this.#options.say(`${member.name} ${what}`);
-    await this.#stay();
+    this.#options.log(`${member.name} ${what}`);
+    await this.#waitOnePhase();
   }
 
   async #start(member: Member, program: string): Promise<void> {
@@ -153,36 +171,36 @@ class Roll {
     this.starts++;
   }
 
-  async #lead(member: Member): Promise<void> {
-    await patiently(READY_LIMIT_MS, async () => {
+  async #transferLeadershipTo(member: Member): Promise<void> {
+    await retryFor(READY_LIMIT_MS, async () => {
       const leader = await this.#cluster.waitForLeader();
       if (leader !== member) await leader.admin.moveLeader(member.id!);
     });
-    this.moves++;
-    this.#options.say(`${member.name} leads`);
-    await this.#stay();
+    this.transfers++;
+    this.#options.log(`${member.name} is the leader`);
+    await this.#waitOnePhase();
   }
 
-  async #staysAt(version: string): Promise<void> {
+  async #checkClusterVersion(version: string): Promise<void> {
     for (const member of this.#cluster.members) {
       const { etcdcluster } = await versionsOf(member);
       if (etcdcluster !== version)
         this.violations.push(
-          `${member.name} says ${etcdcluster} while a member of the old build is in the cluster`,
+          `${member.name} reports cluster version ${etcdcluster} while a member still runs the old build`,
         );
     }
   }
 
-  async #agrees(members: readonly Member[]): Promise<void> {
+  async #waitForFinalVersion(members: readonly Member[]): Promise<void> {
     const wanted = this.#options.finalVersion;
     await until(`all members are at ${wanted}`, AGREED_LIMIT_MS, async () => {
       const found = await Promise.all(members.map(versionsOf));
       return found.every(({ etcdcluster }) => etcdcluster === wanted) || undefined;
     }).catch((error: Error) => this.violations.push(error.message));
-    this.#options.say(`the cluster version went from ${this.#before} to ${wanted}`);
+    this.#options.log(`the cluster version went from ${this.#initialVersion} to ${wanted}`);
   }
 
-  #stay(): Promise<void> {
+  #waitOnePhase(): Promise<void> {
     return sleep((this.#options.seconds * 1_000) / PHASES);
   }
 

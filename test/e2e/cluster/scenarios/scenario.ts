@@ -1,27 +1,29 @@
+/** Types and helpers that all scenarios share. */
+
 import type { Storage } from "../../../support/harness/storages.ts";
 import type { Verdict } from "../checks/verdict.ts";
 import type { Cluster, ClusterKind, ClusterOptions } from "../harness/index.ts";
 import type { Recorder } from "../workload/recorder.ts";
 import type { Workload } from "../workload/workload.ts";
 
-/** What every scenario is given. */
+/** Options that every scenario accepts. */
 export interface ScenarioOptions {
   readonly kind: ClusterKind;
-  /** For data and logs; made by the caller, who removes it. */
+  /** Directory for data and logs. The caller creates and removes it. */
   readonly folder: string;
   readonly seed: number;
   readonly program?: string;
   readonly nodeFlags?: readonly string[];
   readonly storage?: Storage;
-  /** Progress, for people. */
-  readonly say: (text: string) => void;
+  /** Prints a progress message. */
+  readonly log: (text: string) => void;
 }
 
 export interface ScenarioResult {
-  /** What was found broken; empty: passed. */
+  /** Descriptions of the violated guarantees. Empty if the scenario passed. */
   readonly violations: readonly string[];
-  /** Figures for the report, in the order they are shown. */
-  readonly figures: Readonly<Record<string, number | string>>;
+  /** Statistics for the report, in display order. */
+  readonly stats: Readonly<Record<string, number | string>>;
 }
 
 export function clusterOptions(
@@ -39,7 +41,7 @@ export function clusterOptions(
   };
 }
 
-/** Runs with a cluster that is gone afterwards, whatever happens. */
+/** Calls `run`, then closes the cluster even if `run` throws. */
 export async function withCluster<T>(cluster: Cluster, run: (cluster: Cluster) => Promise<T>): Promise<T> {
   try {
     return await run(cluster);
@@ -48,7 +50,7 @@ export async function withCluster<T>(cluster: Cluster, run: (cluster: Cluster) =
   }
 }
 
-/** Runs with clients that are gone afterwards, whatever happens. */
+/** Calls `run`, then aborts the workload even if `run` throws. */
 export async function withWorkload<T>(
   workload: Workload,
   run: (workload: Workload) => Promise<T>,
@@ -60,15 +62,18 @@ export async function withWorkload<T>(
   }
 }
 
-/** What was found broken, and errors that no client should see, as lines. */
-export function textsOf(verdict: Verdict, recorder: Recorder): string[] {
+/**
+ * Returns one line for each violation, plus one line that lists the non-retryable errors that clients saw, if
+ * any.
+ */
+export function describeViolations(verdict: Verdict, recorder: Recorder): string[] {
   const texts = verdict.violations.map(({ promise, detail }) => `${promise}: ${detail}`);
   const errors = [...new Set(recorder.finalErrors)];
-  return errors.length === 0 ? texts : [...texts, `errors that no retry helps against: ${errors.join("; ")}`];
+  return errors.length === 0 ? texts : [...texts, `non-retryable errors: ${errors.join("; ")}`];
 }
 
-/** The value below which `part` of the figures are. */
-export function quantile(figures: readonly number[], part: number): number {
-  const sorted = [...figures].sort((left, right) => left - right);
+/** Returns the quantile `part` (0 to 1) of `values` by the nearest-rank method. */
+export function quantile(values: readonly number[], part: number): number {
+  const sorted = [...values].sort((left, right) => left - right);
   return sorted[Math.min(sorted.length - 1, Math.ceil(part * sorted.length) - 1)] ?? Number.NaN;
 }
