@@ -10,8 +10,8 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import type { Storage } from "../../../support/harness/storages.ts";
 import { Links } from "./links.ts";
 import { type ClusterKind, Member, reservePort } from "./member.ts";
-import { retryFor } from "./patience.ts";
 import { PeerProxy } from "./peer-proxy.ts";
+import { retryFor } from "./polling.ts";
 
 export interface ClusterOptions {
   readonly kind: ClusterKind;
