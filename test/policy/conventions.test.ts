@@ -80,10 +80,10 @@ const bans: readonly Ban[] = [
   },
   {
     title: "does not use the type any",
-    pattern: /\bas any\b|(:|<|\|) ?any\b/,
+    pattern: /\bas any\b|(:|<|\|) ?any\b(?! [a-z])/,
     appliesTo: everywhere,
     matches: ["x as any", "x: any", "Array<any>", "string | any"],
-    nonMatches: ["as many", "x: anything"],
+    nonMatches: ["as many", "x: anything", "open: any client"],
   },
   {
     title: "does not suppress type errors",
