@@ -1,9 +1,10 @@
 /**
- * Drives MetaStore and etcd in turn with the same load: npm run bench [-- --quick] [--only put,range] [--clients 1,100]
- * [--seconds 3] [--repeat 5] [--keys 10000] [--members 3 [--to all|leader]] [--against etcd|none|<another etcd program>]
- * [--storage memory|rocksdb|both] [--tls] [--rate N] [--write], or the working tree
- * and a revision of it: npm run bench -- --compare REV. `--only growth [--huge]` is a part that takes minutes, and so is
- * `--only store`, which a run that nothing narrows has too. `--write` puts the result into docs/reports/benchmarks.md.
+ * Entry point of `npm run bench`. Runs the same workloads against MetaStore and the reference etcd,
+ * alternating between them, and prints the results as Markdown tables. With `--compare REV` it compares the
+ * working tree with a Git revision instead.
+ *
+ * With `--write`, each table also replaces its section of docs/reports/benchmarks.md. README.md in this
+ * folder describes all options.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,23 +12,23 @@ import { join } from "node:path";
 import { build, checkBuild } from "../support/harness/build.ts";
 import { repositoryRoot } from "../support/harness/index.ts";
 import { buildRevision, type Revision } from "../support/harness/revision.ts";
-import { type ContestSettings, contest } from "./harness/comparison.ts";
+import { type ComparisonSettings, runComparison } from "./harness/comparison.ts";
 import { type BenchFlags, readFlags } from "./harness/flags.ts";
-import { Generator } from "./harness/generator.ts";
+import { LoadGenerator } from "./harness/generator.ts";
 import { groupsOf, type Point, planOf } from "./harness/plan.ts";
 import {
+  bareBuiltIn,
   bareGrpcJs,
-  bareWire,
   type Contender,
   etcd,
   findEtcd,
   metaStore,
 } from "./harness/server-under-test.ts";
 import { measureStores } from "./micro/store-bench.ts";
-import { writePart } from "./report/document.ts";
-import { settingLines } from "./report/environment.ts";
+import { writeSection } from "./report/document.ts";
+import { conditionLines } from "./report/environment.ts";
 import { type Pairing, pairingLines } from "./report/report.ts";
-import { engineAimOf, etcdAimOf, growthAim, transportAim } from "./report/targets.ts";
+import { engineTargetOf, etcdTargetOf, growthTarget, transportTarget } from "./report/targets.ts";
 
 const BARE_POINT: Point = { workload: "put", clients: 100, members: 1 };
 const GROWTH_KEYS = [1_000, 100_000, 1_000_000];
@@ -36,74 +37,87 @@ const GROWTH_CLIENTS = 100;
 
 const flags = readFlags(process.argv.slice(2));
 
-/** Runs a part, prints it, and writes it down when that is asked for. */
-async function part(
+/**
+ * Measures one section of the report and prints it. With `--write`, also saves the section to the report
+ * file.
+ */
+async function runSection(
   name: string,
   title: string,
   measure: () => Promise<string[]>,
-  setting: readonly string[],
+  conditions: readonly string[],
 ): Promise<void> {
   const lines = await measure();
   console.log(`\n${lines.join("\n")}`);
-  if (flags.isWritten) writePart(name, title, [...setting, ...lines]);
+  if (flags.isWritten) writeSection(name, title, [...conditions, ...lines]);
 }
 
-/** The contenders of the table, the one that sets the pace last, and who stands beside whom. */
+/**
+ * Returns the servers to measure and the pairs to compare. etcd comes last, because the last server's maximum
+ * throughput determines the rate of the fixed-rate workload.
+ */
 function againstEtcd(etcdProgram: string | undefined): { contenders: Contender[]; pairings: Pairing[] } {
-  const ours = flags.engines.map((engine) => metaStore({ engine }));
-  const theirs = etcdProgram === undefined ? undefined : etcd(etcdProgram);
-  const pairings: Pairing[] = ours.map((subject) => ({ subject, base: theirs, aimOf: etcdAimOf }));
-  const [memory, rocksdb] = ours;
+  const metaStores = flags.engines.map((engine) => metaStore({ engine }));
+  const referenceEtcd = etcdProgram === undefined ? undefined : etcd(etcdProgram);
+  const pairings: Pairing[] = metaStores.map((subject) => ({
+    subject,
+    base: referenceEtcd,
+    aimOf: etcdTargetOf,
+  }));
+  const [memory, rocksdb] = metaStores;
   if (memory !== undefined && rocksdb !== undefined) {
-    pairings.push({ subject: rocksdb, base: memory, aimOf: engineAimOf });
+    pairings.push({ subject: rocksdb, base: memory, targetOf: engineTargetOf });
   }
-  return { contenders: [...ours, ...(theirs === undefined ? [] : [theirs])], pairings };
+  return { contenders: [...metaStores, ...(referenceEtcd === undefined ? [] : [referenceEtcd])], pairings };
 }
 
 function againstRevision(revision: Revision): { contenders: Contender[]; pairings: Pairing[] } {
   const engine = flags.engines[0] ?? "memory";
   const subject = metaStore({ title: "working tree", engine });
   const base = metaStore({ title: revision.name, program: revision.program, engine });
-  return { contenders: [subject, base], pairings: [{ subject, base, aimOf: "which is faster" }] };
+  return { contenders: [subject, base], pairings: [{ subject, base, targetOf: "no target" }] };
 }
 
 async function measureTable(
   { contenders, pairings }: ReturnType<typeof againstEtcd>,
-  settings: ContestSettings,
+  settings: ComparisonSettings,
 ): Promise<string[]> {
   const members = flags.members ?? (flags.isTls ? 1 : undefined);
-  const results = await contest(contenders, groupsOf(planOf({ ...flags, members })), settings);
+  const results = await runComparison(contenders, groupsOf(planOf({ ...flags, members })), settings);
   return pairings.flatMap((pairing) => pairingLines(pairing, results));
 }
 
-/** Put throughput beside that of each transport alone. */
-async function measureBare(settings: ContestSettings): Promise<string[]> {
+/** Compares MetaStore's put throughput with that of each gRPC transport serving canned responses. */
+async function measureTransports(settings: ComparisonSettings): Promise<string[]> {
   const subject = metaStore({ engine: "memory" });
   const folder = join(settings.folder, "bare");
-  const results = await contest([subject, bareGrpcJs, bareWire], [[BARE_POINT]], { ...settings, folder });
+  const results = await runComparison([subject, bareGrpcJs, bareBuiltIn], [[BARE_POINT]], {
+    ...settings,
+    folder,
+  });
   return [
-    ...pairingLines({ subject, base: bareGrpcJs, aimOf: () => transportAim }, results),
-    ...pairingLines({ subject, base: bareWire, aimOf: () => undefined }, results),
+    ...pairingLines({ subject, base: bareGrpcJs, targetOf: () => transportTarget }, results),
+    ...pairingLines({ subject, base: bareBuiltIn, targetOf: () => undefined }, results),
   ];
 }
 
-async function measureGrowth(settings: ContestSettings): Promise<string[]> {
+async function measureGrowth(settings: ComparisonSettings): Promise<string[]> {
   const { engines, isHuge } = flags;
   const lines: string[] = [];
   for (const engine of engines) {
     const contenders = [...GROWTH_KEYS, ...(isHuge ? [HUGE_KEYS] : [])].map((keys) =>
       metaStore({ title: `${keys.toLocaleString("en-US")} keys`, engine, keys }),
     );
-    // Reads first: puts make history.
+    // Reads run first, because puts add history to the store.
     const points = (["range", "put"] as const).map(
       (workload): Point => ({ workload, clients: GROWTH_CLIENTS, members: 1 }),
     );
     const folder = join(settings.folder, engine);
-    const results = await contest(contenders, [points], { ...settings, folder });
+    const results = await runComparison(contenders, [points], { ...settings, folder });
     const [base, ...larger] = contenders;
-    if (engines.length > 1) lines.push(`The engine ${engine}:`, "");
+    if (engines.length > 1) lines.push(`With \`--storage ${engine}\`:`, "");
     for (const subject of larger) {
-      lines.push(...pairingLines({ subject, base, aimOf: () => growthAim }, results));
+      lines.push(...pairingLines({ subject, base, targetOf: () => growthTarget }, results));
     }
   }
   return lines;
@@ -111,18 +125,19 @@ async function measureGrowth(settings: ContestSettings): Promise<string[]> {
 
 async function main(folder: string): Promise<void> {
   const etcdProgram = flags.revision === undefined ? findEtcd(flags.against) : undefined;
-  if (etcdProgram === undefined && flags.revision === undefined) console.log("no etcd to compare with");
-  const generator = Generator.prepare(folder);
+  if (etcdProgram === undefined && flags.revision === undefined)
+    console.log("no reference etcd: measuring MetaStore only");
+  const generator = LoadGenerator.prepare(folder);
   const { seconds, repeat, keys, to, isTls, rate } = flags;
-  const settings: ContestSettings = { seconds, repeat, keys, to, isTls, rate, generator, folder };
-  const method = `load by ${generator.title}; ${keys} keys, values of 256 B, ${seconds} s a run, ${repeat} repetitions in turn`;
+  const settings: ComparisonSettings = { seconds, repeat, keys, to, isTls, rate, generator, folder };
+  const method = `load generator: ${generator.title}; ${keys} keys, 256-byte values, ${seconds} s per run, ${repeat} interleaved repetitions`;
   console.log(method);
-  const setting = settingLines(method, etcdProgram);
+  const conditions = conditionLines(method, etcdProgram);
   if (flags.revision !== undefined) {
     build(repositoryRoot);
     const revision = buildRevision(flags.revision, folder);
     try {
-      await part("", "", () => measureTable(againstRevision(revision), settings), setting);
+      await runSection("", "", () => measureTable(againstRevision(revision), settings), conditions);
     } finally {
       revision.remove();
     }
@@ -130,29 +145,34 @@ async function main(folder: string): Promise<void> {
   }
   checkBuild();
   if (flags.hasTable) {
-    const { name, title } = tablePart(flags);
-    await part(name, title, () => measureTable(againstEtcd(etcdProgram), settings), setting);
+    const { name, title } = workloadSection(flags);
+    await runSection(name, title, () => measureTable(againstEtcd(etcdProgram), settings), conditions);
   }
-  if (flags.hasBare) await part("bare", "The transport alone", () => measureBare(settings), setting);
+  if (flags.hasBare)
+    await runSection("bare", "Transport overhead", () => measureTransports(settings), conditions);
   if (flags.hasStore) {
     const subjects = flags.engines.map((engine) => metaStore({ engine }));
     const base = etcdProgram === undefined ? undefined : etcd(etcdProgram);
     const measure = (): Promise<string[]> =>
       measureStores(subjects, base, { keys: flags.storeKeys, repeat, generator, folder });
-    await part("store", "A large store: memory and start", measure, setting);
+    await runSection("store", "Large store: memory and startup time", measure, conditions);
   }
-  if (flags.hasGrowth) await part("growth", "Growth", () => measureGrowth(settings), setting);
+  if (flags.hasGrowth)
+    await runSection("growth", "Throughput by store size", () => measureGrowth(settings), conditions);
 }
 
-/** Runs of other kinds stand beside each other in the document. */
-function tablePart({ members, engines, isTls }: BenchFlags): { name: string; title: string } {
+/**
+ * Returns the id and title of the workload section. Each combination of options has its own section in the
+ * report.
+ */
+function workloadSection({ members, engines, isTls }: BenchFlags): { name: string; title: string } {
   const kinds: [isSo: boolean, name: string, title: string][] = [
     [members !== undefined && members > 1, "members", `${members} members`],
     [engines.length > 1, "both", "both engines"],
-    [engines.length === 1 && engines[0] === "rocksdb", "rocksdb", "the engine on disk"],
+    [engines.length === 1 && engines[0] === "rocksdb", "rocksdb", "RocksDB engine"],
     [isTls, "tls", "TLS"],
   ];
-  const chosen = kinds.filter(([isSo]) => isSo);
+  const chosen = kinds.filter(([applies]) => applies);
   if (chosen.length === 0) return { name: "table", title: "Workloads" };
   return {
     name: chosen.map(([, name]) => name).join("-"),

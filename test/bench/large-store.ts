@@ -1,8 +1,12 @@
 /**
- * A store larger than memory: npm run bench:large -- [--keys 10000000] [--storage rocksdb] [--server etcd]
- * [--seconds 60] [--writes 2000] [--folder DIR]. Loads keys of 24 bytes with values of 256, restarts the server,
- * then reads while writes go on, and prints memory, time to ready, latencies and the lag of the event loop. --folder
- * keeps the data, and a folder that has some already is used as it is. Needs Go, for the load generator.
+ * Benchmarks a store that is larger than memory. Loads 24-byte keys with 256-byte values, restarts the
+ * server, and then reads under a concurrent write load. Prints memory use, startup time, latencies and
+ * event-loop lag. Requires Go.
+ *
+ * Usage: `npm run bench:large -- [--keys 10000000] [--storage rocksdb] [--server etcd] [--seconds 60]
+ * [--writes 2000] [--folder DIR]`
+ *
+ * `--folder` keeps the data after the run. If the folder already contains data, the load phase is skipped.
  */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,8 +14,8 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { ServerProcess } from "../support/harness/index.ts";
-import { mebibytes, QUOTA_FLAGS, say } from "./harness/disk-load.ts";
-import { Generator, type Load, type Measurement, unwatched } from "./harness/generator.ts";
+import { mebibytes, printResult, QUOTA_FLAGS } from "./harness/disk-load.ts";
+import { type Load, LoadGenerator, type Measurement, withoutProbe } from "./harness/generator.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -24,14 +28,14 @@ const { values: flags } = parseArgs({
   },
 });
 
-/** With the "bench/" before them, 24 bytes. */
+/** Together with the prefix "bench/", this makes 24-byte keys. */
 const KEY_DIGITS = 18;
 const LAG_WINDOW_MS = 31_000;
-/** What is hot is compiled before. */
+/** Unmeasured period in which the JIT compiles the hot code. */
 const WARM_UP_SECONDS = 5;
-/** Writes that may be under way at once. */
+/** Maximum number of writes in flight. */
 const WRITERS = 100;
-/** Between an answer and the next call of a reader. */
+/** Pause between a response and the same reader's next request. */
 const PAUSE_MS = 5;
 
 async function main(): Promise<void> {
@@ -45,35 +49,36 @@ async function main(): Promise<void> {
     folder,
     flags: [...storage, ...QUOTA_FLAGS],
   });
-  const generator = Generator.prepare(folder);
+  const generator = LoadGenerator.prepare(folder);
   const title = kind === "etcd" ? "etcd" : `metastore, ${flags.storage}`;
   console.log(
-    `${title}: ${keys} keys of 24 bytes with 256-byte values, in ${isLoaded ? "the folder" : "a new store"}; load by ${generator.title}`,
+    `${title}: ${keys} 24-byte keys with 256-byte values, ${isLoaded ? "existing store" : "new store"}; load generator: ${generator.title}`,
   );
   try {
     server.spawn();
-    say("ready at first", `${(await server.ready(600_000)).toFixed(0)} ms`);
+    printResult("first startup time", `${(await server.ready(600_000)).toFixed(0)} ms`);
     if (!isLoaded) await load(server, generator, keys);
-    say("resident after the load", mebibytes(server.usage().residentBytes));
+    printResult("RSS after loading", mebibytes(server.usage().residentBytes));
     await server.stop();
     server.spawn();
-    say("restart to ready", `${(await server.ready(600_000)).toFixed(0)} ms`);
-    say("resident after the restart", mebibytes(server.usage().residentBytes));
+    printResult("restart time", `${(await server.ready(600_000)).toFixed(0)} ms`);
+    printResult("RSS after restart", mebibytes(server.usage().residentBytes));
     await readUnderWrites(server, generator, keys, WARM_UP_SECONDS);
     if (kind === "metastore") {
-      // The lag is told of the last half minute or more: what was before is not to count.
+      // The lag metric covers the last 30 seconds or more. Wait until it no longer includes startup and
+      // warm-up.
       await sleep(LAG_WINDOW_MS);
       await server.metrics();
     }
     const lag = watchLag(kind === "metastore" ? server : undefined);
     const measured = await readUnderWrites(server, generator, keys, Number(flags.seconds)).finally(lag);
-    for (const [what, { perSecond, p50Us, p99Us, maxUs, count, errors }] of measured) {
+    for (const [label, { perSecond, p50Us, p99Us, maxUs, count, errors }] of measured) {
       const ms = (us: number): string => `${(us / 1_000).toFixed(1)} ms`;
-      const pace = `${count} in all, ${perSecond.toFixed(0)} a second, ${errors} failed`;
-      say(what, `p50 ${ms(p50Us)}, p99 ${ms(p99Us)}, at most ${ms(maxUs)}; ${pace}`);
+      const totals = `${count} requests, ${perSecond.toFixed(0)}/s, ${errors} failed`;
+      printResult(label, `p50 ${ms(p50Us)}, p99 ${ms(p99Us)}, max ${ms(maxUs)}; ${totals}`);
     }
-    if (kind === "metastore") say("event loop late by at most", `${(await lag()).toFixed(0)} ms`);
-    say("resident at the end", mebibytes(server.usage().residentBytes));
+    if (kind === "metastore") printResult("maximum event-loop lag", `${(await lag()).toFixed(0)} ms`);
+    printResult("RSS at the end", mebibytes(server.usage().residentBytes));
     await server.stop();
   } finally {
     await server.kill();
@@ -81,26 +86,26 @@ async function main(): Promise<void> {
   }
 }
 
-async function load(server: ServerProcess, generator: Generator, keys: number): Promise<void> {
+async function load(server: ServerProcess, generator: LoadGenerator, keys: number): Promise<void> {
   let residentMax = 0;
   const watching = setInterval(() => {
     residentMax = Math.max(residentMax, server.usage().residentBytes);
   }, 1_000);
   const beganMs = performance.now();
   try {
-    await generator.preload(unwatched(server), keys, KEY_DIGITS);
+    await generator.preload(withoutProbe(server), keys, KEY_DIGITS);
   } finally {
     clearInterval(watching);
   }
   const seconds = (performance.now() - beganMs) / 1_000;
-  say("loaded", `${keys} keys in ${seconds.toFixed(0)} s, ${(keys / seconds).toFixed(0)} a second`);
-  say("resident at most", mebibytes(residentMax));
+  printResult("loaded", `${keys} keys in ${seconds.toFixed(0)} s, ${(keys / seconds).toFixed(0)} keys/s`);
+  printResult("peak RSS while loading", mebibytes(residentMax));
 }
 
-/** One reader of each kind and the writes, at the same time; each measured by a generator of its own. */
+/** Runs the writers and one reader of each kind concurrently. Each has its own load generator process. */
 async function readUnderWrites(
   server: ServerProcess,
-  generator: Generator,
+  generator: LoadGenerator,
   keys: number,
   seconds: number,
 ): Promise<readonly (readonly [string, Measurement])[]> {
@@ -108,17 +113,19 @@ async function readUnderWrites(
   const loads: readonly (readonly [string, Pick<Load, "workload" | "clients" | "rate" | "pauseMs">])[] = [
     ["put", { workload: "put", clients: WRITERS, rate: Number(flags.writes) }],
     ["get", { workload: "range", ...reader }],
-    ["page of 1,000", { workload: "page", ...reader }],
-    ["count of 10,000", { workload: "count", ...reader }],
+    ["page of 1,000 keys", { workload: "page", ...reader }],
+    ["count of 10,000 keys", { workload: "count", ...reader }],
   ];
-  const measure = async ([what, load]: (typeof loads)[number]) => {
+  const measure = async ([label, load]: (typeof loads)[number]) => {
     const common = { seconds, keys, keyDigits: KEY_DIGITS };
-    return [what, await generator.measure(unwatched(server), { ...load, ...common })] as const;
+    return [label, await generator.measure(withoutProbe(server), { ...load, ...common })] as const;
   };
   return Promise.all(loads.map(measure));
 }
 
-/** Looks at the metric every second; the answer is the most it ever said. */
+/**
+ * Polls the event-loop lag metric every second. The returned function stops polling and returns the maximum.
+ */
 function watchLag(server: ServerProcess | undefined): () => Promise<number> {
   let lagMaxMs = 0;
   let isOver = false;

@@ -1,8 +1,10 @@
 /**
- * What becomes of space, on a live server under load: npm run bench:space -- [--keys 1000000] [--versions 5]
- * [--storage rocksdb|memory] [--writes 500] [--seconds 30] [--folder DIR]. Loads every key once, then `versions` - 1
- * times more, compacts to the last, defragments in a loop, and backs the store up, restores it and damages the backup,
- * all while writes go on; prints sizes, latencies and what was refused.
+ * Measures disk usage and write latency during maintenance. Loads `versions` versions of every key. Then,
+ * under a constant write load, it compacts to the latest revision, defragments repeatedly and takes a backup.
+ * Finally it restores the backup and checks that corrupted copies are rejected.
+ *
+ * Usage: `npm run bench:space -- [--keys 1000000] [--versions 5] [--storage rocksdb|memory] [--writes 500]
+ * [--seconds 30] [--folder DIR]`
  */
 import { execFile } from "node:child_process";
 import { closeSync, existsSync, mkdtempSync, openSync, readSync, rmSync, statSync, writeSync } from "node:fs";
@@ -14,7 +16,14 @@ import { connect } from "../../src/client/index.ts";
 import type { Histogram } from "../../src/monitor/cluster-sample.ts";
 import { observedSince, quantileOf } from "../../src/monitor/model/histogram.ts";
 import { RawClient, repositoryRoot, ServerProcess } from "../support/harness/index.ts";
-import { loadKeys, mebibytes, prng, QUOTA_FLAGS, say, writeSteadily } from "./harness/disk-load.ts";
+import {
+  loadKeys,
+  mebibytes,
+  printResult,
+  prng,
+  QUOTA_FLAGS,
+  writeAtFixedRate,
+} from "./harness/disk-load.ts";
 import { quantile } from "./harness/statistics.ts";
 
 const { values: flags } = parseArgs({
@@ -28,7 +37,7 @@ const { values: flags } = parseArgs({
   },
 });
 
-const DAMAGES = 20;
+const BIT_FLIPS = 20;
 const SETTLE_MS = 120_000;
 const SETTLED_MS = 10_000;
 const keys = Number(flags.keys);
@@ -45,40 +54,46 @@ async function main(): Promise<void> {
   const raw = new RawClient(server.endpoint);
   const sizeBytes = async (): Promise<number> => (await client.maintenance.status()).dbSize;
   try {
-    console.log(`metastore, ${flags.storage}: ${keys} keys of 24 bytes with 256-byte values`);
+    console.log(`metastore, ${flags.storage}: ${keys} 24-byte keys with 256-byte values`);
     await load(raw, 1);
-    const freshBytes = await settled(sizeBytes);
-    say("a fresh load takes", mebibytes(freshBytes));
+    const freshBytes = await stableSize(sizeBytes);
+    printResult("size after the initial load", mebibytes(freshBytes));
     const versions = Number(flags.versions);
     for (let version = 2; version <= versions; version++) await load(raw, version);
-    say(`${versions} versions take`, mebibytes(await settled(sizeBytes)));
-    const usual = await during(server, raw, () => sleep(Number(flags.seconds) * 1_000));
-    say("usual writes", describe(usual));
+    printResult(`size with ${versions} versions`, mebibytes(await stableSize(sizeBytes)));
+    const baseline = await measureWritesDuring(server, raw, () => sleep(Number(flags.seconds) * 1_000));
+    printResult("baseline writes", describe(baseline));
     let revision = 0;
-    const compacting = await during(server, raw, async () => {
+    const compacting = await measureWritesDuring(server, raw, async () => {
       const beganMs = performance.now();
       ({ revision } = await raw.rangeAll("none"));
       await client.kv.compact(revision, { physical: true, timeoutMs: 600_000 });
-      say("compaction, to the last record", `${((performance.now() - beganMs) / 1_000).toFixed(0)} s`);
-      await settled(sizeBytes);
-      say("compaction, to the last file", `${((performance.now() - beganMs) / 1_000).toFixed(0)} s`);
+      printResult(
+        "compaction, until records are deleted",
+        `${((performance.now() - beganMs) / 1_000).toFixed(0)} s`,
+      );
+      await stableSize(sizeBytes);
+      printResult(
+        "compaction, until the size is stable",
+        `${((performance.now() - beganMs) / 1_000).toFixed(0)} s`,
+      );
     });
-    say("writes during the compaction", `${describe(compacting)}, ${against(compacting, usual)}`);
+    printResult("writes during compaction", `${describe(compacting)}, ${compareP99(compacting, baseline)}`);
     const compactedBytes = await sizeBytes();
     const share = ((100 * compactedBytes) / freshBytes).toFixed(0);
-    say("the last version takes", `${mebibytes(compactedBytes)}, ${share} % of a fresh load`);
+    printResult("size after compaction", `${mebibytes(compactedBytes)}, ${share} % of the initial size`);
 
     let rounds = 0;
     const untilMs = performance.now() + Number(flags.seconds) * 1_000;
-    const defragmenting = await during(server, raw, async () => {
+    const defragmenting = await measureWritesDuring(server, raw, async () => {
       for (; performance.now() < untilMs; rounds++)
         await client.maintenance.defragment({ timeoutMs: 60_000 });
     });
-    say(
-      `writes during ${rounds} rounds of Defragment`,
-      `${describe(defragmenting)}, ${against(defragmenting, usual)}`,
+    printResult(
+      `writes during ${rounds} Defragment calls`,
+      `${describe(defragmenting)}, ${compareP99(defragmenting, baseline)}`,
     );
-    await backUp(folder, server, raw, usual);
+    await backUp(folder, server, raw, baseline);
   } finally {
     raw.close();
     client.close();
@@ -87,17 +102,22 @@ async function main(): Promise<void> {
   }
 }
 
-async function backUp(folder: string, server: ServerProcess, raw: RawClient, usual: Times): Promise<void> {
+async function backUp(
+  folder: string,
+  server: ServerProcess,
+  raw: RawClient,
+  baseline: WriteLatencies,
+): Promise<void> {
   const file = join(folder, "backup.snap");
   const beganMs = performance.now();
-  // To begin a process keeps this one from measuring: that is over when the writes begin.
+  // Spawning blocks this process, so the child is started before the measured writes begin.
   const save = metastore(["snapshot", "save", file, "--endpoints", server.endpoint]);
-  const saving = await during(server, raw, async () => {
+  const saving = await measureWritesDuring(server, raw, async () => {
     await save;
     const seconds = ((performance.now() - beganMs) / 1_000).toFixed(1);
-    say("backup", `${mebibytes(statSync(file).size)} in ${seconds} s`);
+    printResult("backup", `${mebibytes(statSync(file).size)} in ${seconds} s`);
   });
-  say("writes during the backup", `${describe(saving)}, ${against(saving, usual)}`);
+  printResult("writes during backup", `${describe(saving)}, ${compareP99(saving, baseline)}`);
   const { revision } = JSON.parse(await metastore(["snapshot", "status", file, "-o", "json"])) as {
     revision: number;
   };
@@ -121,20 +141,23 @@ async function backUp(folder: string, server: ServerProcess, raw: RawClient, usu
     }),
   );
   await restored.stop();
-  say(`HashKV at revision ${revision}`, `live ${hashes[0]}, restored ${hashes[1]}`);
+  printResult(`HashKV at revision ${revision}`, `live ${hashes[0]}, restored ${hashes[1]}`);
   if (hashes[0] !== hashes[1]) process.exitCode = 1;
-  await damage(file, join(folder, "damaged"));
+  await checkCorruptBackups(file, join(folder, "corrupt"));
 }
 
-/** One bit turned at places all over the file, one after the other. */
-async function damage(file: string, dataDir: string): Promise<void> {
+/**
+ * Flips one bit at a time, at offsets spread over the backup, and checks that each restore fails without
+ * creating a data directory.
+ */
+async function checkCorruptBackups(file: string, dataDir: string): Promise<void> {
   const size = statSync(file).size;
   const descriptor = openSync(file, "r+");
   const byte = Buffer.alloc(1);
-  let refused = 0;
+  let rejected = 0;
   let last = "";
-  for (let i = 0; i < DAMAGES; i++) {
-    const at = Math.floor(((i + prng.below(1_000) / 1_000) / DAMAGES) * size);
+  for (let i = 0; i < BIT_FLIPS; i++) {
+    const at = Math.floor(((i + prng.below(1_000) / 1_000) / BIT_FLIPS) * size);
     const flip = (): void => {
       readSync(descriptor, byte, 0, 1, at);
       byte[0] = (byte[0] ?? 0) ^ (1 << (i % 8));
@@ -148,29 +171,36 @@ async function damage(file: string, dataDir: string): Promise<void> {
         String((error as { stderr?: string }).stderr)
           .trim()
           .split("\n")[0] ?? "";
-      if (!existsSync(dataDir)) refused++;
+      if (!existsSync(dataDir)) rejected++;
     }
     flip();
   }
   closeSync(descriptor);
-  say("damaged backups refused", `${refused} of ${DAMAGES}, nothing made; the last: ${last}`);
-  if (refused < DAMAGES) process.exitCode = 1;
+  printResult(
+    "corrupt backups rejected",
+    `${rejected} of ${BIT_FLIPS} without creating a data directory; last error: ${last}`,
+  );
+  if (rejected < BIT_FLIPS) process.exitCode = 1;
 }
 
-interface Times {
+interface WriteLatencies {
   readonly ms: number[];
   failed: number;
-  /** Where the server says that its writes waited. */
+  /** Summary of the server's own latency histograms for the same period. */
   waits: string;
 }
 
-/** Writes at a steady rate while `work` lasts. */
-async function during(server: ServerProcess, raw: RawClient, work: () => Promise<unknown>): Promise<Times> {
-  const times: Times = { ms: [], failed: 0, waits: "" };
+/** Writes at a fixed rate while `work` runs, and returns the write latencies. */
+async function measureWritesDuring(
+  server: ServerProcess,
+  raw: RawClient,
+  work: () => Promise<unknown>,
+): Promise<WriteLatencies> {
+  const times: WriteLatencies = { ms: [], failed: 0, waits: "" };
   const before = await server.metrics();
   let isOver = false;
   const options = { keys, perSecond: Number(flags.writes), isOver: () => isOver };
-  const writer = writeSteadily(raw, options, (tookMs, error) => {
+  const writer = writeAtFixedRate(raw, options, (tookMs, error) => {
     if (error === undefined) times.ms.push(tookMs);
     else times.failed++;
   });
@@ -185,23 +215,26 @@ async function during(server: ServerProcess, raw: RawClient, work: () => Promise
   return times;
 }
 
-/** Half and 99 % of the waits of each kind, as far as the buckets tell. */
+/**
+ * Formats the p50 and p99 of WAL fsyncs and record prefetches between two scrapes, as estimated from
+ * histogram buckets.
+ */
 function waits(before: string, after: string): string {
   const kinds = {
-    "log synced": "etcd_disk_wal_fsync_duration_seconds",
-    "records read": "metastore_apply_load_duration_seconds",
+    "WAL fsync": "etcd_disk_wal_fsync_duration_seconds",
+    "record prefetch": "metastore_apply_load_duration_seconds",
   };
   return Object.entries(kinds)
-    .map(([what, name]) => {
+    .map(([label, name]) => {
       const waited = observedSince(histogramIn(after, name), histogramIn(before, name));
       const within = (share: number): string =>
         ((quantileOf(waited, share) ?? Number.NaN) * 1_000).toFixed(2);
-      return `${what} p50 ${within(0.5)} ms, p99 ${within(0.99)} ms`;
+      return `${label} p50 ${within(0.5)} ms, p99 ${within(0.99)} ms`;
     })
     .join(", ");
 }
 
-/** One family without labels. */
+/** Parses a histogram without labels from the text of /metrics. */
 function histogramIn(metrics: string, name: string): Histogram {
   const lines = [...metrics.matchAll(new RegExp(`^${name}_bucket\\{le="([^"]+)"\\} (\\S+)$`, "gm"))];
   return {
@@ -211,11 +244,14 @@ function histogramIn(metrics: string, name: string): Histogram {
 }
 
 async function load(raw: RawClient, version: number): Promise<void> {
-  say(`version ${version} loaded`, `${(await loadKeys(raw, keys)).toFixed(0)} s`);
+  printResult(`version ${version} loaded`, `${(await loadKeys(raw, keys)).toFixed(0)} s`);
 }
 
-/** A size, once it has not gone down for ten seconds: files are rewritten behind. What is written meanwhile adds to it. */
-async function settled(sizeBytes: () => Promise<number>): Promise<number> {
+/**
+ * Returns the database size once it has stopped shrinking for ten seconds, since RocksDB rewrites files in
+ * the background. The result includes concurrent writes.
+ */
+async function stableSize(sizeBytes: () => Promise<number>): Promise<number> {
   const untilMs = performance.now() + SETTLE_MS;
   let least = await sizeBytes();
   let last = least;
@@ -235,13 +271,13 @@ async function metastore(args: readonly string[]): Promise<string> {
   return (await run(process.execPath, [program, ...args], { maxBuffer: 1 << 24 })).stdout;
 }
 
-function describe({ ms, failed, waits }: Times): string {
-  const [p50, p99, most] = [0.5, 0.99, 1].map((share) => quantile(ms, share).toFixed(1));
-  return `p50 ${p50} ms, p99 ${p99} ms, at most ${most} ms, of ${ms.length}; ${failed} failed; ${waits}`;
+function describe({ ms, failed, waits }: WriteLatencies): string {
+  const [p50, p99, max] = [0.5, 0.99, 1].map((share) => quantile(ms, share).toFixed(1));
+  return `p50 ${p50} ms, p99 ${p99} ms, max ${max} ms; ${ms.length} succeeded, ${failed} failed; ${waits}`;
 }
 
-function against(times: Times, usual: Times): string {
-  return `p99 ${(quantile(times.ms, 0.99) / quantile(usual.ms, 0.99)).toFixed(2)} × the usual`;
+function compareP99(times: WriteLatencies, baseline: WriteLatencies): string {
+  return `p99 ${(quantile(times.ms, 0.99) / quantile(baseline.ms, 0.99)).toFixed(2)} × baseline`;
 }
 
 await main();

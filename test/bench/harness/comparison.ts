@@ -1,54 +1,67 @@
+/**
+ * Runs the same workloads against several servers and collects the measurements. The runs are interleaved, so
+ * that a change in the machine's speed affects all servers alike.
+ */
+
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Generator, Measurement } from "./generator.ts";
+import type { LoadGenerator, Measurement } from "./generator.ts";
 import { type Point, titleOf, type WorkloadName } from "./plan.ts";
 import type { Contender } from "./server-under-test.ts";
 import { medianOf, ratioOf } from "./statistics.ts";
-import { startTarget, type Target } from "./target.ts";
+import { type Deployment, startDeployment } from "./target.ts";
 
-export interface ContestSettings {
+export interface ComparisonSettings {
   readonly seconds: number;
   readonly repeat: number;
-  /** Keys of a contender that does not say how many. */
+  /** Number of keys to preload, unless the server under test specifies its own. */
   readonly keys: number;
   readonly to: "all" | "leader";
   readonly isTls: boolean;
-  /** Calls a second of the paced workload; half of what the last contender can do when absent. */
+  /**
+   * Requests per second of the fixed-rate workload. Defaults to half of the last server's maximum throughput.
+   */
   readonly rate: number | undefined;
-  readonly generator: Generator;
-  /** Takes the data of all servers. */
+  readonly generator: LoadGenerator;
+  /** Parent directory of all servers' data. */
   readonly folder: string;
 }
 
-/** The runs of every contender at one point: the n-th of each lay beside each other. */
+/**
+ * The measurements of every server at one point of the plan. Runs with the same index belong to the same
+ * repetition.
+ */
 export interface Result {
   readonly point: Point;
   readonly runs: ReadonlyMap<Contender, readonly Measurement[]>;
-  /** Log entries per sync of the log in the runs of each that tells. */
+  /** Average number of log entries per WAL fsync, for the servers that export this metric. */
   readonly entriesPerSync: ReadonlyMap<Contender, number>;
 }
 
 interface Server {
   readonly contender: Contender;
-  readonly target: Target;
+  readonly deployment: Deployment;
 }
 
-/** The clients that one asks for the top rate with. */
-const TOP_RATE_CLIENTS = [100, 1_000];
+/** Client counts that are tried to find a server's maximum throughput. */
+const MAX_THROUGHPUT_CLIENTS = [100, 1_000];
 const WARM_UP_CLIENTS = 100;
 const WARM_UP_SECONDS_MAX = 1.5;
 
-/** Measures all points, those of a group on the same servers, which are new for each; tells of each point as it is done. */
-export async function contest(
+/**
+ * Measures all points and prints a progress line after each. Every group of points gets freshly started
+ * servers.
+ */
+export async function runComparison(
   contenders: readonly Contender[],
   groups: readonly (readonly Point[])[],
-  settings: ContestSettings,
+  settings: ComparisonSettings,
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (const [index, points] of groups.entries()) {
     const folder = join(settings.folder, String(index));
     results.push(...(await measureGroup(contenders, points, { ...settings, folder })));
-    // Logs of gigabytes are not to pile up.
+    // Each group can leave gigabytes of WAL behind.
     rmSync(folder, { recursive: true, force: true });
   }
   return results;
@@ -57,7 +70,7 @@ export async function contest(
 async function measureGroup(
   contenders: readonly Contender[],
   points: readonly Point[],
-  settings: ContestSettings,
+  settings: ComparisonSettings,
 ): Promise<Result[]> {
   const servers: Server[] = [];
   const { generator, to, isTls } = settings;
@@ -65,29 +78,30 @@ async function measureGroup(
     for (const [index, contender] of contenders.entries()) {
       const folder = join(settings.folder, String(index));
       const members = points[0]?.members ?? 1;
-      const target = await startTarget(contender, { folder, members, to, isTls });
-      servers.push({ contender, target });
-      // Its answers are canned; it holds nothing.
-      if (contender.kind !== "transport") await generator.preload(target, contender.keys ?? settings.keys);
+      const deployment = await startDeployment(contender, { folder, members, to, isTls });
+      servers.push({ contender, deployment });
+      // A bare transport sends canned responses and stores nothing.
+      if (contender.kind !== "transport")
+        await generator.preload(deployment, contender.keys ?? settings.keys);
     }
     for (const server of servers) await warmUp(server, points[0], settings);
     const results: Result[] = [];
     for (const point of points) results.push(await measurePoint(servers, point, settings));
     return results;
   } finally {
-    await Promise.all(servers.map(({ target }) => target.kill()));
+    await Promise.all(servers.map(({ deployment }) => deployment.kill()));
   }
 }
 
-/** A first run, not counted, lets what is hot be compiled. */
+/** Performs one unmeasured run, so that the JIT compiles the hot code. */
 async function warmUp(
-  { contender, target }: Server,
+  { contender, deployment }: Server,
   point: Point | undefined,
-  { generator, seconds, keys }: ContestSettings,
+  { generator, seconds, keys }: ComparisonSettings,
 ): Promise<void> {
   const workload = point?.workload === "put-paced" ? "put" : point?.workload;
   if (workload === undefined) return;
-  await generator.measure(target, {
+  await generator.measure(deployment, {
     ...{ workload, clients: WARM_UP_CLIENTS, keys: contender.keys ?? keys },
     seconds: Math.min(WARM_UP_SECONDS_MAX, seconds),
   });
@@ -96,53 +110,64 @@ async function warmUp(
 async function measurePoint(
   servers: readonly Server[],
   point: Point,
-  settings: ContestSettings,
+  settings: ComparisonSettings,
 ): Promise<Result> {
-  const isPaced = point.workload === "put-paced";
-  const rate = isPaced ? (settings.rate ?? (await topRate(servers.at(-1), settings)) / 2) : undefined;
+  const isFixedRate = point.workload === "put-paced";
+  const rate = isFixedRate
+    ? (settings.rate ?? (await measureMaxThroughput(servers.at(-1), settings)) / 2)
+    : undefined;
   const runs = new Map<Contender, Measurement[]>(servers.map(({ contender }) => [contender, []]));
-  const run = async ({ contender, target }: Server): Promise<Measurement> => {
-    await target.settle();
-    return settings.generator.measure(target, {
+  const run = async ({ contender, deployment }: Server): Promise<Measurement> => {
+    await deployment.settle();
+    return settings.generator.measure(deployment, {
       ...{ workload: point.workload, clients: point.clients, seconds: settings.seconds },
       keys: contender.keys ?? settings.keys,
       ...(rate === undefined ? {} : { rate }),
     });
   };
-  const before = await Promise.all(servers.map(({ target }) => syncs(target)));
+  const before = await Promise.all(servers.map(({ deployment }) => readSyncCounts(deployment)));
   for (let round = 0; round < settings.repeat; round++) {
-    // Every other round the other way about: who comes second would else always find the machine the same way.
+    // Odd rounds run in reverse order. Otherwise the second server would always run in the aftermath of the
+    // first.
     for (const server of round % 2 === 0 ? servers : servers.toReversed()) {
       runs.get(server.contender)?.push(await run(server));
     }
   }
-  const after = await Promise.all(servers.map(({ target }) => syncs(target)));
+  const after = await Promise.all(servers.map(({ deployment }) => readSyncCounts(deployment)));
   const entriesPerSync = new Map<Contender, number>();
   for (const [index, { contender }] of servers.entries()) {
     const [from, to] = [before[index], after[index]];
     if (from === undefined || to === undefined || to.count === from.count) continue;
     entriesPerSync.set(contender, (to.entries - from.entries) / (to.count - from.count));
   }
-  say(point, runs, rate);
+  printProgress(point, runs, rate);
   return { point, runs, entriesPerSync };
 }
 
-/** Puts a second that a server can do at most. */
-async function topRate(server: Server | undefined, settings: ContestSettings): Promise<number> {
-  if (server === undefined) throw new Error("there is nobody to measure");
-  const { target, contender } = server;
+/** Measures a server's maximum throughput, in puts per second. */
+async function measureMaxThroughput(
+  server: Server | undefined,
+  settings: ComparisonSettings,
+): Promise<number> {
+  if (server === undefined) throw new Error("cannot measure the maximum throughput: no server was started");
+  const { deployment, contender } = server;
   const workload: WorkloadName = "put";
   const rates: number[] = [];
-  for (const clients of TOP_RATE_CLIENTS) {
+  for (const clients of MAX_THROUGHPUT_CLIENTS) {
     const load = { workload, clients, seconds: settings.seconds, keys: contender.keys ?? settings.keys };
-    rates.push((await settings.generator.measure(target, load)).perSecond);
+    rates.push((await settings.generator.measure(deployment, load)).perSecond);
   }
   return Math.max(...rates);
 }
 
-/** Log entries made durable and the syncs that did it, so far; nothing where no metric tells. */
-async function syncs(target: Target): Promise<{ entries: number; count: number } | undefined> {
-  const text = await target.metrics().catch(() => "");
+/**
+ * Returns the total numbers of synced log entries and of WAL fsyncs, or undefined if the server lacks the
+ * metric.
+ */
+async function readSyncCounts(
+  deployment: Deployment,
+): Promise<{ entries: number; count: number } | undefined> {
+  const text = await deployment.metrics().catch(() => "");
   const read = (part: string): number | undefined => {
     const found = new RegExp(`^metastore_wal_entries_per_sync_${part} (\\S+)$`, "m").exec(text);
     return found === null ? undefined : Number(found[1]);
@@ -151,7 +176,7 @@ async function syncs(target: Target): Promise<{ entries: number; count: number }
   return entries === undefined || count === undefined ? undefined : { entries, count };
 }
 
-function say(
+function printProgress(
   point: Point,
   all: ReadonlyMap<Contender, readonly Measurement[]>,
   rate: number | undefined,
@@ -166,8 +191,8 @@ function say(
     const cpu = ratioOf(runs, otherRuns, (run) => run.cpuUs).median.toFixed(2);
     return `, ${throughput} × ${other.title} (CPU ${cpu})`;
   });
-  const paced = rate === undefined ? "" : ` at ${rate.toFixed(0)}/s`;
+  const rateText = rate === undefined ? "" : ` at ${rate.toFixed(0)}/s`;
   console.log(
-    `${titleOf(point)}${paced}, ${point.clients}: ${title} ${perSecond}/s, ${cpuUs} µs CPU${ratios.join("")}`,
+    `${titleOf(point)}${rateText}, ${point.clients} clients: ${title} ${perSecond}/s, ${cpuUs} µs CPU${ratios.join("")}`,
   );
 }

@@ -1,11 +1,15 @@
-/** Keys, values and their load, as both benches of records on disk have them. */
+/**
+ * Test data, write load and output helpers shared by the standalone benchmarks (large store, disk space,
+ * soak, watchers).
+ */
+
 import { createPrng } from "../../../src/lib/prng.ts";
 import type { RawClient } from "../../support/harness/index.ts";
 
-/** Keys of one transaction: what etcd takes at most. */
+/** Keys per transaction: etcd's default limit on the operations in a transaction. */
 const KEYS_PER_TXN = 128;
 const LOADERS = 16;
-/** No quota in the way. */
+/** Raises the storage quota so far that no benchmark reaches it. */
 export const QUOTA_FLAGS = ["--quota-backend-bytes", String(64 * 1024 ** 3)] as const;
 export const KEY_PREFIX = "large/";
 
@@ -14,16 +18,19 @@ const VALUES = Array.from({ length: 1_024 }, () =>
   Array.from({ length: 256 }, () => String.fromCharCode(33 + prng.below(94))).join(""),
 );
 
-/** 256 bytes that do not compress. */
-export const anyValue = (): string => VALUES[prng.below(VALUES.length)]!;
-/** 24 bytes. */
+/** Returns a random 256-byte value that compresses poorly. */
+export const randomValue = (): string => VALUES[prng.below(VALUES.length)]!;
+/** Returns the 24-byte key with the given index. */
 export const keyOf = (index: number): string => `${KEY_PREFIX}${String(index).padStart(18, "0")}`;
 
-/** Puts every key once; resolves with the seconds it took. `onProgress` hears how many keys have been given out. */
+/**
+ * Writes every key once and returns the elapsed time in seconds. `onProgress` receives the number of keys
+ * submitted so far.
+ */
 export async function loadKeys(
   client: RawClient,
   keys: number,
-  onProgress: (given: number) => void = () => {},
+  onProgress: (submitted: number) => void = () => {},
 ): Promise<number> {
   const beganMs = performance.now();
   let next = 0;
@@ -33,7 +40,7 @@ export async function loadKeys(
       next = Math.min(keys, next + KEYS_PER_TXN);
       onProgress(next);
       const pairs: [string, string][] = [];
-      for (let index = first; index < next; index++) pairs.push([keyOf(index), anyValue()]);
+      for (let index = first; index < next; index++) pairs.push([keyOf(index), randomValue()]);
       await client.putAll(pairs);
     }
   };
@@ -41,20 +48,23 @@ export async function loadKeys(
   return (performance.now() - beganMs) / 1_000;
 }
 
-/** Puts of any of the keys at a steady rate until `isOver`, however long each takes; resolves when all are answered. */
-export async function writeSteadily(
+/**
+ * Writes random keys at a fixed rate, regardless of latency, until `isOver` returns true. Resolves when all
+ * puts have completed.
+ */
+export async function writeAtFixedRate(
   client: RawClient,
   options: { readonly keys: number; readonly perSecond: number; readonly isOver: () => boolean },
-  onAnswered: (tookMs: number, error?: unknown) => void,
+  onCompleted: (tookMs: number, error?: unknown) => void,
 ): Promise<void> {
   const writing = new Set<Promise<void>>();
   const put = async (): Promise<void> => {
     const beganMs = performance.now();
-    const error = await client.put(keyOf(prng.below(options.keys)), anyValue()).then(
+    const error = await client.put(keyOf(prng.below(options.keys)), randomValue()).then(
       () => undefined,
       (reason: unknown) => reason,
     );
-    onAnswered(performance.now() - beganMs, error);
+    onCompleted(performance.now() - beganMs, error);
   };
   const beganMs = performance.now();
   for (let tick = 1; !options.isOver(); tick++) {
@@ -68,8 +78,8 @@ export async function writeSteadily(
   await Promise.all(writing);
 }
 
-export function say(what: string, figure: string): void {
-  console.log(`${what.padEnd(38)} ${figure}`);
+export function printResult(label: string, value: string): void {
+  console.log(`${label.padEnd(38)} ${value}`);
 }
 
 export function mebibytes(bytes: number): string {

@@ -1,10 +1,12 @@
+/** Parses and validates the command line of `npm run bench`. */
+
 import { parseArgs } from "node:util";
 import type { Engine } from "./server-under-test.ts";
 
-/** What the command line of the bench asks for. */
+/** The parsed options. */
 export interface BenchFlags {
   readonly isQuick: boolean;
-  /** Workloads; all when absent. */
+  /** Workloads to run. Undefined selects all. */
   readonly only: readonly string[] | undefined;
   readonly hasTable: boolean;
   readonly hasBare: boolean;
@@ -13,12 +15,12 @@ export interface BenchFlags {
   readonly clients: readonly number[] | undefined;
   readonly seconds: number;
   readonly repeat: number;
-  /** That the workloads choose from. */
+  /** Number of keys that the workloads access. */
   readonly keys: number;
-  /** Of the part `store`. */
+  /** Number of keys in the `store` section. */
   readonly storeKeys: number;
   readonly against: string;
-  /** The revision that the working tree is compared with, instead of etcd. */
+  /** Git revision to compare the working tree with, instead of etcd. */
   readonly revision: string | undefined;
   readonly members: number | undefined;
   readonly to: "all" | "leader";
@@ -29,10 +31,10 @@ export interface BenchFlags {
   readonly isWritten: boolean;
 }
 
-/** Parts that take minutes, so only when they are named; but `store` belongs to a whole run beside etcd. */
-const PARTS = ["bare", "store", "growth"];
-/** What makes a run less than whole. */
-const NARROWING = ["only", "quick", "clients", "keys", "compare", "members", "tls"] as const;
+/** Slow sections that run only if `--only` names them. `store` is also part of a full run. */
+const OPTIONAL_SECTIONS = ["bare", "store", "growth"];
+/** Options that restrict a run. A run without any of them is a full run. */
+const RESTRICTING_OPTIONS = ["only", "quick", "clients", "keys", "compare", "members", "tls"] as const;
 
 export function readFlags(args: readonly string[]): BenchFlags {
   const { values } = parseArgs({
@@ -56,8 +58,8 @@ export function readFlags(args: readonly string[]): BenchFlags {
     },
   });
   const named = values.only?.split(",");
-  const workloads = named?.filter((name) => !PARTS.includes(name));
-  const isWhole = NARROWING.every((name) => values[name] === undefined || values[name] === false);
+  const workloads = named?.filter((name) => !OPTIONAL_SECTIONS.includes(name));
+  const isFullRun = RESTRICTING_OPTIONS.every((name) => values[name] === undefined || values[name] === false);
   const number = (text: string | undefined): number | undefined =>
     text === undefined ? undefined : numberOf(text);
   const flags: BenchFlags = {
@@ -65,7 +67,7 @@ export function readFlags(args: readonly string[]): BenchFlags {
     only: workloads,
     hasTable: workloads === undefined || workloads.length > 0,
     hasBare: named?.includes("bare") ?? false,
-    hasStore: named?.includes("store") ?? isWhole,
+    hasStore: named?.includes("store") ?? isFullRun,
     hasGrowth: named?.includes("growth") ?? false,
     clients: values.clients?.split(",").map(numberOf),
     seconds: number(values.seconds) ?? (values.quick ? 1 : 3),
@@ -88,21 +90,24 @@ export function readFlags(args: readonly string[]): BenchFlags {
 
 function check({ revision, isWritten, isTls, members, hasStore, hasGrowth, engines }: BenchFlags): void {
   if (revision !== undefined) {
-    if (isWritten) throw new Error("--compare is for the eye: it has no part in docs/reports/benchmarks.md");
-    if (hasStore || hasGrowth) throw new Error("--compare measures workloads, neither store nor growth");
-    if (engines.length > 1) throw new Error("--compare takes one engine: --storage memory or rocksdb");
+    if (isWritten)
+      throw new Error("--compare cannot be combined with --write: the report does not compare revisions");
+    if (hasStore || hasGrowth)
+      throw new Error("--compare supports only workloads, not --only store or --only growth");
+    if (engines.length > 1)
+      throw new Error("--compare needs a single engine: use --storage memory or --storage rocksdb");
   }
-  if (isTls && members !== undefined && members > 1) throw new Error("--tls measures one member");
+  if (isTls && members !== undefined && members > 1) throw new Error("--tls supports only a single member");
 }
 
 function enginesOf(text: string): readonly Engine[] {
   if (text === "both") return ["memory", "rocksdb"];
   if (text === "memory" || text === "rocksdb") return [text];
-  throw new Error(`--storage is memory, rocksdb or both, not ${text}`);
+  throw new Error(`--storage must be memory, rocksdb or both, got ${text}`);
 }
 
 function numberOf(text: string): number {
   const value = Number(text);
-  if (!(value > 0)) throw new Error(`${text} is not a number above 0`);
+  if (!(value > 0)) throw new Error(`expected a positive number, got ${text}`);
   return value;
 }

@@ -1,30 +1,35 @@
+/**
+ * Builds and runs the load generator as a child process, and combines its result with the server's CPU time
+ * over the measured period.
+ */
+
 import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { findProgram, repositoryRoot, versionOf } from "../../support/harness/index.ts";
 import type { WorkloadName } from "./plan.ts";
-import type { Inside } from "./probe-client.ts";
-import type { Target } from "./target.ts";
+import type { RuntimeStats } from "./probe-client.ts";
+import type { Deployment } from "./target.ts";
 
-/** What one run of the load generator measured. */
+/** The result of one run of the load generator. */
 export interface Measurement {
   readonly perSecond: number;
   readonly p50Us: number;
   readonly p99Us: number;
   readonly maxUs: number;
   /**
-   * The longest call, from its own begin on. The other times of a paced load count from the moment when a call was due,
-   * and so tell how far the schedule fell behind too.
+   * Maximum latency from the actual send time. In a fixed-rate workload the other latencies count from the
+   * scheduled send time, so they include any delay in sending.
    */
   readonly callMaxUs: number;
-  /** CPU time of the server, or of all members, over the measured period, divided by the calls (or events) in it. */
+  /** Server CPU time per request (per event for `watch`), summed over all members. */
   readonly cpuUs: number;
-  /** The same of the load generator. */
+  /** CPU time of the load generator per request or event. */
   readonly generatorCpuUs: number;
   readonly count: number;
   readonly seconds: number;
   readonly errors: number;
-  readonly inside: Inside | undefined;
+  readonly runtimeStats: RuntimeStats | undefined;
 }
 
 interface LoadResult {
@@ -39,13 +44,13 @@ interface LoadResult {
   readonly firstError?: string;
 }
 
-/** What can be measured. */
-export type Measured = Pick<Target, "endpoint" | "ca" | "usage" | "begin" | "end">;
+/** The part of a deployment that the load generator needs. */
+export type MeasuredServer = Pick<Deployment, "endpoint" | "ca" | "usage" | "begin" | "end">;
 
-/** A server into which nobody looks while it is measured. */
-export function unwatched(
-  server: Pick<Measured, "endpoint" | "usage"> & { readonly ca?: Measured["ca"] },
-): Measured {
+/** Wraps a server so that it is measured without the in-process probe. */
+export function withoutProbe(
+  server: Pick<MeasuredServer, "endpoint" | "usage"> & { readonly ca?: MeasuredServer["ca"] },
+): MeasuredServer {
   const nothing = async (): Promise<undefined> => undefined;
   return {
     ...{ endpoint: server.endpoint, ca: server.ca },
@@ -54,23 +59,28 @@ export function unwatched(
 }
 
 export interface Load {
-  /** `page`: as many keys as `list`, with more behind them; `count`: of 10,000 keys. */
+  /**
+   * `page` reads as many keys as `list`, but as a limited read of a longer range. `count` counts 10,000 keys.
+   */
   readonly workload: WorkloadName | "page" | "count";
   readonly clients: number;
   readonly seconds: number;
   readonly keys: number;
-  /** Calls to begin a second; as fast as they are answered when absent. */
+  /**
+   * Requests to start per second (open loop). If absent, each client waits for a response before its next
+   * request.
+   */
   readonly rate?: number;
-  /** Between an answer and the next call of its client, where there is no rate. */
+  /** Pause between a response and the same client's next request. Ignored if `rate` is set. */
   readonly pauseMs?: number;
-  /** Of a key, behind "bench/". */
+  /** Number of digits that follow "bench/" in a key. */
   readonly keyDigits?: number;
 }
 
 const PRELOAD_CLIENTS = 8;
 
-/** The program that makes the load: the one in Go where there is a Go, else the one for Node. */
-export class Generator {
+/** The load generator: the Go program if Go is installed, otherwise the slower Node fallback. */
+export class LoadGenerator {
   readonly title: string;
   readonly #command: readonly string[];
 
@@ -79,18 +89,18 @@ export class Generator {
     this.#command = command;
   }
 
-  /** `folder` takes the built program. */
-  static prepare(folder: string): Generator {
+  /** Builds the Go load generator into `folder`, or selects the Node fallback. */
+  static prepare(folder: string): LoadGenerator {
     const go = findProgram("go");
     if (go !== undefined) {
       const binary = join(folder, "loadgen");
       const source = join(repositoryRoot, "test/bench/loadgen");
       const built = spawnSync(go, ["build", "-o", binary, "."], { cwd: source, encoding: "utf8" });
-      if (built.status === 0) return new Generator(`grpc-go, ${versionOf(go, "version")}`, [binary]);
-      throw new Error(`the load generator does not build:\n${built.stderr}`);
+      if (built.status === 0) return new LoadGenerator(`grpc-go, ${versionOf(go, "version")}`, [binary]);
+      throw new Error(`failed to build the load generator:\n${built.stderr}`);
     }
     const script = join(repositoryRoot, "test/bench/harness/node-loadgen.ts");
-    return new Generator(`grpc-js, Node ${process.version} (no go on the PATH)`, [
+    return new LoadGenerator(`grpc-js, Node ${process.version} (go is not on the PATH)`, [
       process.execPath,
       "--import",
       "tsx",
@@ -98,15 +108,15 @@ export class Generator {
     ]);
   }
 
-  async preload(server: Measured, keys: number, keyDigits?: number): Promise<void> {
+  async preload(server: MeasuredServer, keys: number, keyDigits?: number): Promise<void> {
     const clients = String(PRELOAD_CLIENTS);
     const load = ["--workload", "preload", "--keys", String(keys), "--clients", clients];
     await this.#run(server, [...load, ...flag("--key-digits", keyDigits)]);
   }
 
-  async measure(server: Measured, load: Load): Promise<Measurement> {
+  async measure(server: MeasuredServer, load: Load): Promise<Measurement> {
     const isWatch = load.workload === "watch";
-    const { result, cpuMs, inside } = await this.#run(server, [
+    const { result, cpuMs, runtimeStats } = await this.#run(server, [
       ...["--workload", load.workload === "put-paced" ? "put" : load.workload],
       ...["--clients", String(isWatch ? 1 : load.clients), "--watchers", String(isWatch ? load.clients : 1)],
       ...["--seconds", String(load.seconds), "--warmup", String(Math.min(1, load.seconds / 2))],
@@ -116,7 +126,8 @@ export class Generator {
       ...flag("--key-digits", load.keyDigits),
     ]);
     if (result === undefined) throw new Error("the load generator printed no result");
-    if (result.errors > 0) console.log(`  ${result.errors} errors, the first: ${result.firstError}`);
+    if (result.errors > 0)
+      console.log(`  ${result.errors} requests failed; first error: ${result.firstError}`);
     return {
       perSecond: result.count / result.seconds,
       p50Us: result.p50Us,
@@ -128,14 +139,14 @@ export class Generator {
       count: result.count,
       seconds: result.seconds,
       errors: result.errors,
-      inside,
+      runtimeStats,
     };
   }
 
   async #run(
-    server: Measured,
+    server: MeasuredServer,
     args: readonly string[],
-  ): Promise<{ result: LoadResult | undefined; cpuMs: number; inside: Inside | undefined }> {
+  ): Promise<{ result: LoadResult | undefined; cpuMs: number; runtimeStats: RuntimeStats | undefined }> {
     const [program, ...first] = this.#command;
     const where = ["--endpoint", server.endpoint, ...(server.ca === undefined ? [] : ["--ca", server.ca])];
     const child = spawn(program ?? "", [...first, ...where, ...args], {
@@ -147,7 +158,7 @@ export class Generator {
       child.once("close", resolve);
     });
     let [beginMs, endMs] = [0, 0];
-    let inside: Inside | undefined;
+    let runtimeStats: RuntimeStats | undefined;
     let result: LoadResult | undefined;
     for await (const line of createInterface({ input: child.stdout })) {
       if (line === "begin") {
@@ -155,12 +166,12 @@ export class Generator {
         await server.begin();
       } else if (line === "end") {
         endMs = server.usage().cpuMs;
-        inside = await server.end();
+        runtimeStats = await server.end();
       } else if (line.startsWith("{")) result = JSON.parse(line) as LoadResult;
     }
     const code = await exit;
-    if (code !== 0) throw new Error(`the load generator ended with ${code} (${args.join(" ")})`);
-    return { result, cpuMs: endMs - beginMs, inside };
+    if (code !== 0) throw new Error(`the load generator exited with code ${code} (${args.join(" ")})`);
+    return { result, cpuMs: endMs - beginMs, runtimeStats };
   }
 }
 

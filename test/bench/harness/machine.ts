@@ -1,14 +1,18 @@
-/** How fast the machine is at the moment: on shared hosts it changes, and every figure of a bench with it. */
+/**
+ * Measures the machine's current speed and CPU steal time. On a shared host both vary, and benchmark results
+ * vary with them.
+ */
+
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 
 const HASHED_BYTES = 100 * 1_048_576;
 const TICK_MS = 10;
-/** Of the line "cpu" in /proc/stat. */
-const STOLEN_FIELD = 8;
+/** Position of the steal time in the "cpu" line of /proc/stat. */
+const STEAL_FIELD = 8;
 
-/** How long SHA-256 over 100 MiB takes on one core. */
+/** Returns the time that one core takes to compute the SHA-256 of 100 MiB. */
 export function hashMs(): number {
   const bytes = Buffer.alloc(HASHED_BYTES);
   const startMs = performance.now();
@@ -17,13 +21,12 @@ export function hashMs(): number {
 }
 
 /**
- * Time that the host has kept from this machine's cores since it started, divided by their number; undefined where the
- * system does not tell.
+ * Returns the CPU steal time since boot, averaged over the cores, or undefined if /proc/stat cannot be read.
  */
-export function stolenMs(): number | undefined {
+export function cpuStealMs(): number | undefined {
   try {
     const [line = ""] = readFileSync("/proc/stat", "utf8").split("\n");
-    return (Number(line.split(/\s+/)[STOLEN_FIELD]) * TICK_MS) / availableParallelism();
+    return (Number(line.split(/\s+/)[STEAL_FIELD]) * TICK_MS) / availableParallelism();
   } catch {
     return undefined;
   }

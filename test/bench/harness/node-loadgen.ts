@@ -1,6 +1,7 @@
 /**
- * The load generator for machines without Go: the flags and the output of test/bench/loadgen, by grpc-js in two worker
- * processes. It costs more CPU a call than the one in Go, so compare its figures only with its own.
+ * Fallback load generator for machines without Go. It has the same flags and output as test/bench/loadgen,
+ * and uses grpc-js in two worker processes. It needs more CPU per request, so its results are not comparable
+ * with those of the Go generator.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,7 +22,7 @@ const { values: flags } = parseArgs({
     warmup: { type: "string", default: "1" },
     keys: { type: "string", default: "10000" },
     "value-size": { type: "string", default: "256" },
-    // For the one in Go alone.
+    // Only the Go generator supports the next four flags.
     rate: { type: "string" },
     pause: { type: "string" },
     "key-digits": { type: "string" },
@@ -30,15 +31,15 @@ const { values: flags } = parseArgs({
   },
 });
 
-/** What a worker process reports. */
-interface Part extends LoadPart {
-  /** Its own CPU time in the measured period. */
+/** The result of one worker process. */
+interface WorkerResult extends LoadPart {
+  /** The worker's CPU time during the measured period. */
   readonly cpuMs: number;
 }
 
 const share = (count: number, part: number): number => Math.floor((count + WORKERS - 1 - part) / WORKERS);
 
-async function work(part: number): Promise<void> {
+async function runWorker(part: number): Promise<void> {
   const settings = {
     endpoint: flags.endpoint,
     keys: Number(flags.keys),
@@ -57,17 +58,15 @@ async function work(part: number): Promise<void> {
       loop.begin();
     } else if (message === "end") {
       const { user, system } = process.cpuUsage(began);
-      const result: Part = { ...(await loop.end()), cpuMs: (user + system) / 1_000 };
+      const result: WorkerResult = { ...(await loop.end()), cpuMs: (user + system) / 1_000 };
       process.send?.(result, () => process.disconnect());
     }
   });
 }
 
-async function lead(): Promise<void> {
+async function runCoordinator(): Promise<void> {
   if ([flags.rate, flags.pause, flags["key-digits"], flags.ca].some((value) => value !== undefined)) {
-    throw new Error(
-      "paced calls, pauses, other keys and TLS need the load generator in Go: put a go on the PATH",
-    );
+    throw new Error("--rate, --pause, --key-digits and TLS need the Go load generator: add go to the PATH");
   }
   if (flags.workload === "preload") {
     const client = new RawClient(flags.endpoint.split(",")[0] ?? "");
@@ -79,17 +78,17 @@ async function lead(): Promise<void> {
   const children = Array.from({ length: WORKERS }, (_, part) =>
     fork(self, [...process.argv.slice(2), "--part", String(part)], { execArgv: process.execArgv }),
   );
-  await Promise.all(children.map(answer));
+  await Promise.all(children.map(nextMessage));
   await sleep(Number(flags.warmup) * 1_000);
   console.log("begin");
   const began = performance.now();
   for (const child of children) child.send("begin");
   await sleep(Number(flags.seconds) * 1_000);
-  const results = children.map(answer);
+  const results = children.map(nextMessage);
   for (const child of children) child.send("end");
   const seconds = (performance.now() - began) / 1_000;
   console.log("end");
-  const parts = (await Promise.all(results)) as Part[];
+  const parts = (await Promise.all(results)) as WorkerResult[];
   const latencies = parts.flatMap((part) => part.latenciesUs).sort((a, b) => a - b);
   const at = (fraction: number): number => latencies[Math.floor(fraction * (latencies.length - 1))] ?? 0;
   const firstError = parts.find((part) => part.firstError !== undefined)?.firstError;
@@ -109,13 +108,13 @@ async function lead(): Promise<void> {
   );
 }
 
-/** The next message of a worker; rejects when it ends instead. */
-function answer(child: ChildProcess): Promise<unknown> {
+/** Resolves with a worker's next message. Rejects if the worker exits first. */
+function nextMessage(child: ChildProcess): Promise<unknown> {
   return new Promise((resolve, reject) => {
     child.once("message", resolve);
-    child.once("exit", (code) => reject(new Error(`a load worker ended with ${code}`)));
+    child.once("exit", (code) => reject(new Error(`a load generator worker exited with code ${code}`)));
   });
 }
 
-if (flags.part === undefined) await lead();
-else await work(Number(flags.part));
+if (flags.part === undefined) await runCoordinator();
+else await runWorker(Number(flags.part));

@@ -1,3 +1,5 @@
+/** The workloads of the Node fallback load generator (node-loadgen.ts). */
+
 import { decodeWatchAnswer, Message, putMessage, RawClient } from "../../support/harness/index.ts";
 import { fieldsOf } from "../../support/harness/wire.ts";
 
@@ -6,24 +8,24 @@ const PRELOAD_BATCH = 100;
 const LIST_SIZE = 1_000;
 const LEASE_TTL_SECONDS = 3_600;
 const WATCHED_KEY = "bench-watched";
-/** Puts that may be on their way to the watchers at once. */
+/** Maximum number of puts whose events have not reached all watchers yet. */
 const AHEAD_MAX = 8;
 
-/** A load that runs; its calls count between begin() and end(). */
+/** A running workload. Only requests that complete between `begin()` and `end()` are counted. */
 export interface Loop {
   begin(): void;
   end(): Promise<LoadPart>;
 }
 
 interface Settings {
-  /** host:port, several separated by commas. */
+  /** Comma-separated list of host:port. */
   readonly endpoint: string;
   readonly keys: number;
   readonly value: string;
   readonly part: number;
 }
 
-/** What a load has measured when it ends. */
+/** The measurements of one worker process. */
 export interface LoadPart {
   readonly latenciesUs: readonly number[];
   readonly errors: number;
@@ -41,18 +43,21 @@ export async function preload(client: RawClient, keys: number, value: string): P
 
 type Call = (client: RawClient, pick: number) => Promise<unknown>;
 
-/** A lease and a stream of one client's own; a call is one message and its answer. */
+/**
+ * Grants a lease and opens a keep-alive stream for one client. The returned call performs one round trip on
+ * the stream.
+ */
 async function keepAliveOf(client: RawClient): Promise<Call> {
   const grant = new Message().integer(1, LEASE_TTL_SECONDS);
-  const answer = await client.call("/etcdserverpb.Lease/LeaseGrant", grant);
+  const response = await client.call("/etcdserverpb.Lease/LeaseGrant", grant);
   let id = 0;
-  for (const { field, integer } of fieldsOf(answer)) if (field === 2) id = integer;
+  for (const { field, integer } of fieldsOf(response)) if (field === 2) id = integer;
   const stream = client.stream("/etcdserverpb.Lease/LeaseKeepAlive");
-  const answers = stream[Symbol.asyncIterator]();
+  const responses = stream[Symbol.asyncIterator]();
   const message = new Message().integer(1, id).encode();
   return async () => {
     stream.write(message);
-    await answers.next();
+    await responses.next();
   };
 }
 
@@ -78,13 +83,14 @@ function callOf(workload: string, { keys, value }: Settings): Call {
       return (client) =>
         client.call("/etcdserverpb.Lease/LeaseGrant", new Message().integer(1, LEASE_TTL_SECONDS));
     default:
-      throw new Error(`there is no workload ${workload}`);
+      throw new Error(`unknown workload ${workload}`);
   }
 }
 
-/** if version(key) > 0 then put and read back. */
+/** Builds the transaction "if version(key) > 0, put the key and read it back". */
 function compareAndPut(key: string, value: string): Message {
-  // result GREATER = 1, target VERSION = 0; the version compared with is 0 and so is left out.
+  // The result is GREATER (1). The target (VERSION) and the version to compare with are both 0, so they are
+  // omitted.
   const compare = new Message().integer(1, 1).bytes(3, key);
   return new Message()
     .nested(1, compare)
@@ -92,7 +98,10 @@ function compareAndPut(key: string, value: string): Message {
     .nested(2, new Message().nested(1, new Message().bytes(1, key)));
 }
 
-/** To the endpoints in turn; to each of them when there are callers enough. */
+/**
+ * Opens connections to the endpoints round-robin. Every endpoint gets a connection if there are enough
+ * callers.
+ */
 function connectionsTo(endpoint: string, callers: number): RawClient[] {
   const endpoints = endpoint.split(",");
   const count = Math.max(Math.ceil(callers / CLIENTS_PER_CONNECTION), Math.min(callers, endpoints.length));
@@ -138,7 +147,10 @@ export function runWorkers(settings: Settings & { workload: string; clients: num
   };
 }
 
-/** Watch streams of one key; the first worker process also writes it, as fast as its own watchers follow. */
+/**
+ * Opens watch streams on one key. The first worker process also writes the key, as fast as its own watchers
+ * receive the events.
+ */
 export async function runWatchers(settings: Settings & { watchers: number }): Promise<Loop> {
   const connections = connectionsTo(settings.endpoint, settings.watchers);
   const latenciesUs: number[] = [];

@@ -1,4 +1,6 @@
-/** What is measured, in the order it is run. */
+/** Turns the command-line options into the list of points (workload, clients, members) to measure. */
+
+/** All workloads, in the order in which they run. */
 export const workloadNames = [
   "put",
   "put-paced",
@@ -12,7 +14,7 @@ export const workloadNames = [
 ] as const;
 export type WorkloadName = (typeof workloadNames)[number];
 
-/** One point of the table: a workload by so many clients (watchers, for `watch`) at once. */
+/** One row of the results table. For `watch`, `clients` is the number of watchers. */
 export interface Point {
   readonly workload: WorkloadName;
   readonly clients: number;
@@ -21,7 +23,7 @@ export interface Point {
 
 const titles: Readonly<Record<WorkloadName, string>> = {
   put: "put",
-  "put-paced": "put, at half of the other's top rate",
+  "put-paced": "put, fixed rate",
   txn: "txn (compare, put, get)",
   range: "get, linearizable",
   "range-serializable": "get, serializable",
@@ -42,7 +44,7 @@ export interface PlanOptions {
   readonly isQuick: boolean;
 }
 
-/** How many clients (watchers) each workload is driven by when nobody says. */
+/** Default client counts of each workload (watcher counts for `watch`). */
 const clientCounts: Readonly<Record<WorkloadName, readonly number[]>> = {
   put: [1, 10, 100, 1_000],
   "put-paced": [1_000],
@@ -58,11 +60,18 @@ const quickCounts: Partial<typeof clientCounts> = { put: [1, 100] };
 const CLUSTER_MEMBERS = 3;
 const clusterCounts = [100, 1_000];
 
-/** Throws on a name that is no workload. Without `members` one member, and puts on three as well. */
+/**
+ * Returns the points to measure. If `members` is not set, all workloads run on one member, and a run that is
+ * not `--quick` also measures puts on three members.
+ *
+ * @throws Error if `only` names an unknown workload.
+ */
 export function planOf({ only, clients, members, isQuick }: PlanOptions): Point[] {
   const unknown = only?.filter((name) => !workloadNames.some((known) => known === name)) ?? [];
   if (unknown.length > 0) {
-    throw new Error(`--only knows ${workloadNames.join(", ")}, store and growth; not ${unknown.join(", ")}`);
+    throw new Error(
+      `--only accepts ${workloadNames.join(", ")}, store and growth; got ${unknown.join(", ")}`,
+    );
   }
   const countsOf = (workload: WorkloadName): readonly number[] =>
     clients ?? (isQuick ? (quickCounts[workload] ?? [100]) : clientCounts[workload]);
@@ -78,7 +87,7 @@ export function planOf({ only, clients, members, isQuick }: PlanOptions): Point[
   return [...points, ...cluster];
 }
 
-/** Points of one workload on as many members belong together. */
+/** Groups the points by workload and cluster size. The points of a group run on the same servers. */
 export function groupsOf(points: readonly Point[]): Point[][] {
   const groups = new Map<string, Point[]>();
   for (const point of points) {

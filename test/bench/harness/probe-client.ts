@@ -1,3 +1,7 @@
+/**
+ * The benchmark's side of the probe (probe.js), which collects runtime statistics inside a server process.
+ */
+
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
@@ -5,26 +9,26 @@ import { createInterface } from "node:readline";
 import { pathToFileURL } from "node:url";
 import { repositoryRoot } from "../../support/harness/index.ts";
 
-/** What test/bench/harness/probe.js saw in a server over the measured period. */
-export interface Inside {
-  /** How late the event loop ran. */
+/** Statistics that the probe collected during the measured period. */
+export interface RuntimeStats {
+  /** Event-loop lag at p99.9. */
   readonly lagP999Ms: number;
   readonly lagMaxMs: number;
-  /** All pauses of the garbage collector together, and the longest. */
+  /** Total duration of garbage collection pauses. */
   readonly gcMs: number;
   readonly gcMaxMs: number;
-  /** The files of the CPU profiles, one for each process, when there were to be any. */
+  /** Paths of the CPU profiles, one per process, if profiling was requested. */
   readonly profiles?: readonly string[];
 }
 
-/** Flags of Node that put the probe into a server. */
+/** Returns the Node flags that load the probe into a server. */
 export function probeFlags(folder: string): string[] {
   const script = pathToFileURL(join(repositoryRoot, "test/bench/harness/probe.js"));
   script.searchParams.set("folder", folder);
   return ["--import", script.href];
 }
 
-/** The line to the probe in one server process. */
+/** A connection to the probe in one server process. */
 export class Probe {
   readonly #socket: Socket;
   readonly #lines: AsyncIterator<string>;
@@ -37,34 +41,39 @@ export class Probe {
   static async connect(folder: string, pid: number): Promise<Probe> {
     const socket = connect(join(folder, `${pid}.sock`));
     await once(socket, "connect");
-    // The server is killed under it.
+    // The server may be killed while this socket is open.
     socket.on("error", () => {});
     return new Probe(socket);
   }
 
   async begin(isProfiled: boolean): Promise<void> {
-    await this.#ask(isProfiled ? "begin profile" : "begin");
+    await this.#request(isProfiled ? "begin profile" : "begin");
   }
 
-  async end(): Promise<Inside> {
-    const { profile, ...seen } = (await this.#ask("end")) as Inside & { readonly profile?: string };
-    return profile === undefined ? seen : { ...seen, profiles: [profile] };
+  async end(): Promise<RuntimeStats> {
+    const { profile, ...stats } = (await this.#request("end")) as RuntimeStats & {
+      readonly profile?: string;
+    };
+    return profile === undefined ? stats : { ...stats, profiles: [profile] };
   }
 
   close(): void {
     this.#socket.destroy();
   }
 
-  async #ask(line: string): Promise<unknown> {
+  async #request(line: string): Promise<unknown> {
     this.#socket.write(`${line}\n`);
     const { value, done } = await this.#lines.next();
-    if (done === true) throw new Error("the server has gone");
+    if (done === true) throw new Error("the server closed the probe connection");
     return JSON.parse(value);
   }
 }
 
-/** Of several members: the worst lag and pause, the sum of the pauses, all profiles. */
-export function together(parts: readonly Inside[]): Inside | undefined {
+/**
+ * Merges the statistics of several members: the maximum lag and pause, the total pause time, and all
+ * profiles.
+ */
+export function mergeStats(parts: readonly RuntimeStats[]): RuntimeStats | undefined {
   const [first] = parts;
   if (first === undefined) return undefined;
   const profiles = parts.flatMap((part) => part.profiles ?? []);

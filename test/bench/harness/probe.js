@@ -1,6 +1,10 @@
-// Looks from inside at a server that is measured: node --import file:///.../probe.js?folder=DIR. /metrics has the lag of
-// the last half minute or more and no longest pause; a bench wants both of the measured period alone, a profile too.
-// It listens on DIR/PID.sock; a line in ("begin", "begin profile", "end"), a line of JSON out.
+// Collects event-loop lag, garbage collection pauses and optionally a CPU profile inside a server under test.
+// Load it with `node --import file:///.../probe.js?folder=DIR`. /metrics is not enough for a benchmark: its
+// lag covers the last 30 seconds or more instead of the measured period, and it does not report the longest
+// pause.
+//
+// The probe listens on DIR/PID.sock. It responds to each command line ("begin", "begin profile", "end") with
+// a line of JSON.
 import { writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { createServer } from "node:net";
@@ -8,7 +12,10 @@ import { join } from "node:path";
 import { monitorEventLoopDelay, PerformanceObserver } from "node:perf_hooks";
 import { createInterface } from "node:readline";
 
-/** A run of a few seconds is to have samples enough for a thousandth; each costs the server a wake-up. */
+/**
+ * Lag sampling interval. A run of a few seconds needs enough samples for a p99.9, but each sample wakes the
+ * server.
+ */
 const RESOLUTION_MS = 2;
 const SAMPLE_US = 200;
 
@@ -55,7 +62,10 @@ async function end() {
   return { ...answer, profile: file };
 }
 
-/** Node records the distance between two ticks of its timer; what exceeds the asked one is lag. */
+/**
+ * Converts the interval between two timer ticks, which is what Node records, to the lag beyond the requested
+ * interval.
+ */
 function lateMs(distanceNs) {
   const ms = distanceNs / 1e6 - RESOLUTION_MS;
   return Number.isFinite(ms) && ms > 0 ? ms : 0;

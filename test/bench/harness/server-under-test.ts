@@ -1,22 +1,24 @@
+/** Describes the servers that a benchmark can measure and builds their command lines. */
+
 import { join } from "node:path";
 import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 
-/** The engines that a member of MetaStore can have. */
+/** MetaStore's storage engines. */
 export type Engine = "memory" | "rocksdb";
 
-/** A server that is measured: which program, with which flags, over how many keys. */
+/** The program, flags and data size of a server to measure. */
 export interface Contender {
   readonly title: string;
-  /** "transport": our gRPC transport with canned answers. */
+  /** "transport" is one of MetaStore's gRPC transports serving canned responses. */
   readonly kind: "metastore" | "etcd" | "transport";
-  /** Another etcd than the one on the PATH, or another bin/run.js than ours. */
+  /** Path of the program. Defaults to the etcd on the PATH or to this repository's bin/run.js. */
   readonly program?: string;
   readonly flags: readonly string[];
-  /** How many keys it holds and calls choose from; as many as the bench says when absent. */
+  /** Number of keys to preload and access. Defaults to the benchmark's `--keys`. */
   readonly keys?: number;
 }
 
-/** The quota is not what is measured, and long put runs write much. */
+/** Raises the storage quota, which long put runs would otherwise reach. */
 const QUOTA_FLAGS = ["--quota-backend-bytes", String(64 * 1024 ** 3)] as const;
 
 export interface MetaStoreOptions {
@@ -41,22 +43,29 @@ export function etcd(program: string): Contender {
   return { title: "etcd", kind: "etcd", program, flags: [...QUOTA_FLAGS, "--log-level", "error"] };
 }
 
-/** Only a transport, with canned answers. */
+/** A gRPC transport that serves canned responses, with no store behind it. */
 export const bareGrpcJs: Contender = { title: "bare grpc-js", kind: "transport", flags: ["grpc-js"] };
-export const bareWire: Contender = { title: "the bare wire", kind: "transport", flags: ["wire"] };
+export const bareBuiltIn: Contender = {
+  title: "bare built-in gRPC server",
+  kind: "transport",
+  flags: ["wire"],
+};
 
-/** The etcd to compare with: the one on the PATH, another program, or none. */
+/**
+ * Resolves `--against` to the reference etcd: the one on the PATH ("etcd"), none ("none"), or the given
+ * program.
+ */
 export function findEtcd(against: string): string | undefined {
   if (against === "none") return undefined;
   return against === "etcd" ? findProgram("etcd") : against;
 }
 
-/** Where a server is to be. */
-export interface Place {
+/** The directory, ports and Node flags of one server process. */
+export interface LaunchOptions {
   readonly folder: string;
   readonly clientPort: number;
   readonly peerPort: number;
-  /** Listens with TLS there as well. */
+  /** Additional client port that uses TLS. */
   readonly tlsPort: number | undefined;
   readonly nodeFlags: readonly string[];
 }
@@ -64,28 +73,28 @@ export interface Place {
 const tlsFile = (name: string): string => join(repositoryRoot, "test/support/fixtures/tls", name);
 export const certificateFile = tlsFile("localhost.cert.pem");
 
-/** The command line of one server, alone. */
-export function commandLine(contender: Contender, place: Place): string[] {
+/** Returns the command line of a single-member server. */
+export function commandLine(contender: Contender, launch: LaunchOptions): string[] {
   if (contender.kind === "transport") {
     const script = join(repositoryRoot, "test/bench/micro/bare-server.ts");
-    const port = String(place.clientPort);
+    const port = String(launch.clientPort);
     const loader = ["--import", import.meta.resolve("tsx")];
-    return [process.execPath, ...place.nodeFlags, ...loader, script, port, ...contender.flags];
+    return [process.execPath, ...launch.nodeFlags, ...loader, script, port, ...contender.flags];
   }
-  const url = `http://127.0.0.1:${place.clientPort}`;
-  const urls = place.tlsPort === undefined ? url : `${url},https://127.0.0.1:${place.tlsPort}`;
-  const peerUrl = `http://127.0.0.1:${place.peerPort}`;
+  const url = `http://127.0.0.1:${launch.clientPort}`;
+  const urls = launch.tlsPort === undefined ? url : `${url},https://127.0.0.1:${launch.tlsPort}`;
+  const peerUrl = `http://127.0.0.1:${launch.peerPort}`;
   const flags = [
-    ...["--data-dir", join(place.folder, "data")],
+    ...["--data-dir", join(launch.folder, "data")],
     ...["--listen-client-urls", urls, "--advertise-client-urls", urls],
     ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl],
     ...["--initial-cluster", `default=${peerUrl}`],
-    ...(place.tlsPort === undefined
+    ...(launch.tlsPort === undefined
       ? []
       : ["--cert-file", certificateFile, "--key-file", tlsFile("localhost.key.pem")]),
     ...contender.flags,
   ];
   if (contender.kind === "etcd") return [contender.program ?? "etcd", ...flags];
   const program = contender.program ?? join(repositoryRoot, "bin", "run.js");
-  return [process.execPath, ...place.nodeFlags, program, "serve", ...flags];
+  return [process.execPath, ...launch.nodeFlags, program, "serve", ...flags];
 }

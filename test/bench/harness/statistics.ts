@@ -1,4 +1,6 @@
-/** The middle one, and how far the repetitions lie apart. */
+/** Medians, quantiles and ratios of repeated measurements. */
+
+/** The median and the range of a set of measurements. */
 export interface Spread {
   readonly median: number;
   readonly min: number;
@@ -16,14 +18,17 @@ export function spreadOf(values: readonly number[]): Spread {
   };
 }
 
-/** The value that has `share` of the others, sorted from the least up, before it. */
-export function quantile(sorted: readonly number[], share: number): number {
-  return sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? Number.NaN;
+/** Returns the `fraction` quantile (0 to 1) of values sorted in ascending order. */
+export function quantile(sorted: readonly number[], fraction: number): number {
+  return sorted[Math.min(sorted.length - 1, Math.floor(fraction * sorted.length))] ?? Number.NaN;
 }
 
 export const medianOf = (values: readonly number[]): number => spreadOf(values).median;
 
-/** Each repetition's ratio is that of the two runs that lay beside each other: what slowed both cancels out. */
+/**
+ * Returns the spread of the per-repetition ratios. Each ratio compares two adjacent runs, so noise that
+ * slowed both cancels out.
+ */
 export function ratioOf<T>(runs: readonly T[], baseRuns: readonly T[], pick: (run: T) => number): Spread {
   return spreadOf(runs.map((run, index) => pick(run) / baseline(baseRuns[index], pick)));
 }
@@ -32,7 +37,9 @@ function baseline<T>(run: T | undefined, pick: (run: T) => number): number {
   return run === undefined ? Number.NaN : pick(run);
 }
 
-/** Where a ratio lies: above 1 in every repetition, below in every one, or neither. */
+/**
+ * Returns whether a ratio was above 1 in every repetition, below 1 in every repetition, or neither ("same").
+ */
 export function sideOf({ min, max }: Spread): "above" | "below" | "same" {
   if (min > 1) return "above";
   return max < 1 ? "below" : "same";

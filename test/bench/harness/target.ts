@@ -1,45 +1,47 @@
+/** Starts a server under test as a single process or as a cluster, and gives both the same interface. */
+
 import { mkdirSync } from "node:fs";
 import { Cluster } from "../../e2e/cluster/harness/index.ts";
 import { freePorts, ServerProcess } from "../../support/harness/index.ts";
-import { type Inside, Probe, probeFlags, together } from "./probe-client.ts";
+import { mergeStats, Probe, probeFlags, type RuntimeStats } from "./probe-client.ts";
 import { type Contender, certificateFile, commandLine } from "./server-under-test.ts";
 
-/** What the load generator is pointed at: one server, or a cluster of them. */
-export interface Target {
-  /** host:port, several separated by commas: connections go to them in turn. */
+/** A running server or cluster that the load generator sends requests to. */
+export interface Deployment {
+  /** Comma-separated list of host:port. Connections are distributed round-robin. */
   readonly endpoint: string;
-  /** The certificate that it has, when it is to be spoken to with TLS. */
+  /** Path of the certificate to trust, if clients must use TLS. */
   readonly ca: string | undefined;
-  /** CPU time of all its processes together. */
+  /** Returns the total CPU time of all server processes. */
   usage(): { readonly cpuMs: number };
-  /** Called before each measurement. */
+  /** Prepares for a measurement. A cluster waits until it has a leader. */
   settle(): Promise<void>;
-  /** The measured period begins, and ends; what was seen inside the server meanwhile, where one can look. */
+  /** Starts the measured period. `end()` stops it and returns the probes' statistics (undefined for etcd). */
   begin(): Promise<void>;
-  end(): Promise<Inside | undefined>;
-  /** The text of /metrics, of the leader when there are several. */
+  end(): Promise<RuntimeStats | undefined>;
+  /** Returns the text of /metrics. In a cluster, reads it from the leader. */
   metrics(): Promise<string>;
   kill(): Promise<void>;
 }
 
-export interface TargetOptions {
+export interface DeploymentOptions {
   readonly folder: string;
   readonly members: number;
-  /** "all": connections to every member in turn, the leader first. */
+  /** With "all", connections are distributed round-robin over all members, starting with the leader. */
   readonly to: "all" | "leader";
   readonly isTls: boolean;
   readonly isProfiled?: boolean;
 }
 
-export function startTarget(contender: Contender, options: TargetOptions): Promise<Target> {
+export function startDeployment(contender: Contender, options: DeploymentOptions): Promise<Deployment> {
   mkdirSync(options.folder, { recursive: true });
   return options.members > 1
-    ? ClusterTarget.start(contender, options)
-    : SingleTarget.start(contender, options);
+    ? ClusterDeployment.start(contender, options)
+    : SingleDeployment.start(contender, options);
 }
 
-/** What both kinds do with the probes of their processes; etcd has none. */
-abstract class ProbedTarget {
+/** Manages the probes of a deployment's processes. etcd processes have no probe. */
+abstract class ProbedDeployment {
   readonly #probes: readonly Probe[];
   readonly #isProfiled: boolean;
 
@@ -52,13 +54,13 @@ abstract class ProbedTarget {
     await Promise.all(this.#probes.map((probe) => probe.begin(this.#isProfiled)));
   }
 
-  async end(): Promise<Inside | undefined> {
+  async end(): Promise<RuntimeStats | undefined> {
     const parts = await Promise.all(this.#probes.map((probe) => probe.end()));
-    return together([...parts.slice(this.leading), ...parts.slice(0, this.leading)]);
+    return mergeStats([...parts.slice(this.leaderIndex), ...parts.slice(0, this.leaderIndex)]);
   }
 
-  /** Which of the processes is named first. */
-  protected get leading(): number {
+  /** Index of the leader's process, whose CPU profile is listed first. */
+  protected get leaderIndex(): number {
     return 0;
   }
 
@@ -79,7 +81,7 @@ async function probesOf(
   return Promise.all(servers.map((server) => Probe.connect(folder, server.pid)));
 }
 
-class SingleTarget extends ProbedTarget implements Target {
+class SingleDeployment extends ProbedDeployment implements Deployment {
   readonly endpoint: string;
   readonly ca: string | undefined;
   readonly #server: ServerProcess;
@@ -96,7 +98,7 @@ class SingleTarget extends ProbedTarget implements Target {
     this.ca = tlsPort === undefined ? undefined : certificateFile;
   }
 
-  static async start(contender: Contender, options: TargetOptions): Promise<SingleTarget> {
+  static async start(contender: Contender, options: DeploymentOptions): Promise<SingleDeployment> {
     const { folder, isTls, isProfiled = false } = options;
     const [peerPort, other] = (await freePorts(2)) as [number, number];
     const tlsPort = isTls ? other : undefined;
@@ -109,7 +111,7 @@ class SingleTarget extends ProbedTarget implements Target {
           nodeFlags: nodeFlagsOf(contender, folder),
         }),
     });
-    return new SingleTarget(server, tlsPort, await probesOf(contender, folder, [server]), isProfiled);
+    return new SingleDeployment(server, tlsPort, await probesOf(contender, folder, [server]), isProfiled);
   }
 
   usage(): { readonly cpuMs: number } {
@@ -130,24 +132,24 @@ class SingleTarget extends ProbedTarget implements Target {
   }
 }
 
-/** Members that reach each other directly, without the proxies of the fault tests. */
-class ClusterTarget extends ProbedTarget implements Target {
+/** A cluster whose members connect directly, without the fault-injection proxies that tests use. */
+class ClusterDeployment extends ProbedDeployment implements Deployment {
   readonly ca = undefined;
   readonly #cluster: Cluster;
   readonly #to: "all" | "leader";
   #leader: Cluster["members"][number] | undefined;
   #endpoints: readonly string[] = [];
 
-  private constructor(cluster: Cluster, probes: readonly Probe[], options: TargetOptions) {
+  private constructor(cluster: Cluster, probes: readonly Probe[], options: DeploymentOptions) {
     super(probes, options.isProfiled ?? false);
     this.#cluster = cluster;
     this.#to = options.to;
   }
 
-  static async start(contender: Contender, options: TargetOptions): Promise<ClusterTarget> {
+  static async start(contender: Contender, options: DeploymentOptions): Promise<ClusterDeployment> {
     const { kind, program, flags } = contender;
-    if (kind === "transport") throw new Error("the bare transport has no members");
-    if (options.isTls) throw new Error("--tls measures one member");
+    if (kind === "transport") throw new Error("a bare transport cannot run as a cluster");
+    if (options.isTls) throw new Error("--tls supports only a single member");
     const { folder } = options;
     const cluster = await Cluster.start({
       ...{ kind, folder, flags },
@@ -157,9 +159,9 @@ class ClusterTarget extends ProbedTarget implements Target {
       nodeFlags: nodeFlagsOf(contender, folder),
     });
     const servers = cluster.members.map(({ process }) => process);
-    const target = new ClusterTarget(cluster, await probesOf(contender, folder, servers), options);
-    await target.settle();
-    return target;
+    const deployment = new ClusterDeployment(cluster, await probesOf(contender, folder, servers), options);
+    await deployment.settle();
+    return deployment;
   }
 
   get endpoint(): string {
@@ -170,7 +172,7 @@ class ClusterTarget extends ProbedTarget implements Target {
     return { cpuMs: this.#cluster.members.reduce((sum, { process }) => sum + process.usage().cpuMs, 0) };
   }
 
-  /** The leader may be another one since the last measurement. */
+  /** Finds the current leader, which may have changed since the last measurement. */
   async settle(): Promise<void> {
     const leader = await this.#cluster.waitForLeader();
     const others = this.#cluster.members.filter((member) => member !== leader);
@@ -180,10 +182,10 @@ class ClusterTarget extends ProbedTarget implements Target {
   }
 
   metrics(): Promise<string> {
-    return this.#leader?.process.metrics() ?? Promise.reject(new Error("there is no leader"));
+    return this.#leader?.process.metrics() ?? Promise.reject(new Error("the cluster has no leader"));
   }
 
-  protected override get leading(): number {
+  protected override get leaderIndex(): number {
     return this.#leader === undefined ? 0 : this.#cluster.members.indexOf(this.#leader);
   }
 

@@ -1,14 +1,14 @@
 /**
- * What the services cost over the transport that carries them: server CPU per request at 100 clients for
- *   stock    a canned answer by @grpc/grpc-js as its users write it (raw buffers),
- *   bare     a canned answer through our grpc-js transport,
- *   put      KV.Put through guard, codec and the real store of a fake member (no log, no disk),
+ * Measures how much CPU the services add to the gRPC transport. Prints server CPU per request, with 100 clients, for:
+ *   stock    a canned response from plain @grpc/grpc-js (raw buffers),
+ *   bare     a canned response through MetaStore's grpc-js transport,
+ *   put      KV.Put through request checks, codec and the real store of a fake member (no log, no disk),
  *   range    KV.Range of one key, likewise.
  *
  *   node --import tsx test/bench/micro/api-bench.ts [--rounds 25]
  *
- * All four are served by one child process and take turns of 200 ms, so that whatever else the machine does falls
- * on all alike; the median turn of each is shown.
+ * One child process serves all four modes. They alternate in slices of 200 ms, so that background load affects
+ * them equally. The median slice of each mode is printed.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -26,7 +26,7 @@ import { putRequest, rangeRequest } from "../../unit/server/api/requests.ts";
 
 const CLIENTS = 100;
 const SESSIONS = 10;
-const TURN_MS = 200;
+const SLICE_MS = 200;
 const WARM_UP_MS = 1_000;
 const putPath = "/etcdserverpb.KV/Put";
 const rangePath = "/etcdserverpb.KV/Range";
@@ -91,7 +91,7 @@ function listenStock(): Promise<number> {
     responseSerialize: same,
     responseDeserialize: same,
   };
-  const handler = (_call: unknown, answer: (error: null, message: Buffer) => void) => answer(null, canned);
+  const handler = (_call: unknown, respond: (error: null, message: Buffer) => void) => respond(null, canned);
   server.addService({ Put: method }, { Put: handler });
   return new Promise((resolve, reject) => {
     server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (error, port) => {
@@ -101,8 +101,8 @@ function listenStock(): Promise<number> {
   });
 }
 
-/** Server CPU in microseconds per request of one turn. */
-async function takeTurn(child: ChildProcess, mode: Mode, sessions: ClientHttp2Session[], ms: number) {
+/** Runs one mode for `ms` and returns the server's CPU time per request, in microseconds. */
+async function measureSlice(child: ChildProcess, mode: Mode, sessions: ClientHttp2Session[], ms: number) {
   const body = Buffer.concat([Buffer.alloc(5), mode.request]);
   body.writeUInt32BE(mode.request.length, 1);
   await cpuMicrosSinceLast(child);
@@ -148,23 +148,23 @@ async function main(): Promise<void> {
   if (values.role === "server") return serve();
   const child = fork(fileURLToPath(import.meta.url), ["--role", "server"]);
   const [ports] = (await once(child, "message")) as [Ports];
-  const turns = modes.map((mode) => ({
+  const series = modes.map((mode) => ({
     mode,
     sessions: Array.from({ length: SESSIONS }, () => connect(`http://127.0.0.1:${ports[mode.port]}`)),
     micros: [] as number[],
   }));
-  for (const { mode, sessions } of turns) await takeTurn(child, mode, sessions, WARM_UP_MS);
+  for (const { mode, sessions } of series) await measureSlice(child, mode, sessions, WARM_UP_MS);
   for (let round = 0; round < Number(values.rounds); round++) {
-    for (const { mode, sessions, micros } of turns) {
-      micros.push(await takeTurn(child, mode, sessions, TURN_MS));
+    for (const { mode, sessions, micros } of series) {
+      micros.push(await measureSlice(child, mode, sessions, SLICE_MS));
     }
   }
-  for (const { mode, micros } of turns) {
+  for (const { mode, micros } of series) {
     const sorted = micros.toSorted((a, b) => a - b);
     const median = sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
     console.log(`${mode.name.padEnd(6)} ${median.toFixed(1).padStart(6)} µs of server CPU per request`);
   }
-  for (const { sessions } of turns) for (const session of sessions) session.destroy();
+  for (const { sessions } of series) for (const session of sessions) session.destroy();
   child.kill();
 }
 

@@ -1,6 +1,8 @@
 /**
- * The yardstick of the bench: a gRPC transport with canned answers behind it, so what remains is what the transport
- * costs. `node --import tsx test/bench/micro/bare-server.ts <port> <wire|grpc-js>`
+ * A gRPC server with canned responses, used as a baseline that shows the cost of the transport alone. "wire"
+ * selects MetaStore's built-in gRPC server.
+ *
+ * Usage: `node --import tsx test/bench/micro/bare-server.ts <port> <wire|grpc-js>`
  */
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
@@ -9,11 +11,11 @@ import { createGrpcTransport } from "../../protocol/grpc-js/index.ts";
 import { Message } from "../../support/harness/index.ts";
 
 const header = new Message().integer(1, 1).integer(2, 1).integer(3, 1).integer(4, 1);
-const answer = new Message().nested(1, header).encode();
+const response = new Message().nested(1, header).encode();
 
 const methods: MethodTable = new Map([
-  ["/etcdserverpb.KV/Put", { kind: "unary", handle: () => answer }],
-  ["/etcdserverpb.KV/Range", { kind: "unary", handle: () => answer }],
+  ["/etcdserverpb.KV/Put", { kind: "unary", handle: () => response }],
+  ["/etcdserverpb.KV/Range", { kind: "unary", handle: () => response }],
 ]);
 
 const createTransport = process.argv[3] === "grpc-js" ? createGrpcTransport : createGrpcServer;

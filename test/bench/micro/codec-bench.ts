@@ -1,5 +1,7 @@
 /**
- * What encoding and decoding cost, in nanoseconds per message, beside proto-loader: npx tsx test/bench/micro/codec-bench.ts
+ * Measures encoding and decoding time per message, in nanoseconds, compared with proto-loader.
+ *
+ * Usage: `npx tsx test/bench/micro/codec-bench.ts`
  */
 
 import { fileURLToPath } from "node:url";
@@ -102,7 +104,7 @@ const txn: codec.TxnRequest = {
 const lease = 0x1234_5678_9abc_def0n;
 const commandId = { proposer: header.memberId, incarnationId: 123_456_789, sequence: 987_654 };
 
-function ours<T>(
+function codecCase<T>(
   name: string,
   message: T,
   encode: (message: T) => Buffer,
@@ -114,74 +116,74 @@ function ours<T>(
     name,
     encode: () => encode(message),
     decode: () => decode(bytes),
-    reference: referenceName === undefined ? undefined : theirs(referenceName, bytes),
+    reference: referenceName === undefined ? undefined : referenceCodec(referenceName, bytes),
   };
 }
 
-function theirs(name: string, bytes: Buffer): { encode: () => unknown; decode: () => unknown } {
+function referenceCodec(name: string, bytes: Buffer): { encode: () => unknown; decode: () => unknown } {
   const definition = reference[name] as MessageTypeDefinition<object, object>;
   const message = definition.deserialize(bytes);
   return { encode: () => definition.serialize(message), decode: () => definition.deserialize(bytes) };
 }
 
 const cases: readonly Case[] = [
-  ours("PutRequest", put, codec.encodePutRequest, codec.decodePutRequest, "etcdserverpb.PutRequest"),
-  ours("PutRequest with a lease", { ...put, lease }, codec.encodePutRequest, codec.decodePutRequest),
-  ours(
+  codecCase("PutRequest", put, codec.encodePutRequest, codec.decodePutRequest, "etcdserverpb.PutRequest"),
+  codecCase("PutRequest with a lease", { ...put, lease }, codec.encodePutRequest, codec.decodePutRequest),
+  codecCase(
     "PutResponse",
     { header, prevKv: undefined },
     codec.encodePutResponse,
     codec.decodePutResponse,
     "etcdserverpb.PutResponse",
   ),
-  ours(
+  codecCase(
     "RangeRequest",
     range,
     codec.encodeRangeRequest,
     codec.decodeRangeRequest,
     "etcdserverpb.RangeRequest",
   ),
-  ours(
-    "RangeResponse of 1",
+  codecCase(
+    "RangeResponse, 1 key",
     { ...rangeResponse, kvs: kvs.slice(0, 1), count: 1 },
     codec.encodeRangeResponse,
     codec.decodeRangeResponse,
     "etcdserverpb.RangeResponse",
   ),
-  ours(
-    "RangeResponse of 1000",
+  codecCase(
+    "RangeResponse, 1000 keys",
     rangeResponse,
     codec.encodeRangeResponse,
     codec.decodeRangeResponse,
     "etcdserverpb.RangeResponse",
   ),
-  ours(
+  codecCase(
     "TxnRequest (guarded put)",
     txn,
     codec.encodeTxnRequest,
     (bytes) => codec.decodeTxnRequest(bytes, { opsMax: 128 }),
     "etcdserverpb.TxnRequest",
   ),
-  ours(
-    "WatchResponse of 10",
+  codecCase(
+    "WatchResponse, 10 events",
     watchResponse,
     (message) => codec.encodeWatchResponse(message),
     codec.decodeWatchResponse,
     "etcdserverpb.WatchResponse",
   ),
   {
-    name: "WatchResponse of 10 encoded",
+    name: "WatchResponse, 10 pre-encoded",
     encode: () => codec.encodeWatchResponse(watchResponse, encodedEvents),
     decode: undefined,
     reference: undefined,
   },
   {
-    name: "WatchResponse of 1 encoded",
+    name: "WatchResponse, 1 pre-encoded",
     encode: () => codec.encodeWatchResponse(watchResponse, encodedEvents.slice(0, 1)),
     decode: undefined,
     reference: undefined,
   },
-  ours(
+  codecCase(
     "LeaseKeepAliveResponse",
     { header, id: lease, ttl: 60 },
     codec.encodeLeaseKeepAliveResponse,
@@ -189,7 +191,7 @@ const cases: readonly Case[] = [
     "etcdserverpb.LeaseKeepAliveResponse",
   ),
   {
-    name: "Command of a put",
+    name: "Put command",
     encode: () => encodeCommand(commandId, { kind: "put", request: put }),
     decode: commandDecoder(),
     reference: undefined,
@@ -201,7 +203,10 @@ function commandDecoder(): () => unknown {
   return () => decodeCommand(bytes);
 }
 
-/** CPU time of the fastest of many short rounds: the others were disturbed by what else runs on the machine. */
+/**
+ * Returns the CPU time per call in the fastest of many short rounds, which is the round least affected by
+ * background load.
+ */
 function nanosecondsPerCall(run: () => unknown): number {
   const warmUpEndMs = performance.now() + WARM_UP_MS;
   let calls = 0;
@@ -231,12 +236,12 @@ function measured(run: (() => unknown) | undefined): string {
 }
 
 print(["ns per message", "encode", "decode", "loader encode", "loader decode"]);
-for (const { name, encode, decode, reference: theirCodec } of cases) {
+for (const { name, encode, decode, reference: loaderCodec } of cases) {
   print([
     name,
     measured(encode),
     measured(decode),
-    measured(theirCodec?.encode),
-    measured(theirCodec?.decode),
+    measured(loaderCodec?.encode),
+    measured(loaderCodec?.decode),
   ]);
 }

@@ -1,6 +1,9 @@
-// Times of the ordered store on disk: `npx tsx test/bench/micro/disk-database-bench.ts [keys] [directory]` (default: a million
-// keys of 24 bytes with values of 256, in the system's temporary directory, which must not be in memory for the synced
-// figures to mean anything). Of each figure the median of its repetitions.
+// Measures the operations of the RocksDB wrapper and prints the median time of each.
+//
+// Usage: `npx tsx test/bench/micro/disk-database-bench.ts [keys] [directory]`
+//
+// The defaults are one million keys (24 bytes, with 256-byte values) and the system's temporary directory.
+// The results for synced writes are meaningful only if the directory is on a real disk.
 import { mkdtemp, readdir, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +13,7 @@ import { type DiskOperation, openRocksDatabase } from "../../../src/server/stora
 const keys = Number(process.argv[2] ?? 1_000_000);
 const directory = await mkdtemp(join(process.argv[3] ?? tmpdir(), "metastore-bench-"));
 const prng = createPrng(1);
-// Half of a value can be compressed, half cannot.
+// Half of each value is compressible and half is random.
 const noise = Buffer.from(Array.from({ length: 65_536 }, () => prng.below(256)));
 
 function keyAt(i: number): Buffer {
@@ -25,8 +28,11 @@ function operationAt(i: number): DiskOperation {
   return { key: keyAt(i), value: value.fill(97, 128) };
 }
 
-/** Each in turn; prints the median time and the CPU time of one, also per `per` parts of it. */
-async function repeat(what: string, count: number, per: number, work: () => Promise<void>): Promise<void> {
+/**
+ * Runs `work` `count` times in sequence. Prints the latency and CPU time per run and, if a run handles `per`
+ * items, per item.
+ */
+async function repeat(label: string, count: number, per: number, work: () => Promise<void>): Promise<void> {
   const times: number[] = [];
   const cpu = process.cpuUsage();
   for (let i = 0; i < count; i++) {
@@ -36,9 +42,9 @@ async function repeat(what: string, count: number, per: number, work: () => Prom
   }
   const { user, system } = process.cpuUsage(cpu);
   const median = times.sort((a, b) => a - b)[count >> 1]!;
-  const slow = times[Math.ceil(count * 0.99) - 1]!;
+  const p99 = times[Math.ceil(count * 0.99) - 1]!;
   console.log(
-    `${what}: ${median.toFixed(0)} us (p99 ${slow.toFixed(0)}), ${((user + system) / count).toFixed(0)} us CPU` +
+    `${label}: ${median.toFixed(0)} us (p99 ${p99.toFixed(0)}), ${((user + system) / count).toFixed(0)} us CPU` +
       (per === 1
         ? ""
         : `; ${(median / per).toFixed(2)} us each, ${((user + system) / count / per).toFixed(2)} CPU`),
@@ -75,13 +81,13 @@ try {
         const first = prng.below(keys - count);
         const iterator = database.iterate({ start: keyAt(first), end: keyAt(first + count), isKeysOnly });
         const found = (await iterator.next(count + 1)).length;
-        if (found !== count) throw new Error(`${found} keys of ${count}`);
+        if (found !== count) throw new Error(`expected ${count} keys, found ${found}`);
         await iterator.close();
       });
     }
   }
   console.log(
-    `${Math.round(process.memoryUsage().rss / 1e6)} MB RSS, ${database.sizeBytes()} bytes by its own word`,
+    `${Math.round(process.memoryUsage().rss / 1e6)} MB RSS, reported database size ${database.sizeBytes()} bytes`,
   );
   await repeat("close and open", 3, 1, async () => {
     await database.close();
@@ -93,7 +99,7 @@ try {
   });
   let sizeBytes = 0;
   for (const name of await readdir(options.path)) sizeBytes += (await stat(join(options.path, name))).size;
-  console.log(`${sizeBytes} bytes of files are left, ${database.sizeBytes()} by its own word`);
+  console.log(`${sizeBytes} bytes remain on disk, reported database size ${database.sizeBytes()} bytes`);
   await database.close();
 } finally {
   await rm(directory, { recursive: true });

@@ -1,5 +1,7 @@
-// What messages between members cost: `npx tsx test/bench/micro/peer-bench.ts [seconds per case]`. Both members run in one
-// process, so a figure is for sending and receiving together.
+// Measures the throughput and CPU cost of the peer transport. Both members run in one process, so each result
+// covers sending and receiving.
+//
+// Usage: `npx tsx test/bench/micro/peer-bench.ts [seconds per case]`
 import { SystemClock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { createPrng } from "../../../src/lib/prng.ts";
@@ -108,11 +110,11 @@ b.network.start(b.handler);
 while (a.network.connectedSinceMs(plain.to) === undefined)
   await new Promise((resolve) => setTimeout(resolve, 5));
 
-/** Sends batches of `perTurn` messages, with `outstanding` messages on their way at any time. */
+/** Sends messages in batches of `batchSize`, keeping `outstanding` messages in flight. */
 async function run(
-  what: string,
+  label: string,
   make: (i: number) => Message,
-  perTurn: number,
+  batchSize: number,
   outstanding: number,
 ): Promise<void> {
   let sent = 0;
@@ -120,7 +122,7 @@ async function run(
   const fill = (): void => {
     while (sent - (b.handler.received - start) < outstanding) {
       const batch: Message[] = [];
-      for (let i = 0; i < perTurn; i++) batch.push(make(sent++));
+      for (let i = 0; i < batchSize; i++) batch.push(make(sent++));
       a.network.send(batch);
     }
   };
@@ -136,28 +138,28 @@ async function run(
   const ms = performance.now() - startMs;
   const { user, system } = process.cpuUsage(cpu);
   console.log(
-    `${what}: ${Math.round((sent / ms) * 1_000)} messages/s, ${((user + system) / sent).toFixed(2)} us CPU per message`,
+    `${label}: ${Math.round((sent / ms) * 1_000)} messages/s, ${((user + system) / sent).toFixed(2)} us CPU per message`,
   );
 }
 
 await run("warm-up", (i) => app(i, 3, 100), 1, 64);
-await run("3 entries of 100 bytes, one message a turn, 1 on its way", (i) => app(i, 3, 100), 1, 1);
-await run("3 entries of 100 bytes, one message a turn, 64 on their way", (i) => app(i, 3, 100), 1, 64);
-await run("3 entries of 100 bytes, 16 messages a turn, 64 on their way", (i) => app(i, 3, 100), 16, 64);
-await run("100 entries of 300 bytes, one message a turn, 8 on their way", (i) => app(i, 100, 300), 1, 8);
-await run("heartbeats, one a turn, 64 on their way", () => plain, 1, 64);
+await run("3 entries of 100 bytes, batches of 1, 1 in flight", (i) => app(i, 3, 100), 1, 1);
+await run("3 entries of 100 bytes, batches of 1, 64 in flight", (i) => app(i, 3, 100), 1, 64);
+await run("3 entries of 100 bytes, batches of 16, 64 in flight", (i) => app(i, 3, 100), 16, 64);
+await run("100 entries of 300 bytes, batches of 1, 8 in flight", (i) => app(i, 100, 300), 1, 8);
+await run("heartbeats, batches of 1, 64 in flight", () => plain, 1, 64);
 
 {
   const cpu = process.cpuUsage();
   const startMs = performance.now();
   let calls = 0;
-  const ask = async (): Promise<void> => {
+  const callRepeatedly = async (): Promise<void> => {
     while (performance.now() - startMs < durationMs) {
       await a.network.call(plain.to, "echo", Buffer.alloc(20), 5_000);
       calls++;
     }
   };
-  await Promise.all(Array.from({ length: 8 }, ask));
+  await Promise.all(Array.from({ length: 8 }, callRepeatedly));
   const { user, system } = process.cpuUsage(cpu);
   console.log(
     `calls of 20 bytes, 8 at a time: ${Math.round(calls / ((performance.now() - startMs) / 1_000))}/s, ` +

@@ -1,8 +1,10 @@
+/** The `store` section of `npm run bench`: memory use and startup time of a server with many keys. */
+
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts, ServerProcess } from "../../support/harness/index.ts";
-import type { Generator } from "../harness/generator.ts";
+import type { LoadGenerator } from "../harness/generator.ts";
 import { type Contender, commandLine } from "../harness/server-under-test.ts";
 import { medianOf, ratioOf, spreadText } from "../harness/statistics.ts";
 import { markdownTable } from "../report/table.ts";
@@ -10,23 +12,26 @@ import { markdownTable } from "../report/table.ts";
 export interface StoreSettings {
   readonly keys: number;
   readonly repeat: number;
-  readonly generator: Generator;
+  readonly generator: LoadGenerator;
   readonly folder: string;
 }
 
-/** What one server's store takes: of memory in bytes and of time in ms, a figure for each repetition. */
+/**
+ * One server's resident memory (bytes) and startup time (ms). The restart figures have one value per
+ * repetition.
+ */
 interface StoreCosts {
   readonly loadedBytes: number[];
   readonly restartedBytes: number[];
   readonly readyMs: number[];
 }
 
-/** Long enough for what is written behind, and for memory that is given back at once. */
+/** Delay before memory is read, so that background writes finish and short-lived memory is released. */
 const SETTLE_MS = 5_000;
 const READY_LIMIT_MS = 600_000;
 const NO_PROBE: readonly string[] = [];
 
-/** Memory with many keys and the time of a start with them: loaded once, restarted `repeat` times in turn. */
+/** Loads each server once, restarts the servers alternately `repeat` times, and returns the result tables. */
 export async function measureStores(
   subjects: readonly Contender[],
   base: Contender | undefined,
@@ -66,22 +71,22 @@ export async function measureStores(
 async function prepare(contender: Contender, folder: string): Promise<ServerProcess> {
   mkdirSync(folder, { recursive: true });
   const [peerPort] = (await freePorts(1)) as [number];
-  const place = { folder, peerPort, tlsPort: undefined, nodeFlags: NO_PROBE };
+  const launch = { folder, peerPort, tlsPort: undefined, nodeFlags: NO_PROBE };
   return ServerProcess.prepare({
     kind: "bare",
     folder,
-    bareCommand: (clientPort) => commandLine(contender, { ...place, clientPort }),
+    bareCommand: (clientPort) => commandLine(contender, { ...launch, clientPort }),
   });
 }
 
 async function load(server: ServerProcess, { generator, keys }: StoreSettings): Promise<void> {
   const nothing = async (): Promise<undefined> => undefined;
-  const target = {
+  const server2 = {
     ...{ endpoint: server.endpoint, ca: undefined },
     usage: () => server.usage(),
     ...{ begin: nothing, end: nothing },
   };
-  await generator.preload(target, keys);
+  await generator.preload(server2, keys);
 }
 
 async function residentBytes(server: ServerProcess): Promise<number> {
@@ -90,21 +95,21 @@ async function residentBytes(server: ServerProcess): Promise<number> {
 }
 
 const rows = [
-  ["resident after the load", "loadedBytes", 1.2, mebibytes],
-  ["resident after a start", "restartedBytes", 1.2, mebibytes],
-  ["start to ready", "readyMs", 0.5, seconds],
+  ["RSS after loading", "loadedBytes", 1.2, mebibytes],
+  ["RSS after restart", "restartedBytes", 1.2, mebibytes],
+  ["startup time", "readyMs", 0.5, seconds],
 ] as const;
 
 function lines(subject: Contender, own: StoreCosts, base: StoreCosts | undefined, keys: number): string[] {
-  const head = [`${keys.toLocaleString("en-US")} keys of 256 B`, subject.title];
+  const head = [`${keys.toLocaleString("en-US")} keys, 256-byte values`, subject.title];
   const table = markdownTable(
-    [...head, ...(base === undefined ? [] : ["etcd", "×", "aim (×)", "reached"])],
-    rows.map(([what, key, aim, text]) => {
-      const cells = [what, text(medianOf(own[key]))];
+    [...head, ...(base === undefined ? [] : ["etcd", "ratio", "target ratio", "target met"])],
+    rows.map(([label, key, ratioMax, text]) => {
+      const cells = [label, text(medianOf(own[key]))];
       if (base === undefined) return cells;
       const ratio = ratioOf(own[key], base[key], (value) => value);
-      const isReached = ratio.median <= aim;
-      return [...cells, text(medianOf(base[key])), spreadText(ratio), `≤ ${aim}`, isReached ? "yes" : "no"];
+      const isMet = ratio.median <= ratioMax;
+      return [...cells, text(medianOf(base[key])), spreadText(ratio), `≤ ${ratioMax}`, isMet ? "yes" : "no"];
     }),
   );
   return [...table, ""];

@@ -1,9 +1,9 @@
 /**
- * What the store and the memory engine cost, in nanoseconds of processor time per operation and bytes of heap per key:
+ * Measures the MVCC store on the memory engine: CPU time per operation (ns) and heap use per key (bytes).
  *
  *   node --expose-gc --max-old-space-size=4096 --import tsx test/bench/micro/store-memory.ts [keys ...]
  *
- * Keys are 35 bytes like Kubernetes' and come in scattered order; values are 64 bytes.
+ * Keys have 35 bytes, resemble those of Kubernetes and are inserted in scattered order. Values have 64 bytes.
  */
 import type { RangeRequest } from "../../../src/codec/index.ts";
 import type { ByteString } from "../../../src/lib/bytes.ts";
@@ -34,7 +34,10 @@ const range: RangeRequest = {
   maxCreateRevision: 0,
 };
 
-/** Runs `operation` for each index; nanoseconds of processor time each (garbage collection included). */
+/**
+ * Runs `operation` `count` times and returns the CPU time per run in nanoseconds, including garbage
+ * collection.
+ */
 function measure(count: number, operation: (index: number) => void): number {
   const start = process.cpuUsage();
   for (let i = 0; i < count; i++) operation(i);
@@ -53,7 +56,7 @@ async function bench(keyCount: number): Promise<Record<string, number>> {
   const leases = { has: () => true, attach: () => {}, detach: () => {} };
   const store = new Store({ engine, leases, yieldControl });
   let insertNs = 0;
-  // The keys are made in slices, outside the clock.
+  // Requests are built in batches, outside the timed section.
   for (let from = 0; from < keyCount; from += 10_000) {
     const size = Math.min(10_000, keyCount - from);
     const requests = Array.from({ length: size }, (_, i) => ({
@@ -65,16 +68,16 @@ async function bench(keyCount: number): Promise<Record<string, number>> {
   }
   const heapPerKey = Math.round((heapBytes() - heapBefore) / keyCount);
 
-  // Requests are made outside the clock: copying one costs more than serving it.
+  // Requests are built outside the timed section, because copying one costs more than serving it.
   const keys = Array.from({ length: OPERATIONS }, (_, i) => keyOf((i * 31) % keyCount));
-  const past = store.currentRevision;
+  const oldRevision = store.currentRevision;
   const value = bytes("x".repeat(64));
-  const rangesOf = (rest: Partial<RangeRequest>): RangeRequest[] =>
-    keys.map((key) => ({ ...range, ...rest, key }));
+  const rangesOf = (overrides: Partial<RangeRequest>): RangeRequest[] =>
+    keys.map((key) => ({ ...range, ...overrides, key }));
   const gets = rangesOf({});
   const hundreds = rangesOf({ rangeEnd: open, limit: 100 });
   const counts = rangesOf({ rangeEnd: open, countOnly: true });
-  const pastGets = rangesOf({ revision: past });
+  const historicalGets = rangesOf({ revision: oldRevision });
   const puts = keys.map((key) => ({ ...put, key, value }));
   const result: Record<string, number> = {
     keys: keyCount,
@@ -84,25 +87,25 @@ async function bench(keyCount: number): Promise<Record<string, number>> {
     overwrite: measure(OPERATIONS, (i) => store.put(puts[i]!)),
     "range 100": measure(5_000, (i) => store.range(hundreds[i]!)),
     count: measure(20_000, (i) => store.range(counts[i]!)),
-    "past get": measure(OPERATIONS, (i) => store.range(pastGets[i]!)),
+    "historical get": measure(OPERATIONS, (i) => store.range(historicalGets[i]!)),
     "heap B/key": heapPerKey,
   };
   const hashStart = performance.now();
   await store.hashKv(0);
   result["hashKv ms"] = Math.round(performance.now() - hashStart);
   const compactStart = performance.now();
-  let biteMax = 0;
+  let stepMsMax = 0;
   const engineStep = engine.compactStep.bind(engine);
   engine.compactStep = (revision, recordsMax) => {
     const start = performance.now();
     const isDone = engineStep(revision, recordsMax);
-    biteMax = Math.max(biteMax, performance.now() - start);
+    stepMsMax = Math.max(stepMsMax, performance.now() - start);
     return isDone;
   };
   store.compact(store.currentRevision);
   await store.compactionFinished();
   result["compact ms"] = Math.round(performance.now() - compactStart);
-  result["longest bite ms"] = Math.round(biteMax * 10) / 10;
+  result["longest compaction step ms"] = Math.round(stepMsMax * 10) / 10;
   return result;
 }
 

@@ -1,5 +1,9 @@
-// Times of the log and of snapshots on this disk: `npx tsx test/bench/micro/wal-bench.ts [directory]` (default: the
-// system's temporary directory, which must not be in memory for the figures to mean anything).
+// Measures WAL appends, WAL recovery and snapshot I/O.
+//
+// Usage: `npx tsx test/bench/micro/wal-bench.ts [directory]`
+//
+// The default is the system's temporary directory. The results are meaningful only if the directory is on a
+// real disk.
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -22,7 +26,7 @@ function nextEntry(): Entry {
   return { term: 1, index: ++last, type: 0, data };
 }
 
-/** Appends `count` entries, each by itself, with `outstanding` of them waiting at any time. */
+/** Appends `count` entries, one per call, keeping `outstanding` appends in flight. */
 async function appendAll(wal: Wal, outstanding: number, count: number): Promise<void> {
   const before = wal.stats;
   const cpu = process.cpuUsage();
@@ -50,10 +54,10 @@ async function appendAll(wal: Wal, outstanding: number, count: number): Promise<
   );
 }
 
-async function timed<T>(what: string, work: () => Promise<T>): Promise<T> {
+async function timed<T>(label: string, work: () => Promise<T>): Promise<T> {
   const startMs = performance.now();
   const result = await work();
-  console.log(`${what}: ${(performance.now() - startMs).toFixed(0)} ms`);
+  console.log(`${label}: ${(performance.now() - startMs).toFixed(0)} ms`);
   return result;
 }
 
@@ -72,15 +76,16 @@ try {
     },
   };
   await fs.createDirectory(options.directory);
-  await timed("create a log with a segment of 64 MiB", () => createWal(options));
-  const { wal } = await timed("open it", () => openWal(options));
+  await timed("create a WAL with a 64 MiB segment", () => createWal(options));
+  const { wal } = await timed("open the WAL", () => openWal(options));
   await appendAll(wal, 1, 2_000);
   await appendAll(wal, 32, 38_000);
   await appendAll(wal, 1_000, 160_000);
   await timed("close", () => wal.close());
   for (let i = 0; i < 3; i++) {
     const found = await timed("recover 200,000 entries of 300 B", () => openWal(options));
-    if (found.entries.length !== last) throw new Error(`${found.entries.length} entries of ${last}`);
+    if (found.entries.length !== last)
+      throw new Error(`recovered ${found.entries.length} entries, expected ${last}`);
     await found.wal.close();
   }
   const store = new FileSnapshotStore({ fs, directory, ...identity });
@@ -92,7 +97,7 @@ try {
   const chunks = Array.from({ length: 1_600 }, (_, i) => Buffer.alloc(65_536, i));
   await timed("write a snapshot of 100 MiB", () => store.write(metadata, chunks));
   for (let i = 0; i < 3; i++) {
-    await timed("read and check it", async () => {
+    await timed("read and verify the snapshot", async () => {
       for await (const _ of (await store.open(metadata)).chunks);
     });
   }

@@ -1,12 +1,17 @@
+/**
+ * Reads a V8 CPU profile into a call tree in which every frame has a source location and a stage (see
+ * stages.ts).
+ */
+
 import { readFileSync } from "node:fs";
-import { OriginalPlaces } from "./source-maps.ts";
+import { SourceLocator } from "./source-maps.ts";
 import { stageOf } from "./stages.ts";
 
-/** V8's profile: a node for every stack, and which one each sample found. */
+/** The .cpuprofile format: one node per distinct call stack, and the node id of each sample. */
 interface V8Profile {
   readonly nodes: readonly V8Node[];
   readonly samples: readonly number[];
-  /** µs before each sample. */
+  /** Time since the previous sample, in microseconds. */
   readonly timeDeltas: readonly number[];
 }
 
@@ -21,13 +26,16 @@ interface V8Node {
   readonly children?: readonly number[];
 }
 
-/** A function in the stack of its callers. */
+/** A node of the call tree: one function, reached through one chain of callers. */
 export interface Frame {
   readonly name: string;
-  /** file:line, or empty. */
+  /** "file:line", or empty if the function has no source. */
   readonly place: string;
   readonly stage: string;
-  /** Of a function of Node the stage that had it called, its own when none did; else the stage. */
+  /**
+   * The stage that is charged for this frame. For a function of Node, this is the calling stage if there is
+   * one. Otherwise it equals `stage`.
+   */
   readonly caller: string;
   readonly children: Map<string, Frame>;
   selfUs: number;
@@ -37,24 +45,27 @@ export interface Frame {
 const NODE = "node: ";
 const ROOT_STAGE = "node: native";
 
-/** Reads a .cpuprofile; the answer is the root of all stacks. Frames are one where name and place are. */
+/**
+ * Reads a .cpuprofile file and returns the root of the call tree. Sibling frames with the same name and
+ * location are merged.
+ */
 export function readProfile(file: string): Frame {
   const profile = JSON.parse(readFileSync(file, "utf8")) as V8Profile;
   const selfUs = new Map<number, number>();
   for (const [index, id] of profile.samples.entries()) {
-    // The time after a sample is its own; V8 gives the one before it.
+    // A sample is charged the interval that follows it, which V8 records with the next sample.
     selfUs.set(id, (selfUs.get(id) ?? 0) + (profile.timeDeltas[index + 1] ?? 0));
   }
   const byId = new Map(profile.nodes.map((node) => [node.id, node]));
-  const places = new OriginalPlaces();
+  const places = new SourceLocator();
   const add = (node: V8Node, parent: Frame): void => {
     const { functionName, url, lineNumber, columnNumber } = node.callFrame;
     const { file: source, line } = places.find(url, lineNumber, columnNumber);
     const name = functionName === "" ? "(anonymous)" : functionName;
     const place = source === "" ? "" : `${source}:${line}`;
     const stage = stageOf(functionName, source) ?? parent.stage;
-    const isNodes = stage.startsWith(NODE) && !parent.caller.startsWith(NODE);
-    const frame = childOf(parent, { name, place, stage, caller: isNodes ? parent.caller : stage });
+    const isCalledFromStage = stage.startsWith(NODE) && !parent.caller.startsWith(NODE);
+    const frame = childOf(parent, { name, place, stage, caller: isCalledFromStage ? parent.caller : stage });
     frame.selfUs += selfUs.get(node.id) ?? 0;
     for (const id of node.children ?? []) {
       const child = byId.get(id);
@@ -90,7 +101,7 @@ function sum(frame: Frame): number {
   return frame.totalUs;
 }
 
-/** Self time in µs, by what `keyOf` says of a frame; most first. */
+/** Returns the self time in microseconds, grouped by `keyOf`, in descending order. */
 export function selfTimes(root: Frame, keyOf: (frame: Frame) => string): [key: string, selfUs: number][] {
   const times = new Map<string, number>();
   const visit = (frame: Frame): void => {

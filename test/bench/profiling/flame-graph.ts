@@ -1,10 +1,12 @@
+/** Renders a call tree as an interactive flame graph in a self-contained HTML page. */
+
 import type { Frame } from "./cpu-profile.ts";
 import { IDLE } from "./stages.ts";
 
 const WIDTH = 1_400;
 const ROW_HEIGHT = 17;
 const LETTER_WIDTH = 6.6;
-/** Narrower frames are not drawn. */
+/** Frames narrower than this are not drawn. */
 const WIDTH_MIN = 0.4;
 
 interface Box {
@@ -14,7 +16,10 @@ interface Box {
   readonly width: number;
 }
 
-/** A page of its own: the stacks as boxes as wide as their time, callers above. A click zooms, a search marks. */
+/**
+ * Returns the HTML page. Box width is proportional to time and callers are on top. Clicking zooms, and
+ * searching highlights.
+ */
 export function flameGraph(root: Frame, title: string, totalCalls: number): string {
   const busyUs = root.totalUs - (idleOf(root)?.totalUs ?? 0);
   const boxes: Box[] = [];
@@ -56,7 +61,7 @@ function idleOf(root: Frame): Frame | undefined {
   return [...root.children.values()].find(({ stage }) => stage === IDLE);
 }
 
-/** Each stage a hue of its own. */
+/** Returns a distinct colour for each stage. */
 function colourOf(index: number, count: number): string {
   return `hsl(${Math.round((index * 360) / count)} 65% ${index % 2 === 0 ? 72 : 80}%)`;
 }
@@ -67,7 +72,7 @@ function drawn(
 ): string {
   const { name, place, stage, totalUs, selfUs } = frame;
   const share = (us: number): string => `${((100 * us) / busyUs).toFixed(2)} %`;
-  const perCall = (us: number): string => `${(us / totalCalls).toFixed(2)} µs a call`;
+  const perCall = (us: number): string => `${(us / totalCalls).toFixed(2)} µs per request`;
   const tip =
     `${name}  ${place}\n${stage}\ntotal ${share(totalUs)}, ${perCall(totalUs)}\n` +
     `self ${share(selfUs)}, ${perCall(selfUs)}`;
@@ -90,7 +95,10 @@ b { font-weight: normal; padding: 1px 6px; border-radius: 3px }
 text { font: 11px monospace; pointer-events: none } g { cursor: pointer }
 g:hover rect { stroke: #000 } g.found rect { fill: #d0f } g.above { opacity: .5 }`;
 
-/** Zooms into the clicked frame: boxes beside it go, those of its callers become as wide as the page. */
+/**
+ * The page's script. Zooming hides unrelated frames and stretches the clicked frame and its callers to the
+ * full width.
+ */
 const script = `
 const all = [...document.querySelectorAll("g")].map((g) => ({ g, x: +g.dataset.x, w: +g.dataset.w, d: +g.dataset.d }));
 function zoom(to) {

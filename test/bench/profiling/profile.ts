@@ -1,25 +1,29 @@
 /**
- * Where the server's time goes: npm run profile -- put [--clients 100] [--seconds 5] [--storage memory|rocksdb] [--tls]
- * [--members 1] [--keys 10000] [--rate N: puts a second, at even distances] [--out FILE.html]. Drives the built server with a workload of the
- * bench, prints self time by stage and by function over the loaded period, and writes a flame graph and the .cpuprofile
- * beside it; with several members, of the leader first and then of each follower.
+ * Profiles the built server under a benchmark workload. Prints self time by stage and by function for the
+ * measured period, and writes a flame graph and a .cpuprofile file. In a cluster it does so for the leader
+ * and then for each follower.
+ *
+ * Usage: `npm run profile -- put [--clients 100] [--seconds 5] [--storage memory|rocksdb] [--tls] [--members
+ * 1] [--keys 10000] [--rate N] [--out FILE.html]`
+ *
+ * `--rate` sends N evenly spaced requests per second.
  */
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/build.ts";
-import { Generator, type Measurement, unwatched } from "../harness/generator.ts";
+import { LoadGenerator, type Measurement, withoutProbe } from "../harness/generator.ts";
 import { type WorkloadName, workloadNames } from "../harness/plan.ts";
 import { metaStore } from "../harness/server-under-test.ts";
-import { startTarget } from "../harness/target.ts";
-import { figure, markdownTable } from "../report/table.ts";
+import { startDeployment } from "../harness/target.ts";
+import { formatNumber, markdownTable } from "../report/table.ts";
 import { type Frame, readProfile, selfTimes } from "./cpu-profile.ts";
 import { flameGraph } from "./flame-graph.ts";
 import { IDLE } from "./stages.ts";
 
 const FUNCTIONS_SHOWN = 25;
-/** What is hot is compiled before. */
+/** Unmeasured period in which the JIT compiles the hot code. */
 const WARM_UP_SECONDS = 3;
 
 const { values: flags, positionals } = parseArgs({
@@ -40,34 +44,34 @@ function workloadOf(name: string | undefined): WorkloadName {
   const workload = workloadNames.find((known) => known === name && known !== "put-paced");
   if (workload !== undefined) return workload;
   const known = workloadNames.filter((each) => each !== "put-paced");
-  throw new Error(`tell what to profile: npm run profile -- ${known.join(" | ")}`);
+  throw new Error(`specify a workload to profile: npm run profile -- ${known.join(" | ")}`);
 }
 
-/** The profiles of the loaded period are in the measurement's `inside`. */
+/** Runs the workload. The paths of the CPU profiles are in the result's `runtimeStats`. */
 async function run(workload: WorkloadName, folder: string): Promise<Measurement> {
   const server = metaStore({
     engine: flags.storage === "rocksdb" ? "rocksdb" : "memory",
   });
-  const target = await startTarget(server, {
+  const deployment = await startDeployment(server, {
     ...{ folder: join(folder, "server"), members: Number(flags.members), to: "all", isTls: flags.tls },
     isProfiled: true,
   });
   try {
-    const generator = Generator.prepare(folder);
-    const pace = flags.rate === undefined ? {} : { rate: Number(flags.rate) };
-    const load = { workload, clients: Number(flags.clients), keys: Number(flags.keys), ...pace };
-    await generator.preload(target, load.keys);
+    const generator = LoadGenerator.prepare(folder);
+    const fixedRate = flags.rate === undefined ? {} : { rate: Number(flags.rate) };
+    const load = { workload, clients: Number(flags.clients), keys: Number(flags.keys), ...fixedRate };
+    await generator.preload(deployment, load.keys);
     const warmUp = { ...load, seconds: WARM_UP_SECONDS };
-    await generator.measure(unwatched(target), warmUp);
-    const measured = await generator.measure(target, { ...load, seconds: Number(flags.seconds) });
-    if (measured.inside?.profiles === undefined) throw new Error("the server wrote no profile");
+    await generator.measure(withoutProbe(deployment), warmUp);
+    const measured = await generator.measure(deployment, { ...load, seconds: Number(flags.seconds) });
+    if (measured.runtimeStats?.profiles === undefined) throw new Error("the server wrote no profile");
     return measured;
   } finally {
-    await target.kill();
+    await deployment.kill();
   }
 }
 
-function print(root: Frame, { count, cpuUs, perSecond, inside }: Measurement): void {
+function print(root: Frame, { count, cpuUs, perSecond, runtimeStats }: Measurement): void {
   const idleUs = selfTimes(root, ({ stage }) => stage).find(([stage]) => stage === IDLE)?.[1] ?? 0;
   const busyUs = root.totalUs - idleUs;
   const share = (us: number): string => `${((100 * us) / busyUs).toFixed(1)} %`;
@@ -78,24 +82,22 @@ function print(root: Frame, { count, cpuUs, perSecond, inside }: Measurement): v
     .filter(([key]) => !key.endsWith(`\t${IDLE}`))
     .slice(0, FUNCTIONS_SHOWN);
   const lines = [
-    `${figure(perSecond)} calls a second, each ${figure(cpuUs)} µs of the process's CPU (profiling included), ` +
-      `${perCall(busyUs)} of the main thread; it was idle for ${((100 * idleUs) / root.totalUs).toFixed(1)} %`,
-    `event loop late by ${inside?.lagP999Ms.toFixed(1)} ms (p99.9), ${inside?.lagMaxMs.toFixed(1)} ms at most; ` +
-      `garbage collection ${inside?.gcMs.toFixed(0)} ms in all, ${inside?.gcMaxMs.toFixed(1)} ms at a time`,
+    `${formatNumber(perSecond)} requests/s; per request ${formatNumber(cpuUs)} µs of process CPU (including profiling) and ${perCall(busyUs)} µs on the main thread, which was ${((100 * idleUs) / root.totalUs).toFixed(1)} % idle`,
+    `event-loop lag: p99.9 ${runtimeStats?.lagP999Ms.toFixed(1)} ms, max ${runtimeStats?.lagMaxMs.toFixed(1)} ms; GC pauses: total ${runtimeStats?.gcMs.toFixed(0)} ms, max ${runtimeStats?.gcMaxMs.toFixed(1)} ms`,
     "",
     ...markdownTable(
-      ["stage", "µs a call", "share", "with what Node does for it"],
+      ["stage", "µs per request", "share", "µs including calls into Node"],
       [
         ...stages.map(([stage, us]) => [
           ...[stage, perCall(us), share(us)],
           perCall(withNode.get(stage) ?? 0),
         ]),
-        ["together", perCall(busyUs), share(busyUs), perCall(busyUs)],
+        ["total", perCall(busyUs), share(busyUs), perCall(busyUs)],
       ],
     ),
     "",
     ...markdownTable(
-      ["function, self time", "µs a call", "share", "stage", "where"],
+      ["function, self time", "µs per request", "share", "stage", "location"],
       functions.map(([key, us]) => {
         const [name = "", place = "", stage = ""] = key.split("\t");
         return [name, perCall(us), share(us), stage, place];
@@ -112,17 +114,17 @@ const out = flags.out ?? join(tmpdir(), `metastore-profile-${workload}.html`);
 const folder = mkdtempSync(join(tmpdir(), "metastore-profile-"));
 try {
   const measured = await run(workload, folder);
-  const files = measured.inside?.profiles ?? [];
+  const files = measured.runtimeStats?.profiles ?? [];
   for (const [i, file] of files.entries()) {
     const member = i === 0 ? "leader" : `follower-${i}`;
     const name = `${out.replace(/\.html$/, "")}${files.length > 1 ? `-${member}` : ""}`;
     const root = readProfile(file);
-    const title = `${workload}, ${flags.clients} clients, ${flags.storage}: ${figure(measured.perSecond)} calls a second`;
+    const title = `${workload}, ${flags.clients} clients, ${flags.storage}: ${formatNumber(measured.perSecond)} requests/s`;
     if (files.length > 1) console.log(`\n### ${member}\n`);
     print(root, measured);
     writeFileSync(`${name}.html`, flameGraph(root, title, measured.count));
     copyFileSync(file, `${name}.cpuprofile`);
-    console.log(`flame graph: ${name}.html\nfor other tools: ${name}.cpuprofile`);
+    console.log(`flame graph: ${name}.html\nCPU profile: ${name}.cpuprofile`);
   }
 } finally {
   rmSync(folder, { recursive: true, force: true });

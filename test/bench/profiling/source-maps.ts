@@ -4,18 +4,21 @@ import { dirname, relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { repositoryRoot } from "../../support/harness/index.ts";
 
-/** Where a function was written: a path in the repository or node:NAME, empty when V8 has it in itself; a line from 1. */
-export interface OriginalPlace {
+/**
+ * The source location of a function. `file` is a repository path, "node:NAME", or empty for a V8 built-in.
+ * `line` is 1-based.
+ */
+export interface SourceLocation {
   readonly file: string;
   readonly line: number;
 }
 
-/** Finds with the source maps of the build what file of src/ a place in dist/ comes from. */
-export class OriginalPlaces {
+/** Maps locations in dist/ back to src/, using the source maps of the build. */
+export class SourceLocator {
   readonly #maps = new Map<string, SourceMap | undefined>();
 
-  /** `line` and `column` from 0, as V8 has them. */
-  find(url: string, line: number, column: number): OriginalPlace {
+  /** Returns the source location. `line` and `column` are 0-based, as in V8's profiles. */
+  find(url: string, line: number, column: number): SourceLocation {
     if (!url.startsWith("file:")) return { file: url, line: line + 1 };
     const path = fileURLToPath(url);
     const found = this.#mapOf(path)?.findEntry(line, column);

@@ -1,22 +1,27 @@
+/**
+ * Assigns each profiled function to a stage of request processing (gRPC, Raft, WAL, ...), based on its source
+ * file.
+ */
+
 export const IDLE = "idle";
 
-/** What a function of the server works for, by the file it is in: the first pattern that fits tells. */
+/** Maps file paths to stages. The first matching pattern wins. */
 const areas: readonly (readonly [pattern: RegExp, stage: string])[] = [
   [/node_modules\/prom-client\//, "metrics"],
-  [/node_modules\/@grpc\//, "wire"],
+  [/node_modules\/@grpc\//, "grpc"],
   [/node_modules\/rocksdb-native\//, "storage"],
   [/node_modules\//, "other packages"],
   [/^src\/codec\//, "codec"],
   [/^src\/server\/api\/http\//, "http"],
   [/^src\/server\/api\/(services\/|dispatch\/|[^/]+$)/, "services"],
-  // What is left of api/ are the transports.
-  [/^src\/server\/api\//, "wire"],
+  // The remaining folders of api/ count as the gRPC transport.
+  [/^src\/server\/api\//, "grpc"],
   [/^src\/server\/node\//, "node"],
   [/^src\/server\/raft\//, "raft"],
   [/^src\/server\/peer\//, "peer"],
-  [/^src\/server\/storage\/(wal|record-log|segment)/, "wal"],
+  [/^src\/server\/storage\/(wal|record-log)/, "wal"],
   [/^src\/server\/storage\//, "storage"],
-  [/^src\/server\/mvcc\/watch/, "watch"],
+  [/^src\/server\/(watch\/|mvcc\/watch)/, "watch"],
   [/^src\/server\/mvcc\//, "mvcc"],
   [/^src\/server\/state\//, "state"],
   [/^src\/server\/lease\//, "lease"],
@@ -32,7 +37,7 @@ const areas: readonly (readonly [pattern: RegExp, stage: string])[] = [
   [/^node:/, "node: other"],
 ];
 
-/** What V8 names where no function runs. */
+/** Stages of the pseudo-functions that V8 reports when no JavaScript is running. */
 const states: Readonly<Record<string, string>> = {
   "(garbage collector)": "node: gc",
   "(program)": "node: native",
@@ -40,8 +45,8 @@ const states: Readonly<Record<string, string>> = {
 };
 
 /**
- * Undefined for what V8 has in itself and belongs to who calls it, such as Map.get. `file` is a path in the repository,
- * node:NAME, or empty.
+ * Returns the stage of a function, or undefined for a V8 built-in such as Map.get, which is charged to its
+ * caller. `file` is a repository path, "node:NAME", or empty.
  */
 export function stageOf(functionName: string, file: string): string | undefined {
   if (file === "") return states[functionName];

@@ -1,3 +1,8 @@
+/**
+ * Updates docs/reports/benchmarks.md. The file has a fixed introduction and one section per kind of run, each
+ * starting with a `<!-- part NAME -->` marker.
+ */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "../../support/harness/index.ts";
@@ -17,26 +22,26 @@ const head = [
   "",
 ].join("\n");
 
-/** The parts, in the order they stand in. */
+/** The order of the sections in the file. */
 const order = ["table", "members", "rocksdb", "both", "tls", "bare", "store", "growth"];
 
-/** Replaces one part of docs/reports/benchmarks.md, or adds it; the others stay as they are. */
-export function writePart(name: string, title: string, lines: readonly string[]): void {
+/** Replaces or adds one section of docs/reports/benchmarks.md, and keeps the other sections. */
+export function writeSection(name: string, title: string, lines: readonly string[]): void {
   const file = join(repositoryRoot, "docs/reports/benchmarks.md");
-  const parts = partsOf(existsSync(file) ? readFileSync(file, "utf8") : "");
-  parts.set(name, ["", `## ${title}`, "", ...lines].join("\n").trimEnd());
-  const place = (part: string): number => (order.includes(part) ? order.indexOf(part) : order.length);
-  const sorted = [...parts].sort(([a], [b]) => place(a) - place(b) || (a < b ? -1 : 1));
+  const sections = parseSections(existsSync(file) ? readFileSync(file, "utf8") : "");
+  sections.set(name, ["", `## ${title}`, "", ...lines].join("\n").trimEnd());
+  const position = (part: string): number => (order.includes(part) ? order.indexOf(part) : order.length);
+  const sorted = [...sections].sort(([a], [b]) => position(a) - position(b) || (a < b ? -1 : 1));
   const text = sorted.map(([part, body]) => `<!-- part ${part} -->\n${body}\n`).join("\n");
   writeFileSync(file, `${head}\n${text}`);
   console.log("written to docs/reports/benchmarks.md");
 }
 
-function partsOf(text: string): Map<string, string> {
+function parseSections(text: string): Map<string, string> {
   const [, ...rest] = text.split(/^<!-- part (\S+) -->\n/m);
-  const parts = new Map<string, string>();
+  const sections = new Map<string, string>();
   for (let index = 0; index < rest.length; index += 2) {
-    parts.set(rest[index] ?? "", (rest[index + 1] ?? "").trimEnd());
+    sections.set(rest[index] ?? "", (rest[index + 1] ?? "").trimEnd());
   }
-  return parts;
+  return sections;
 }

@@ -1,8 +1,8 @@
 import { cpus, totalmem } from "node:os";
 import { versionOf } from "../../support/harness/index.ts";
 
-/** What a reader must know to read figures: how, when and on what they were made. */
-export function settingLines(method: string, etcdProgram: string | undefined): string[] {
+/** Returns the Markdown list of a run's conditions: command, date, commit, machine, versions and method. */
+export function conditionLines(method: string, etcdProgram: string | undefined): string[] {
   const machine = `${cpus().length} × ${cpus()[0]?.model.trim()}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}`;
   const etcd = etcdProgram === undefined ? "" : `, ${versionOf(etcdProgram, "--version")}`;
   return [

@@ -1,28 +1,33 @@
+/** Formats the results of a comparison as a Markdown table. */
+
 import type { Result } from "../harness/comparison.ts";
 import type { Measurement } from "../harness/generator.ts";
 import { type Point, titleOf } from "../harness/plan.ts";
-import type { Inside } from "../harness/probe-client.ts";
+import type { RuntimeStats } from "../harness/probe-client.ts";
 import type { Contender } from "../harness/server-under-test.ts";
 import { medianOf, ratioOf, type Spread, sideOf, spreadText } from "../harness/statistics.ts";
-import { figure, markdownTable, milliseconds } from "./table.ts";
-import { type Aim, aimText, verdict } from "./targets.ts";
+import { formatNumber, markdownTable, milliseconds } from "./table.ts";
+import { type PerformanceTarget, targetText, verdict } from "./targets.ts";
 
-/** One contender beside another. */
+/** A server under test and the baseline that it is compared with. */
 export interface Pairing {
   readonly subject: Contender;
   readonly base: Contender | undefined;
-  /** What the ratios are to be; of two revisions nothing, but which is faster is told. */
-  readonly aimOf: ((point: Point) => Aim | undefined) | "which is faster";
+  /**
+   * Returns the target ratios for a point. With "no target" (two revisions), the table shows which side is
+   * faster instead.
+   */
+  readonly targetOf: ((point: Point) => PerformanceTarget | undefined) | "no target";
 }
 
 const NONE = "-";
 
-/** The table of a pairing under a heading of its own. */
+/** Returns the heading and the table for one pairing. */
 export function pairingLines(pairing: Pairing, results: readonly Result[]): string[] {
   const { subject, base } = pairing;
   const columns = [...columnsOf(pairing)];
   return [
-    `### ${base === undefined ? subject.title : `${subject.title} against ${base.title}`}`,
+    `### ${base === undefined ? subject.title : `${subject.title} compared with ${base.title}`}`,
     "",
     ...markdownTable(
       columns.map(([head]) => head),
@@ -34,70 +39,75 @@ export function pairingLines(pairing: Pairing, results: readonly Result[]): stri
 
 type Column = readonly [head: string, cell: (result: Result) => string];
 
-function* columnsOf({ subject, base, aimOf }: Pairing): Generator<Column> {
+function* columnsOf({ subject, base, targetOf }: Pairing): Generator<Column> {
   const runsOf = (result: Result, contender = subject): readonly Measurement[] =>
     result.runs.get(contender) ?? [];
   yield ["workload", ({ point }) => titleOf(point)];
   yield ["clients", ({ point }) => point.clients.toLocaleString("en-US")];
   for (const contender of base === undefined ? [subject] : [subject, base]) {
-    const middle = (result: Result, pick: (run: Measurement) => number): number =>
+    const median = (result: Result, pick: (run: Measurement) => number): number =>
       medianOf(runsOf(result, contender).map(pick));
-    yield [`${contender.title} /s`, (result) => figure(middle(result, (run) => run.perSecond))];
-    yield ["p50 ms", (result) => milliseconds(middle(result, (run) => run.p50Us))];
-    yield ["p99 ms", (result) => milliseconds(middle(result, (run) => run.p99Us))];
-    yield ["CPU µs", (result) => figure(middle(result, (run) => run.cpuUs))];
+    yield [`${contender.title} ops/s`, (result) => formatNumber(median(result, (run) => run.perSecond))];
+    yield ["p50 ms", (result) => milliseconds(median(result, (run) => run.p50Us))];
+    yield ["p99 ms", (result) => milliseconds(median(result, (run) => run.p99Us))];
+    yield ["CPU µs", (result) => formatNumber(median(result, (run) => run.cpuUs))];
   }
   if (base !== undefined) {
     const ratio = (result: Result, pick: (run: Measurement) => number): Spread =>
       ratioOf(runsOf(result), runsOf(result, base), pick);
     const perSecond = (run: Measurement): number => run.perSecond;
     const cpuUs = (run: Measurement): number => run.cpuUs;
-    yield ["× /s", (result) => spreadText(ratio(result, perSecond))];
-    yield ["× CPU", (result) => spreadText(ratio(result, cpuUs))];
-    if (aimOf === "which is faster") {
-      yield ["throughput", (result) => throughputWords[sideOf(ratio(result, perSecond))]];
-      yield ["CPU", (result) => cpuWords[sideOf(ratio(result, cpuUs))]];
+    yield ["throughput ratio", (result) => spreadText(ratio(result, perSecond))];
+    yield ["CPU ratio", (result) => spreadText(ratio(result, cpuUs))];
+    if (targetOf === "no target") {
+      yield ["throughput", (result) => throughputLabels[sideOf(ratio(result, perSecond))]];
+      yield ["CPU", (result) => cpuLabels[sideOf(ratio(result, cpuUs))]];
     } else {
-      const aimCell = (result: Result, text: (aim: Aim) => string): string => {
-        const aim = aimOf(result.point);
-        return aim === undefined ? NONE : text(aim);
+      const targetCell = (result: Result, text: (target: PerformanceTarget) => string): string => {
+        const target = targetOf(result.point);
+        return target === undefined ? NONE : text(target);
       };
-      yield ["aim (×)", (result) => aimCell(result, aimText)];
+      yield ["target ratio", (result) => targetCell(result, targetText)];
       yield [
-        "reached",
-        (result) => aimCell(result, (aim) => verdict(aim, runsOf(result), runsOf(result, base))),
+        "target met",
+        (result) => targetCell(result, (target) => verdict(target, runsOf(result), runsOf(result, base))),
       ];
     }
   }
-  const seen = (
+  const runtimeCell = (
     result: Result,
-    pick: (inside: Inside) => number,
-    sum: (values: readonly number[]) => number,
+    pick: (inside: RuntimeStats) => number,
+    aggregate: (values: readonly number[]) => number,
   ): string => {
-    const values = runsOf(result).flatMap(({ inside }) => (inside === undefined ? [] : [pick(inside)]));
-    return values.length === 0 ? NONE : sum(values).toFixed(1);
+    const values = runsOf(result).flatMap(({ runtimeStats }) =>
+      runtimeStats === undefined ? [] : [pick(runtimeStats)],
+    );
+    return values.length === 0 ? NONE : aggregate(values).toFixed(1);
   };
-  const most = (values: readonly number[]): number => Math.max(...values);
-  yield ["loop late p99.9 ms", (result) => seen(result, (inside) => inside.lagP999Ms, medianOf)];
-  yield ["at most", (result) => seen(result, (inside) => inside.lagMaxMs, most)];
-  yield ["GC % of the time", (result) => garbageShare(runsOf(result))];
-  yield ["longest ms", (result) => seen(result, (inside) => inside.gcMaxMs, most)];
+  const max = (values: readonly number[]): number => Math.max(...values);
+  yield ["loop lag p99.9 ms", (result) => runtimeCell(result, (inside) => inside.lagP999Ms, medianOf)];
+  yield ["loop lag max ms", (result) => runtimeCell(result, (inside) => inside.lagMaxMs, max)];
+  yield ["GC time %", (result) => gcPercent(runsOf(result))];
+  yield ["GC pause max ms", (result) => runtimeCell(result, (inside) => inside.gcMaxMs, max)];
   yield [
-    "entries a sync",
+    "entries per fsync",
     (result) => {
       const entries = result.entriesPerSync.get(subject);
-      return entries === undefined ? NONE : figure(entries);
+      return entries === undefined ? NONE : formatNumber(entries);
     },
   ];
-  yield ["generator CPU µs", (result) => figure(medianOf(runsOf(result).map((run) => run.generatorCpuUs)))];
+  yield [
+    "generator CPU µs",
+    (result) => formatNumber(medianOf(runsOf(result).map((run) => run.generatorCpuUs))),
+  ];
 }
 
-const throughputWords = { above: "faster", below: "slower", same: "same within spread" } as const;
-const cpuWords = { above: "dearer", below: "cheaper", same: "same within spread" } as const;
+const throughputLabels = { above: "faster", below: "slower", same: "within noise" } as const;
+const cpuLabels = { above: "higher", below: "lower", same: "within noise" } as const;
 
-function garbageShare(runs: readonly Measurement[]): string {
-  const shares = runs.flatMap(({ inside, seconds }) =>
-    inside === undefined ? [] : [inside.gcMs / (10 * seconds)],
+function gcPercent(runs: readonly Measurement[]): string {
+  const shares = runs.flatMap(({ runtimeStats, seconds }) =>
+    runtimeStats === undefined ? [] : [runtimeStats.gcMs / (10 * seconds)],
   );
   return shares.length === 0 ? NONE : medianOf(shares).toFixed(1);
 }

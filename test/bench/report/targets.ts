@@ -1,24 +1,29 @@
+/**
+ * The project's performance targets, as ratios to a baseline. A missed target is reported but never fails a
+ * run.
+ */
+
 import type { Measurement } from "../harness/generator.ts";
 import type { Point } from "../harness/plan.ts";
 import { ratioOf, spreadText } from "../harness/statistics.ts";
 
-/** What a ratio is to be at least or at most. */
-export interface Aim {
+/** Bounds on the ratio between the server under test and its baseline. */
+export interface PerformanceTarget {
   readonly perSecondMin?: number;
   readonly cpuMax?: number;
   readonly p50Max?: number;
   readonly p99Max?: number;
 }
 
-const figures = [
+const measures = [
   ["perSecondMin", "≥", "throughput", (run: Measurement) => run.perSecond],
   ["cpuMax", "≤", "CPU", (run: Measurement) => run.cpuUs],
   ["p50Max", "≤", "p50", (run: Measurement) => run.p50Us],
   ["p99Max", "≤", "p99", (run: Measurement) => run.p99Us],
 ] as const;
 
-/** Against etcd. */
-export function etcdAimOf({ workload, clients, members }: Point): Aim | undefined {
+/** Returns the target relative to the reference etcd, or undefined if the point has none. */
+export function etcdTargetOf({ workload, clients, members }: Point): PerformanceTarget | undefined {
   switch (workload) {
     case "put":
       if (clients >= 100) return { perSecondMin: 2, cpuMax: 0.45 };
@@ -40,32 +45,42 @@ export function etcdAimOf({ workload, clients, members }: Point): Aim | undefine
   }
 }
 
-/** The engine on disk against the one in memory; at a pace that is given there is nothing to aim at. */
-export function engineAimOf({ workload }: Point): Aim | undefined {
+/**
+ * Returns the target of the RocksDB engine relative to the memory engine. A fixed-rate workload has no
+ * throughput target.
+ */
+export function engineTargetOf({ workload }: Point): PerformanceTarget | undefined {
   return workload === "put-paced" ? undefined : { perSecondMin: 0.8 };
 }
-/** A large store against a small one: within a quarter. */
-export const growthAim: Aim = { perSecondMin: 0.75 };
-/** All of MetaStore against the transport of grpc-js alone. */
-export const transportAim: Aim = { perSecondMin: 0.7 };
+/** A large store should keep at least 75 % of the throughput of a small one. */
+export const growthTarget: PerformanceTarget = { perSecondMin: 0.75 };
+/** Target of the whole server relative to a bare grpc-js transport. */
+export const transportTarget: PerformanceTarget = { perSecondMin: 0.7 };
 
-export function aimText(aim: Aim): string {
-  return figures
-    .filter(([key]) => aim[key] !== undefined)
-    .map(([key, sign, name]) => `${name} ${sign} ${aim[key]}`)
+export function targetText(target: PerformanceTarget): string {
+  return measures
+    .filter(([key]) => target[key] !== undefined)
+    .map(([key, sign, name]) => `${name} ${sign} ${target[key]}`)
     .join(", ");
 }
 
-/** "yes", or what is missed, by the medians; with the ratios of latencies, which have no column of their own. */
-export function verdict(aim: Aim, runs: readonly Measurement[], baseRuns: readonly Measurement[]): string {
+/**
+ * Returns "yes" if the median ratios meet the target, or "no" and the missed measures. Appends the ratios of
+ * any latency targets, because the table has no column for them.
+ */
+export function verdict(
+  target: PerformanceTarget,
+  runs: readonly Measurement[],
+  baseRuns: readonly Measurement[],
+): string {
   const missed: string[] = [];
   const latencies: string[] = [];
-  for (const [key, sign, name, pick] of figures) {
-    const bound = aim[key];
+  for (const [key, sign, name, pick] of measures) {
+    const bound = target[key];
     if (bound === undefined) continue;
     const ratio = ratioOf(runs, baseRuns, pick);
-    const isReached = sign === "≥" ? ratio.median >= bound : ratio.median <= bound;
-    if (!isReached) missed.push(name);
+    const isMet = sign === "≥" ? ratio.median >= bound : ratio.median <= bound;
+    if (!isMet) missed.push(name);
     if (key === "p50Max" || key === "p99Max") latencies.push(`; ${name} ${spreadText(ratio)}`);
   }
   return `${missed.length === 0 ? "yes" : `no: ${missed.join(", ")}`}${latencies.join("")}`;

@@ -21,7 +21,7 @@ import { setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { stolenMs } from "../../bench/harness/machine.ts";
+import { cpuStealMs } from "../../bench/harness/machine.ts";
 import { medianOf, quantile } from "../../bench/harness/statistics.ts";
 import { TIMEOUT_MS } from "../timeout.ts";
 import { transports } from "../transports.ts";
@@ -246,8 +246,8 @@ const ms = (value: number): string => `${value.toFixed(1)} ms`;
 
 /** Returns a function that checks whether the CPU steal time since this call has stayed within STOLEN_MAX. */
 function watchCpuSteal(): () => boolean {
-  const [fromMs, stolenBeforeMs] = [performance.now(), stolenMs() ?? 0];
-  return () => (stolenMs() ?? 0) - stolenBeforeMs <= STOLEN_MAX * (performance.now() - fromMs);
+  const [fromMs, stolenBeforeMs] = [performance.now(), cpuStealMs() ?? 0];
+  return () => (cpuStealMs() ?? 0) - stolenBeforeMs <= STOLEN_MAX * (performance.now() - fromMs);
 }
 
 /**

@@ -4,8 +4,8 @@ import { medianOf, ratioOf, sideOf, spreadOf, spreadText } from "../../bench/har
 
 const same = (run: number): number => run;
 
-describe("Ratios of a bench", () => {
-  it("are told by the middle one, or half-way between the middle two", () => {
+describe("Benchmark statistics", () => {
+  it("computes the median as the middle value, or the mean of the two middle values", () => {
     assert.equal(medianOf([9, 1, 5]), 5);
     assert.equal(medianOf([9, 1, 5, 7]), 6);
     assert.deepEqual(spreadOf([3]), { median: 3, min: 3, max: 3 });
@@ -21,20 +21,20 @@ describe("Ratios of a bench", () => {
     );
   });
 
-  it("are those of runs beside each other, not of medians", () => {
-    // The machine was half as fast for the second repetition of both.
+  it("computes ratios per repetition instead of dividing the medians", () => {
+    // In the second repetition, the machine ran both servers at half speed.
     assert.deepEqual(ratioOf([100, 50], [50, 25], same), { median: 2, min: 2, max: 2 });
     assert.deepEqual(ratioOf([100, 30], [50, 30], same), { median: 1.5, min: 1, max: 2 });
   });
 
-  it("lie on a side only when all repetitions do", () => {
+  it("classifies a ratio as above or below 1 only if all repetitions agree", () => {
     assert.equal(sideOf(spreadOf([1.1, 1.2])), "above");
     assert.equal(sideOf(spreadOf([0.8, 0.9])), "below");
     assert.equal(sideOf(spreadOf([0.9, 1.3])), "same");
     assert.equal(sideOf(spreadOf([1, 1.3])), "same");
   });
 
-  it("are printed with their spread, where there is one", () => {
+  it("prints a ratio with its range, unless the minimum equals the maximum", () => {
     assert.equal(spreadText(spreadOf([1.234, 2, 3])), "2.00 (1.23..3.00)");
     assert.equal(spreadText(spreadOf([2])), "2.00");
   });
