@@ -5,11 +5,11 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { type Deployment, startDeployment } from "./deployment.ts";
 import type { LoadGenerator, Measurement } from "./generator.ts";
 import { type Point, titleOf, type WorkloadName } from "./plan.ts";
 import type { Contender } from "./server-under-test.ts";
 import { medianOf, ratioOf } from "./statistics.ts";
-import { type Deployment, startDeployment } from "./target.ts";
 
 export interface ComparisonSettings {
   readonly seconds: number;

@@ -7,9 +7,9 @@ import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { findProgram, repositoryRoot, versionOf } from "../../support/harness/index.ts";
+import type { Deployment } from "./deployment.ts";
 import type { WorkloadName } from "./plan.ts";
 import type { RuntimeStats } from "./probe-client.ts";
-import type { Deployment } from "./target.ts";
 
 /** The result of one run of the load generator. */
 export interface Measurement {
