@@ -90,7 +90,7 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
       if (snapshots === 0) violations.push("neither the metrics nor the logs show that a snapshot was sent");
       return {
         violations,
-        figures: {
+        stats: {
           entries: load.acknowledged,
           "writes/s before": Math.round(baseline),
           "writes/s during catch-up": Math.round(during),

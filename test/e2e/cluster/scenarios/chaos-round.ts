@@ -74,7 +74,7 @@ export async function chaosRound(options: ChaosOptions): Promise<ChaosReport> {
       }),
       async (workload) => ({
         ...(await underFaults(cluster, workload, seeds.nemesis, options)),
-        setting: configuration,
+        configuration: configuration,
       }),
     ),
   );
@@ -85,7 +85,7 @@ async function underFaults(
   workload: Workload,
   seed: number,
   options: ChaosOptions,
-): Promise<Omit<ChaosReport, "setting">> {
+): Promise<Omit<ChaosReport, "configuration">> {
   const { recorder } = workload;
   const began = performance.now();
   const nemesis = new Nemesis({

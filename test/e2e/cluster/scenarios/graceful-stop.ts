@@ -72,7 +72,7 @@ export async function gracefulStop(options: GracefulStopOptions): Promise<Scenar
           violations.push(`the process exited after ${exited.toFixed(0)} ms, limit ${EXIT_LIMIT_MS} ms`);
         return {
           violations,
-          figures: {
+          stats: {
             stops: options.rounds,
             "new leader p50 ms": Math.round(quantile(electedMs!, 0.5)),
             "new leader max ms": Math.round(elected),

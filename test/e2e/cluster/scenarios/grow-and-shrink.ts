@@ -62,7 +62,7 @@ export async function growAndShrink(options: GrowAndShrinkOptions): Promise<Scen
         const { recorder } = workload;
         return {
           violations: describeViolations(verdict, recorder),
-          figures: {
+          stats: {
             "membership changes": changes,
             clients,
             acknowledged: recorder.acknowledged,

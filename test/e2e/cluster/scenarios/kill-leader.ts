@@ -64,7 +64,7 @@ export async function killLeader(options: KillLeaderOptions): Promise<ScenarioRe
         }
         return {
           violations,
-          figures: {
+          stats: {
             kills: options.kills,
             "first write p50 ms": Math.round(quantile(outagesMs, 0.5)),
             "first write p99 ms": Math.round(p99),

@@ -86,7 +86,7 @@ export async function minorityPartition(options: MinorityPartitionOptions): Prom
         violations.push(...describeViolations(verdict, recorder));
         return {
           violations,
-          figures: {
+          stats: {
             rounds: options.rounds,
             members: options.size,
             "requests to the minority": requestCount,

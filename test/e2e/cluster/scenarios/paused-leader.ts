@@ -78,7 +78,7 @@ export async function pausedLeader(options: PausedLeaderOptions): Promise<Scenar
         if (servedCount === 0) violations.push("inconclusive: no read sent to a resumed leader succeeded");
         return {
           violations,
-          figures: {
+          stats: {
             pauses: options.rounds,
             "reads sent to the resumed leader": sentCount,
             "reads served": servedCount,

@@ -67,7 +67,7 @@ export async function rollingUpgrade(options: RollingUpgradeOptions): Promise<Sc
         const { recorder } = workload;
         return {
           violations: [...upgrade.violations, ...describeViolations(verdict, recorder)],
-          figures: {
+          stats: {
             starts: upgrade.starts,
             "leadership transfers": upgrade.transfers,
             acknowledged: recorder.acknowledged,
