@@ -64,13 +64,13 @@ async function main(): Promise<number> {
         ...(flags.only === undefined ? {} : { only: flags.only.split(",") }),
       });
     } catch (error) {
-      totals.broke(seed, error);
+      totals.addAborted(seed, error);
       isKept = true;
       console.log(`ERROR seed ${seed}: ${error instanceof Error ? error.stack : error}`);
       continue;
     }
     totals.add(report);
-    console.log(totals.line(report));
+    console.log(totals.formatRound(report));
     for (const violation of report.violations.slice(0, 10))
       console.log(`VIOLATION seed ${seed}: ${violation}`);
     if (report.violations.length === 0) rmSync(roundFolder, { recursive: true, force: true });

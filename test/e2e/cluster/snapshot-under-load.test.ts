@@ -13,7 +13,7 @@ import { Cluster, type Member, until } from "./harness/index.ts";
 const MIB = 1_048_576;
 const TIMEOUT_MS = 300_000;
 const value = randomBytes(MIB / 8);
-/** A sixteenth of a member of 2 GiB. The write rate is not scaled down. */
+/** Size of the data set, scaled down from 2 GiB by a factor of 16. The write rate is not scaled down. */
 const DATA_MIB = 128;
 const LOAD_MIB_PER_SECOND = 10;
 const WRITERS = 8;
@@ -22,11 +22,11 @@ const CATCH_UP_ENTRIES = 8;
 /** The load compacts after this many writes, so that its history does not fill the quota on a slow machine. */
 const WRITES_PER_COMPACTION = 400;
 
-describe("A member that catches up while the cluster takes a steady write load", function () {
+describe("Snapshot catch-up under a steady write load", function () {
   this.timeout(2 * TIMEOUT_MS);
 
   for (const storage of ["memory", "rocksdb"] as const) {
-    it(`needs one snapshot although more is written than the log normally keeps (${storage})`, async function () {
+    it(`needs only one snapshot, even if more entries are written meanwhile than the log normally retains (${storage})`, async function () {
       if (storage === "rocksdb") skipIf(this, rocksSkipReason);
       const folder = mkdtempSync(join(tmpdir(), "metastore-catch-up-"));
       const flags = [`--snapshot-catchup-entries=${CATCH_UP_ENTRIES}`];

@@ -2,7 +2,7 @@ import type { ChaosReport } from "./scenarios/chaos-round.ts";
 import { quantile } from "./scenarios/scenario.ts";
 import type { OutcomeCounts } from "./workload/recorder.ts";
 
-/** What all rounds of a run did and found, together. */
+/** Accumulates the reports of all rounds of a chaos run and formats the summary. */
 export class ChaosTotals {
   readonly #faults = new Map<string, number>();
   readonly #operations = new Map<string, OutcomeCounts>();
@@ -11,7 +11,7 @@ export class ChaosTotals {
   readonly #firstWriteMs: number[] = [];
   readonly #failedSeeds: number[] = [];
   #rounds = 0;
-  #faultsRefused = 0;
+  #faultsSkipped = 0;
   #violations = 0;
   #acknowledged = 0;
   #operationsChecked = 0;
@@ -35,7 +35,7 @@ export class ChaosTotals {
         notApplied: sum.notApplied + counts.notApplied,
       });
     }
-    this.#faultsRefused += report.faultsSkipped;
+    this.#faultsSkipped += report.faultsSkipped;
     this.#violations += report.violations.length;
     if (report.violations.length > 0) this.#failedSeeds.push(report.seed);
     this.#acknowledged += report.acknowledged;
@@ -46,15 +46,15 @@ export class ChaosTotals {
     this.#firstWriteMs.push(report.firstWriteMs);
   }
 
-  /** A round that could not be brought to its end. */
-  broke(seed: number, error: unknown): void {
+  /** Counts a round that threw an error before it could be checked. */
+  addAborted(seed: number, error: unknown): void {
     this.#rounds += 1;
     this.#violations += 1;
     this.#failedSeeds.push(seed);
-    add(this.#errors, `round broken: ${error instanceof Error ? error.message : error}`, 1);
+    add(this.#errors, `round aborted: ${error instanceof Error ? error.message : error}`, 1);
   }
 
-  line(report: ChaosReport): string {
+  formatRound(report: ChaosReport): string {
     const faults = [...report.faults.values()].reduce((sum, count) => sum + count, 0);
     return (
       `seed ${report.seed}: ${report.configuration}; ${faults} faults, ${report.acknowledged} acknowledged ` +
@@ -66,14 +66,14 @@ export class ChaosTotals {
 
   summary(): string[] {
     const faults = [...this.#faults].sort(([, left], [, right]) => right - left);
-    const spread = (figures: readonly number[]): string =>
-      `p50 ${quantile(figures, 0.5).toFixed(0)} ms, max ${quantile(figures, 1).toFixed(0)} ms`;
+    const spread = (values: readonly number[]): string =>
+      `p50 ${quantile(values, 0.5).toFixed(0)} ms, max ${quantile(values, 1).toFixed(0)} ms`;
     return [
       "",
       `rounds ${this.#rounds}, failed ${this.#failedSeeds.length}${this.#failedSeeds.length > 0 ? ` (seeds ${this.#failedSeeds.join(", ")})` : ""}`,
-      `faults ${faults.reduce((sum, [, count]) => sum + count, 0)} (refused or without a target: ${this.#faultsRefused})`,
+      `faults ${faults.reduce((sum, [, count]) => sum + count, 0)} (skipped because they failed or had no target: ${this.#faultsSkipped})`,
       ...faults.map(([name, count]) => `  ${String(count).padStart(6)}  ${name}`),
-      "operations            ok   refused   unknown  surely not applied",
+      "operations            ok  rejected   unknown  not applied",
       ...[...this.#operations]
         .sort()
         .map(

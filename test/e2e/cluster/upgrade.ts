@@ -75,7 +75,7 @@ async function main(): Promise<number> {
   const engines: readonly Storage[] =
     flags.storage === undefined ? ["memory", "rocksdb"] : [storageOf(flags.storage)];
   if (flags.from !== undefined && !hasRevision(flags.from)) {
-    console.log(`this clone does not hold the revision ${flags.from}: git fetch --unshallow brings it`);
+    console.log(`revision ${flags.from} is not in this clone; run git fetch --unshallow to get it`);
     console.log(`\n0 passed, 0 failed, ${engines.length} skipped`);
     return 0;
   }
@@ -86,9 +86,9 @@ async function main(): Promise<number> {
   try {
     for (const storage of engines) {
       console.log(`\n${builds.description}, ${storage}, seed ${flags.seed}`);
-      const isSound = report(await upgrade(builds, join(folder, storage), storage));
-      console.log(`  ${isSound ? "passed" : "FAILED"}`);
-      if (!isSound) failed++;
+      const hasPassed = report(await upgrade(builds, join(folder, storage), storage));
+      console.log(`  ${hasPassed ? "passed" : "FAILED"}`);
+      if (!hasPassed) failed++;
     }
   } finally {
     builds.remove();
@@ -118,5 +118,6 @@ async function upgrade(
   }
 }
 
-// Not by running out of work: Node 20 then waits at times, spinning, for a request that it has lost.
+// Exit explicitly. Node 20 sometimes spins forever on a request that it has lost, instead of exiting when the
+// event loop is empty.
 process.exit(await main());

@@ -1,7 +1,9 @@
 /**
- * Every request at every size: npm run test:request-sizes [-- --storage memory|rocksdb] [--rounds 40] [--seed 1]. A real server gets each
- * RPC, over gRPC and as JSON, with the ends of all number types, large and nested values, and what no client would send. It
- * must go on, keep others waiting for no longer than a moment, stay within its heap, and start again with the same content.
+ * Entry point of `npm run test:request-sizes [-- --storage memory|rocksdb] [--rounds 40] [--seed 1]`.
+ *
+ * Sends every RPC to a real server, over gRPC and as JSON, with boundary numbers, large and deeply nested
+ * values, and invalid requests. The server must keep running within its heap limit, must not stall other
+ * clients, and must have the same content after a restart.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,7 +29,7 @@ const { values: flags } = parseArgs({
 
 const HEAP_MEGABYTES = 768;
 const JSON_LENGTH_MAX = 8_000_000;
-/** Others may wait so long for a read: a follower would ask for votes after a second. */
+/** Maximum latency of a concurrent read. After a stall of one second, a follower would start an election. */
 const STALL_MS_MAX = 1_000;
 const STREAM_MS = 100;
 const REQUEST_MS_MAX = 8_000;
@@ -56,7 +58,10 @@ const long = Buffer.alloc(LONG_BYTES, "v").toString("base64");
 
 const pick = <T>(prng: Prng, from: readonly T[]): T => from[prng.below(from.length)] as T;
 
-/** A message of the type as JSON: each field left out, at an end, or somewhere between. */
+/**
+ * Returns a random message of `type` as JSON. Each field is omitted or set to a boundary or an ordinary
+ * value.
+ */
 function sample(type: string, prng: Prng, depth = 0): Record<string, unknown> {
   const message: Record<string, unknown> = {};
   const fields = messageFields[type] ?? [];
@@ -70,7 +75,7 @@ function sample(type: string, prng: Prng, depth = 0): Record<string, unknown> {
       continue;
     }
     const length = pick(prng, depth > 1 ? [0, 1, 2] : [0, 1, 3, 128, 129]);
-    // The same one again and again: duplicates are what many rules are about.
+    // Repeat a few items, because many validation rules concern duplicates.
     const items = Array.from({ length: Math.min(length, 3) }, () => sampleValue(fieldType, prng, depth + 1));
     message[name] = Array.from({ length }, (_, at) => items[at % items.length]);
   }
@@ -91,7 +96,8 @@ function sampleValue(type: string, prng: Prng, depth: number): unknown {
   return names.length > 0 && prng.below(4) > 0 ? pick(prng, names) : pick(prng, integers);
 }
 
-class Watchman {
+/** Reads a key continuously and records the highest latency. */
+class LatencyMonitor {
   readonly #client: RawClient;
   #isOver = false;
   #done: Promise<void> = Promise.resolve();
@@ -111,28 +117,32 @@ class Watchman {
     }
   }
 
-  /** Rejects where a read has failed. */
-  async end(): Promise<number> {
+  /** Stops reading and returns the highest latency in milliseconds. Rejects if a read has failed. */
+  async stop(): Promise<number> {
     this.#isOver = true;
     await this.#done.finally(() => this.#client.close());
     return this.longestMs;
   }
 }
 
-/** What the server says is of no interest here, as long as it says something or the stream goes on. */
+/**
+ * Sends one request as JSON and, unless the RPC streams or blocks, also over gRPC. Responses and errors are
+ * ignored.
+ */
 async function send(server: ServerProcess, client: RawClient, httpPath: string, json: object): Promise<void> {
   const [path = "", requestType = ""] = httpRoutes[httpPath] ?? [];
   const isStream = /Watch\/Watch|KeepAlive|Snapshot|Observe|RangeStream|Lock\/Lock|Campaign/.test(path);
   const timeoutMs = isStream ? STREAM_MS : REQUEST_MS_MAX;
   const body = JSON.stringify(json);
-  // No server takes that much, and this process, whose reads are timed, would be held by it.
+  // No server accepts a body this large, and sending it would stall this process and distort the measured
+  // read latency.
   if (body.length > JSON_LENGTH_MAX) return;
   if (!isStream) {
     let request: Buffer | undefined;
     try {
       request = fromJson(requestType, json);
     } catch {
-      // Not every JSON is a message; the server is to find out by itself.
+      // The JSON is not a valid message. It is still sent over HTTP, where the server must reject it.
     }
     if (request !== undefined) await client.call(path, request, timeoutMs).catch(() => undefined);
   }
@@ -142,7 +152,7 @@ async function send(server: ServerProcess, client: RawClient, httpPath: string, 
     .catch(() => undefined);
 }
 
-/** Alarms would refuse everything that comes behind them. */
+/** Clears the alarms that random requests have raised, which would make the server reject later requests. */
 async function disarm(client: RawClient): Promise<void> {
   for (const alarm of ["NOSPACE", "CORRUPT"])
     await client.call(
@@ -151,10 +161,13 @@ async function disarm(client: RawClient): Promise<void> {
     );
 }
 
-/** Of the content as it was at the revision; 0: now. Leases may end between two questions, and change what is now. */
+/**
+ * Returns the hash of the store at `revision`, or at the current revision if it is 0. Comparisons need a
+ * fixed revision, because leases may expire between two calls.
+ */
 async function hash(client: RawClient, revision: number): Promise<HashKvResponse> {
-  const answer = await client.call("/etcdserverpb.Maintenance/HashKV", encodeHashKvRequest({ revision }));
-  return { ...decodeHashKvResponse(answer), header: undefined };
+  const response = await client.call("/etcdserverpb.Maintenance/HashKV", encodeHashKvRequest({ revision }));
+  return { ...decodeHashKvResponse(response), header: undefined };
 }
 
 async function run(storage: "memory" | "rocksdb", seed: number, rounds: number): Promise<string> {
@@ -166,7 +179,7 @@ async function run(storage: "memory" | "rocksdb", seed: number, rounds: number):
   });
   const prng = createPrng(seed);
   const client = new RawClient(server.endpoint);
-  const watchman = new Watchman(server.endpoint);
+  const monitor = new LatencyMonitor(server.endpoint);
   let requests = 0;
   let residentBytes = 0;
   try {
@@ -178,7 +191,7 @@ async function run(storage: "memory" | "rocksdb", seed: number, rounds: number):
       await disarm(client);
       residentBytes = Math.max(residentBytes, server.usage().residentBytes);
     }
-    const longestMs = await watchman.end();
+    const longestMs = await monitor.stop();
     const before = await hash(client, 0);
     await server.kill();
     server.spawn();
@@ -186,11 +199,11 @@ async function run(storage: "memory" | "rocksdb", seed: number, rounds: number):
     const after = await hash(client, before.hashRevision);
     if (after.hash !== before.hash)
       throw new Error(
-        `the content is another after the restart: ${JSON.stringify(before)}, ${JSON.stringify(after)}`,
+        `the content changed across the restart: before ${JSON.stringify(before)}, after ${JSON.stringify(after)}`,
       );
-    if (longestMs > STALL_MS_MAX) throw new Error(`a read waited ${longestMs.toFixed(0)} ms`);
+    if (longestMs > STALL_MS_MAX) throw new Error(`a concurrent read took ${longestMs.toFixed(0)} ms`);
     const megabytes = (residentBytes / 1_048_576).toFixed(0);
-    return `${requests} requests twice; others waited ${longestMs.toFixed(0)} ms at most, ${megabytes} MB resident, started again in ${startMs.toFixed(0)} ms`;
+    return `${requests} requests over gRPC and JSON; slowest concurrent read ${longestMs.toFixed(0)} ms, ${megabytes} MB resident, restarted in ${startMs.toFixed(0)} ms`;
   } finally {
     client.close();
     await server.kill();

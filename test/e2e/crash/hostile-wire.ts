@@ -1,20 +1,26 @@
+/**
+ * Low-level gRPC, HTTP/2 and HTTP/1.1 helpers with which `hostile-cases.ts` sends traffic that no client
+ * library would send.
+ */
+
 import { type ClientHttp2Session, type ClientHttp2Stream, connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
 
-/** A gRPC frame: a flag, the length, the message. */
-export function frame(message: Buffer, claimedLength = message.length): Buffer {
+/** Returns `message` with the gRPC prefix: the compression flag and the declared length. */
+export function frame(message: Buffer, declaredLength = message.length): Buffer {
   const head = Buffer.alloc(5);
-  head.writeUInt32BE(claimedLength, 1);
+  head.writeUInt32BE(declaredLength, 1);
   return Buffer.concat([head, message]);
 }
 
-/** An HTTP/2 connection that reads nothing of its streams unless told to. */
-export class MuteSession {
+/** An HTTP/2 connection that does not read from its streams unless the caller does. */
+export class NonReadingSession {
   readonly #session: ClientHttp2Session;
 
   constructor(endpoint: string) {
     this.#session = connectHttp2(`http://${endpoint}`);
-    this.#session.on("error", () => {}); // the server may close on us: that is what the cases look at
+    // The server may close the connection. The test cases check for that themselves.
+    this.#session.on("error", () => {});
   }
 
   open(path: string): ClientHttp2Stream {
@@ -38,39 +44,43 @@ export interface CallEnd {
   readonly message: string;
 }
 
-/** How the server ends a call: its grpc-status, or what the stream was reset with. */
-export function endOf(stream: ClientHttp2Stream, limitMs: number): Promise<CallEnd> {
+/**
+ * Waits for a call to end. Returns its `grpc-status`, "reset" if the stream closed without one, or "open"
+ * after `limitMs`.
+ */
+export function waitForCallEnd(stream: ClientHttp2Stream, limitMs: number): Promise<CallEnd> {
   return new Promise((resolve) => {
     const settle = (end: CallEnd): void => {
       clearTimeout(timer);
       resolve(end);
     };
-    // The status comes while the request is still open; the stream itself closes when both sides have ended.
-    const note = (headers: Record<string, unknown>): void => {
+    // Do not wait for "close". The status arrives while the request is still open, and the stream closes only
+    // after both sides have ended.
+    const onHeaders = (headers: Record<string, unknown>): void => {
       const status = headers["grpc-status"];
       if (status === undefined) return;
       settle({ status: String(status), message: decodeURIComponent(String(headers["grpc-message"] ?? "")) });
     };
     const timer = setTimeout(
-      () => settle({ status: "open", message: `no end within ${limitMs} ms` }),
+      () => settle({ status: "open", message: `the call did not end within ${limitMs} ms` }),
       limitMs,
     );
-    stream.on("response", note);
-    stream.on("trailers", note);
+    stream.on("response", onHeaders);
+    stream.on("trailers", onHeaders);
     stream.on("close", () => settle({ status: "reset", message: `HTTP/2 error ${stream.rstCode}` }));
     stream.resume();
   });
 }
 
 export interface FloodEnd {
-  /** Bytes that left before the server closed the connection. */
+  /** Number of bytes that the client sent before the connection was closed or the time was up. */
   readonly sentBytes: number;
   readonly closed: boolean;
-  /** The first bytes of the answer, as text. */
-  readonly answer: string;
+  /** The first bytes of the response, as Latin-1 text. */
+  readonly response: string;
 }
 
-/** Sends `first`, then `chunk` again and again up to `limitBytes` or until the server closes. */
+/** Sends `first`, then repeats `chunk` until `limitBytes` are sent or the server closes the connection. */
 export function flood(
   endpoint: string,
   first: Buffer,
@@ -81,13 +91,13 @@ export function flood(
   return new Promise((resolve) => {
     const [host = "", port = ""] = endpoint.split(":");
     const socket: Socket = connect(Number(port), host);
-    let [sentBytes, answer, settled] = [0, "", false];
+    let [sentBytes, response, settled] = [0, "", false];
     const settle = (closed: boolean): void => {
       if (settled) return;
       settled = true;
       clearTimeout(timer);
       socket.destroy();
-      resolve({ sentBytes, closed, answer });
+      resolve({ sentBytes, closed, response });
     };
     const timer = setTimeout(() => settle(false), limitMs);
     const send = (): void => {
@@ -100,7 +110,7 @@ export function flood(
       }
     };
     socket.on("data", (data) => {
-      if (answer.length < 200) answer += data.toString("latin1");
+      if (response.length < 200) response += data.toString("latin1");
     });
     socket.on("error", () => settle(true));
     socket.on("close", () => settle(true));
@@ -126,12 +136,17 @@ const HEADERS = 1;
 const SETTINGS = 4;
 const CONTINUATION = 9;
 
-/** ":method: POST" and ":scheme: http" from the static table, ":path: /x" as a literal. */
+/**
+ * HPACK encoding of ":method: POST" and ":scheme: http" from the static table, and ":path: /x" as a literal.
+ */
 const PSEUDO_HEADERS = Buffer.concat([Buffer.from([0x83, 0x86, 0x04, 0x02]), Buffer.from("/x")]);
 
-/** An open header block, and a further 16 KiB piece of it full of small headers that say nothing new. */
+/**
+ * Returns the start of an unterminated header block, and a 16 KiB CONTINUATION frame of identical small
+ * headers.
+ */
 export function endlessHeaders(): { first: Buffer; chunk: Buffer } {
-  // A literal without indexing: a one-byte name and a value of 100 bytes.
+  // A literal without indexing, with a one-byte name and a 100-byte value.
   const header = Buffer.concat([
     Buffer.from([0x00, 0x01]),
     Buffer.from("x"),
@@ -149,9 +164,12 @@ export function endlessHeaders(): { first: Buffer; chunk: Buffer } {
   };
 }
 
-/** A header whose value claims 100 MB, and a further piece of that value. */
+/**
+ * Returns the start of a header whose value has a declared length of 100 MB, and a CONTINUATION frame with
+ * part of that value.
+ */
 export function hugeHeaderValue(): { first: Buffer; chunk: Buffer } {
-  // HPACK: the length as an integer with a 7-bit prefix.
+  // HPACK encodes the length as an integer with a 7-bit prefix (RFC 7541, section 5.1).
   const length = [0x7f];
   let rest = 100_000_000 - 127;
   while (rest >= 128) {
@@ -159,7 +177,7 @@ export function hugeHeaderValue(): { first: Buffer; chunk: Buffer } {
     rest = Math.floor(rest / 128);
   }
   length.push(rest);
-  const claim = Buffer.concat([
+  const headerStart = Buffer.concat([
     PSEUDO_HEADERS,
     Buffer.from([0x00, 0x01]),
     Buffer.from("x"),
@@ -169,13 +187,15 @@ export function hugeHeaderValue(): { first: Buffer; chunk: Buffer } {
     first: Buffer.concat([
       PREFACE,
       http2Frame(SETTINGS, 0, 0, Buffer.alloc(0)),
-      http2Frame(HEADERS, 0, 1, claim),
+      http2Frame(HEADERS, 0, 1, headerStart),
     ]),
     chunk: http2Frame(CONTINUATION, 0, 1, Buffer.alloc(16_384, "y")),
   };
 }
 
-/** An HTTP/1.1 request whose header never ends. */
+/**
+ * Returns the start of an HTTP/1.1 request with an unterminated header, and a chunk of that header's value.
+ */
 export function endlessHttp1Header(): { first: Buffer; chunk: Buffer } {
   return { first: Buffer.from("GET /health HTTP/1.1\r\nHost: x\r\nX: "), chunk: Buffer.alloc(65_536, "y") };
 }

@@ -1,7 +1,9 @@
 /**
- * Clients that mean harm against a real server: npm run test:hostile [-- --only <part of a name>]. Each case must end in
- * a clear error or a bounded queue, the server must serve others during and after it, and its resident memory must come
- * back to within a fifth of what it was.
+ * Entry point of `npm run test:hostile [-- --only <part of a name>]`, which runs the attacks of
+ * `hostile-cases.ts` against a real server.
+ *
+ * Each attack must result in a clear error or a bounded queue. The server must serve other clients during and
+ * after the attack, and its resident memory must return to within 20 % of its earlier level.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,37 +11,42 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { RawClient, ServerProcess } from "../../support/harness/index.ts";
-import { type HostileCase, hostileCases, pour } from "./hostile-cases.ts";
+import { type HostileCase, hostileCases, writeEvents } from "./hostile-cases.ts";
 
 const { values: flags } = parseArgs({
   options: { only: { type: "string", default: "" }, server: { type: "string", default: "metastore" } },
 });
 
-/** Memory may stay this much above what it was, and may need this long to come down: a collector works when it will. */
+/**
+ * Maximum resident memory after an attack, relative to before it. Memory may take `RELEASE_LIMIT_MS` to fall,
+ * because garbage collection runs at unpredictable times.
+ */
 const RESIDENT_RATIO_MAX = 1.2;
 const RELEASE_LIMIT_MS = 60_000;
 const SAMPLE_MS = 50;
-/** Honest puts between two looks at the memory. */
+/** Number of batches of ordinary puts between two memory samples. */
 const SETTLE_BATCHES = 20;
 const SETTLE_BATCH_PUTS = 100;
 const SETTLE_VALUE = "v".repeat(1_000);
-/** An honest client's put must be answered within this, also while a case runs. */
-const ANSWER_LIMIT_MS = 5_000;
+/** Maximum latency of a well-behaved client's put, during or after an attack. */
+const RESPONSE_LIMIT_MS = 5_000;
 
 const megabytes = (bytes: number): string => `${(bytes / 1_048_576).toFixed(0)} MB`;
 
 async function main(): Promise<number> {
-  // The server inherits it. glibc keeps what was freed for the next burst, 65 MB after 500 connections: that is not in use.
+  // The server inherits this setting. Without it, glibc retains freed memory (65 MB after 500 connections),
+  // which would count as resident.
   process.env.MALLOC_MMAP_THRESHOLD_ = "65536";
   const folder = mkdtempSync(join(tmpdir(), "metastore-hostile-"));
   const server = await ServerProcess.start({ kind: flags.server === "etcd" ? "etcd" : "metastore", folder });
   const cases = hostileCases.filter((entry) => entry.name.includes(flags.only));
   let failed = 0;
   try {
-    // The load of the cases by an honest client first: what the server needs for that anyway is not their doing.
-    for (let round = 0; round < 3; round++) await pour(server.endpoint, "warm/", 100_000);
-    const atStart = await settled(server, Number.POSITIVE_INFINITY);
-    for (const entry of cases) if (!(await survives(server, entry, atStart))) failed += 1;
+    // Warm up with the same write load from a well-behaved client, so that the memory this load needs is not
+    // attributed to an attack.
+    for (let round = 0; round < 3; round++) await writeEvents(server.endpoint, "warm/", 100_000);
+    const atStart = await settledResidentBytes(server, Number.POSITIVE_INFINITY);
+    for (const entry of cases) if (!(await runCase(server, entry, atStart))) failed += 1;
   } finally {
     await server.kill();
     if (failed === 0) rmSync(folder, { recursive: true, force: true });
@@ -49,9 +56,14 @@ async function main(): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-/** `atStart`: what it has without any case. Now and then a collection brings it far below, and what comes back is no leak. */
-async function survives(server: ServerProcess, entry: HostileCase, atStart: number): Promise<boolean> {
-  const before = await settled(server, Number.POSITIVE_INFINITY);
+/**
+ * Runs one attack, prints its result and returns whether the server passed.
+ *
+ * `atStart` is the resident memory before any attack. It is the lower bound of the baseline, because a
+ * garbage collection sometimes takes memory far below that level, and growing back is not a leak.
+ */
+async function runCase(server: ServerProcess, entry: HostileCase, atStart: number): Promise<boolean> {
+  const before = await settledResidentBytes(server, Number.POSITIVE_INFINITY);
   let peak = before;
   const sampler = setInterval(() => {
     peak = Math.max(peak, server.usage().residentBytes);
@@ -59,17 +71,17 @@ async function survives(server: ServerProcess, entry: HostileCase, atStart: numb
   const problems: string[] = [];
   let outcome = "";
   try {
-    const taken = await entry.run(server.endpoint);
-    outcome = taken.outcome;
-    await answers(server, "while it lasts", problems);
-    taken.release();
+    const attack = await entry.run(server.endpoint);
+    outcome = attack.outcome;
+    await checkResponsive(server, "during the attack", problems);
+    attack.release();
   } catch (error) {
     problems.push(error instanceof Error ? error.message : String(error));
   }
-  await answers(server, "after it", problems);
+  await checkResponsive(server, "after the attack", problems);
   clearInterval(sampler);
   const limit = Math.max(before, atStart) * RESIDENT_RATIO_MAX;
-  const after = await settled(server, limit);
+  const after = await settledResidentBytes(server, limit);
   if (after > limit) problems.push(`resident memory is ${megabytes(after)}, was ${megabytes(before)}`);
   const memory = `${megabytes(before)} before, ${megabytes(peak)} at peak, ${megabytes(after)} after`;
   console.log(`${problems.length === 0 ? "ok  " : "FAIL"} ${entry.name}: ${outcome}; ${memory}`);
@@ -77,25 +89,29 @@ async function survives(server: ServerProcess, entry: HostileCase, atStart: numb
   return problems.length === 0;
 }
 
-async function answers(server: ServerProcess, when: string, problems: string[]): Promise<void> {
+async function checkResponsive(server: ServerProcess, when: string, problems: string[]): Promise<void> {
   const client = new RawClient(server.endpoint);
   const begin = performance.now();
   try {
-    await client.put("honest", "v");
+    await client.put("well-behaved", "v");
     const tookMs = performance.now() - begin;
-    if (tookMs > ANSWER_LIMIT_MS) problems.push(`an honest put took ${tookMs.toFixed(0)} ms ${when}`);
+    if (tookMs > RESPONSE_LIMIT_MS)
+      problems.push(`a well-behaved client's put took ${tookMs.toFixed(0)} ms ${when}`);
   } catch (error) {
-    problems.push(`an honest put failed ${when}: ${error}`);
+    problems.push(`a well-behaved client's put failed ${when}: ${error}`);
   } finally {
     client.close();
   }
 }
 
 /**
- * Resident memory once it is below `limit` or no longer falls. What is dead goes when the collector looks at the whole
- * heap, which it does when enough has grown old: honest puts, kept until they are compacted, see to that.
+ * Returns the lowest resident memory seen until it falls to `limit` or the time is up. With an infinite
+ * `limit`, samples for five seconds.
+ *
+ * Garbage is freed only by a major collection, which runs once enough objects have reached the old
+ * generation. This function triggers that with ordinary puts, whose values live until they are compacted.
  */
-async function settled(server: ServerProcess, limit: number): Promise<number> {
+async function settledResidentBytes(server: ServerProcess, limit: number): Promise<number> {
   const client = new RawClient(server.endpoint);
   try {
     const deadline = performance.now() + (limit === Number.POSITIVE_INFINITY ? 5_000 : RELEASE_LIMIT_MS);

@@ -1,6 +1,8 @@
 /**
- * Kills a real server with SIGKILL again and again under concurrent writers, and after each restart compares it with a
- * ledger of what it acknowledged: npm run test:kill -- --kills 200 --writers 32 --keys 100000 [--seed N]
+ * Entry point of `npm run test:kill -- --kills 200 --writers 32 --keys 100000 [--seed N]`.
+ *
+ * Repeatedly kills a real server with SIGKILL under concurrent writes. After each restart, compares the
+ * server's keys and history with a ledger of the writes that it acknowledged.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,7 +26,7 @@ const { values: flags } = parseArgs({
     writers: { type: "string", default: "32" },
     keys: { type: "string", default: "100000" },
     seed: { type: "string", default: String(Date.now() % 1_000_000) },
-    // "none": how long starts take is told, not judged.
+    // With "none", startup times are reported but not checked.
     "ready-limit-ms": { type: "string", default: "2000" },
     server: { type: "string", default: "metastore" },
     storage: { type: "string", default: "memory" },
@@ -33,7 +35,7 @@ const { values: flags } = parseArgs({
 });
 
 const KEYS_PER_TXN = 100;
-/** One restart in this many is killed before it is ready. */
+/** One in this many restarts is killed again during startup. */
 const KILLED_EARLY = 10;
 const preloadKey = (index: number): string => `k/${String(index).padStart(9, "0")}`;
 
@@ -42,7 +44,10 @@ interface Totals {
   killedEarly: number;
   failedRestarts: number;
   readonly readyMs: number[];
-  /** CPU time the server used until it was ready: what is left of readyMs when the machine is busy with other things. */
+  /**
+   * CPU time that the server used until it was ready. Unlike `readyMs`, this does not depend much on other
+   * load on the machine.
+   */
   readonly readyCpuMs: number[];
 }
 
@@ -56,7 +61,9 @@ async function main(): Promise<number> {
   const readyLimitMs =
     flags["ready-limit-ms"] === "none" ? Number.POSITIVE_INFINITY : Number(flags["ready-limit-ms"]);
   if (Number.isNaN(readyLimitMs))
-    throw new Error(`--ready-limit-ms ${flags["ready-limit-ms"]}: milliseconds, or "none"`);
+    throw new Error(
+      `--ready-limit-ms must be a number of milliseconds or "none", not ${flags["ready-limit-ms"]}`,
+    );
   const prng = createPrng(Number(flags.seed));
   const folder = mkdtempSync(join(tmpdir(), "metastore-kill-"));
   console.log(
@@ -76,7 +83,7 @@ async function main(): Promise<number> {
   try {
     await preload(server, ledger, Math.max(keyCount, writerCount));
     console.log(`preloaded ${keyCount} keys, revision ${ledger.revisionSeen}`);
-    // The first check reads the history of the preload too.
+    // The first check also covers the history of the preloaded keys.
     let checkedRevision = 0;
     while (totals.kills < kills) {
       await runUntilKilled(server, writers, prng);
@@ -124,7 +131,7 @@ async function preload(server: ServerProcess, ledger: Ledger, count: number): Pr
   }
 }
 
-/** Lets the writers loose for a random while, then kills the server under them. */
+/** Runs the writers for a random time, then kills the server while they are writing. */
 async function runUntilKilled(server: ServerProcess, writers: readonly Writer[], prng: Prng): Promise<void> {
   let dead = false;
   const running = writers.map((writer) => writer.run(server.endpoint, () => dead));
@@ -147,7 +154,10 @@ async function restart(server: ServerProcess, prng: Prng, totals: Totals, kills:
   totals.readyCpuMs.push(server.usage().cpuMs);
 }
 
-/** Compares the server with the ledger; answers the revision up to which all is checked, and compacts there. */
+/**
+ * Compares the server with the ledger, then compacts. Returns the revision up to which the history has been
+ * checked.
+ */
 async function check(
   server: ServerProcess,
   ledger: Ledger,
@@ -169,12 +179,12 @@ async function check(
       const found = leases.has(writer.leaseId);
       if (writer.leaseHeld !== undefined && writer.leaseHeld !== found) {
         ledger.violations.push(
-          `lease ${writer.leaseId}: ${found ? "back after its revoke" : "lost after its grant"}`,
+          `lease ${writer.leaseId}: ${found ? "exists after it was revoked" : "missing after it was granted"}`,
         );
       }
       writer.leaseHeld = found;
     }
-    // Bounds the history, and brings compaction into the crashes.
+    // Compaction keeps the history short and lets later kills interrupt a compaction.
     if (revision > after) await client.compact(revision);
     return revision;
   } finally {
@@ -182,19 +192,25 @@ async function check(
   }
 }
 
-/** Every event with a revision in [first, last]. */
+/** Returns all events with a revision from `first` to `last`, inclusive. */
 function history(client: RawClient, first: number, last: number): Promise<WireEvent[]> {
   if (last < first) return Promise.resolve([]);
   return new Promise((resolve, reject) => {
     const events: WireEvent[] = [];
     const stream = client.watch("k/", { rangeEnd: prefixEnd("w/"), startRevision: first });
-    const timer = setTimeout(() => stream.destroy(new Error("no history for 60 s")), 60_000);
+    const timer = setTimeout(
+      () => stream.destroy(new Error("the watch did not deliver the history within 60 s")),
+      60_000,
+    );
     stream.on("data", (message: Buffer) => {
-      const answer = decodeWatchAnswer(message);
-      if (answer.canceled)
-        stream.destroy(new Error(`history from ${first} is compacted at ${answer.compactRevision}`));
-      events.push(...answer.events);
-      // The newest revision may be none of ours when a lease took keys along; here leases hold none.
+      const response = decodeWatchAnswer(message);
+      if (response.canceled)
+        stream.destroy(
+          new Error(`the history from revision ${first} was compacted at ${response.compactRevision}`),
+        );
+      events.push(...response.events);
+      // The last revision always has an event in the watched range, because the leases in this test have no
+      // keys.
       if ((events.at(-1)?.kv.modRevision ?? 0) >= last) {
         clearTimeout(timer);
         stream.cancel();
@@ -209,16 +225,16 @@ function history(client: RawClient, first: number, last: number): Promise<WireEv
 }
 
 function report(totals: Totals, ledger: Ledger, revision: number): void {
-  const spread = (figures: readonly number[]): string => {
-    const sorted = [...figures].sort((a, b) => a - b);
+  const spread = (values: readonly number[]): string => {
+    const sorted = [...values].sort((a, b) => a - b);
     const at = (part: number): string => (sorted[Math.floor(part * (sorted.length - 1))] ?? 0).toFixed(0);
     return `p50 ${at(0.5)} p99 ${at(0.99)} max ${at(1)}`;
   };
   console.log(
     `kills ${totals.kills} (${totals.killedEarly} while starting), acknowledged ${ledger.acknowledgedCount}, ` +
-      `unsure ${ledger.unsureCount} of which applied ${ledger.unsureAppliedCount}, keys ${ledger.keyCount}, ` +
+      `unknown outcome ${ledger.unknownCount} (${ledger.unknownAppliedCount} applied), keys ${ledger.keyCount}, ` +
       `revision ${revision}, restarts with violations ${totals.failedRestarts}, ` +
-      `ready ms ${spread(totals.readyMs)}, CPU ms until then ${spread(totals.readyCpuMs)}`,
+      `ready ms ${spread(totals.readyMs)}, CPU ms until ready ${spread(totals.readyCpuMs)}`,
   );
 }
 

@@ -1,34 +1,38 @@
+/** The expected state against which `kill-loop.ts` checks a server after each crash. */
+
 import type { WireEvent } from "../../support/harness/index.ts";
 
-/** What a key holds: a value with the revision that wrote it, or nothing. */
-interface Held {
+/** The expected state of a key: its value (undefined if the key is absent) and the revision that wrote it. */
+interface KeyState {
   readonly value: string | undefined;
-  /** 0: known only by a read, or never written. */
+  /** 0 if no write to the key is known to have been applied. */
   readonly revision: number;
 }
 
-/** A write: the keys of one request with their new values; undefined deletes. */
+/** The keys that one request writes, with their new values. An undefined value is a delete. */
 export type Changes = ReadonlyMap<string, string | undefined>;
 
-const NOTHING: Held = { value: undefined, revision: 0 };
+const ABSENT: KeyState = { value: undefined, revision: 0 };
 
 /**
- * What the server acknowledged, kept outside of it. Each key has one writer, and a writer has one write in flight,
- * so the state of a key is known exactly but for the writes whose answer never came ("unsure").
+ * Records the writes that the server has acknowledged.
+ *
+ * Each key has one writer, and each writer has at most one write in flight. The state of every key is
+ * therefore known exactly, except after a write that got no response and whose outcome is unknown.
  */
 export class Ledger {
-  readonly #state = new Map<string, Held>();
-  readonly #unsure: Changes[] = [];
+  readonly #state = new Map<string, KeyState>();
+  readonly #unknownWrites: Changes[] = [];
   /** Acknowledged writes since the last check, by revision. */
   readonly #acknowledged = new Map<number, Changes>();
   readonly violations: string[] = [];
   acknowledgedCount = 0;
-  unsureCount = 0;
-  unsureAppliedCount = 0;
-  /** The highest revision any answer showed. */
+  unknownCount = 0;
+  unknownAppliedCount = 0;
+  /** The highest revision in any response. */
   revisionSeen = 0;
 
-  /** Any answer of the server: it may never show a lower revision to the same caller than it showed before. */
+  /** Records the revision of a response. The server's revision must not be lower after a restart. */
   sawRevision(revision: number): void {
     if (revision > this.revisionSeen) this.revisionSeen = revision;
   }
@@ -41,9 +45,9 @@ export class Ledger {
     for (const [key, value] of changes) this.#state.set(key, { value, revision });
   }
 
-  unsure(changes: Changes): void {
-    this.unsureCount += 1;
-    this.#unsure.push(changes);
+  recordUnknown(changes: Changes): void {
+    this.unknownCount += 1;
+    this.#unknownWrites.push(changes);
   }
 
   valueOf(key: string): string | undefined {
@@ -55,8 +59,12 @@ export class Ledger {
   }
 
   /**
-   * Compares with the server after a restart: `events` is its whole history after the revision of the last check,
-   * `present` its current keys. Settles the unsure writes by what is found. Empty the violations, not this, to go on.
+   * Compares the ledger with a restarted server and appends any differences to `violations`. Writes with an
+   * unknown outcome are resolved from the history.
+   *
+   * @param revision - The server's current revision.
+   * @param events - The server's complete history since the previous check.
+   * @param present - The server's current keys.
    */
   check(
     revision: number,
@@ -68,18 +76,18 @@ export class Ledger {
     };
     if (revision < this.revisionSeen) fail(`revision went back from ${this.revisionSeen} to ${revision}`);
     this.#settle(groupByRevision(events, fail), fail);
-    for (const [key, held] of this.#state) {
+    for (const [key, expected] of this.#state) {
       const found = present.get(key);
-      if (found?.value !== held.value) {
+      if (found?.value !== expected.value) {
         fail(
-          `${key}: ${held.value ?? "nothing"} of revision ${held.revision} is now ${found?.value ?? "gone"}`,
+          `${key}: expected ${expected.value ?? "no value"} from revision ${expected.revision}, found ${found?.value ?? "no value"}`,
         );
-      } else if (found !== undefined && held.revision !== 0 && found.modRevision !== held.revision) {
-        fail(`${key}: written at revision ${held.revision}, found at ${found.modRevision}`);
+      } else if (found !== undefined && expected.revision !== 0 && found.modRevision !== expected.revision) {
+        fail(`${key}: written at revision ${expected.revision}, found at ${found.modRevision}`);
       }
     }
     for (const key of present.keys()) {
-      if (!this.#state.has(key)) fail(`${key}: nobody wrote it`);
+      if (!this.#state.has(key)) fail(`${key}: exists but was never written`);
     }
     this.revisionSeen = Math.max(this.revisionSeen, revision);
   }
@@ -93,15 +101,15 @@ export class Ledger {
     }
     this.#acknowledged.clear();
     for (const [revision, found] of history) {
-      const index = this.#unsure.findIndex((changes) => same(found, changes));
-      if (index < 0) fail(`revision ${revision} holds ${show(found)}, which nobody wrote`);
-      else this.#unsure.splice(index, 1);
-      this.unsureAppliedCount += 1;
+      const index = this.#unknownWrites.findIndex((changes) => same(found, changes));
+      if (index < 0) fail(`revision ${revision} contains ${show(found)}, which no client wrote`);
+      else this.#unknownWrites.splice(index, 1);
+      this.unknownAppliedCount += 1;
       for (const [key, value] of found) this.#state.set(key, { value, revision });
     }
-    // The server they were sent to is dead: what is not in the history now never will be.
-    for (const changes of this.#unsure.splice(0)) {
-      for (const key of changes.keys()) if (!this.#state.has(key)) this.#state.set(key, NOTHING);
+    // The process that received the remaining writes is dead, so they can no longer be applied.
+    for (const changes of this.#unknownWrites.splice(0)) {
+      for (const key of changes.keys()) if (!this.#state.has(key)) this.#state.set(key, ABSENT);
     }
   }
 }
@@ -116,7 +124,7 @@ function groupByRevision(
     if (kv.modRevision < last) fail(`the history goes back from ${last} to ${kv.modRevision}`);
     last = kv.modRevision;
     const changes = history.get(kv.modRevision) ?? new Map<string, string | undefined>();
-    if (changes.has(kv.key)) fail(`revision ${kv.modRevision} holds ${kv.key} twice`);
+    if (changes.has(kv.key)) fail(`revision ${kv.modRevision} contains ${kv.key} twice`);
     changes.set(kv.key, deleted ? undefined : kv.value);
     history.set(kv.modRevision, changes);
   }

@@ -1,12 +1,16 @@
+/** The client that generates the load of `kill-loop.ts`. */
+
 import type { Prng } from "../../../src/lib/prng.ts";
 import { RawClient } from "../../support/harness/index.ts";
 import type { Changes, Ledger } from "./ledger.ts";
 
-/** Keys of one writer, besides its share of the preloaded ones. */
+/** Number of keys that each writer owns, in addition to its share of the preloaded keys. */
 const OWN_KEYS = 50;
 const LEASE_TTL_SECONDS = 86_400;
 
-/** One client that writes to keys of its own, one write at a time, until its server dies. */
+/**
+ * Writes to keys that no other writer uses, one request at a time, and records the outcomes in the ledger.
+ */
 export class Writer {
   readonly #index: number;
   readonly #prng: Prng;
@@ -15,7 +19,7 @@ export class Writer {
   #serial = 0;
   #lastRevision = 0;
   readonly #leaseId: number;
-  /** undefined: the answer to its grant or revoke never came. */
+  /** Whether the writer's lease exists, or undefined if the last grant or revoke got no response. */
   leaseHeld: boolean | undefined = false;
 
   constructor(index: number, prng: Prng, ledger: Ledger, preloaded: (pick: number) => string) {
@@ -30,7 +34,10 @@ export class Writer {
     return this.#leaseId;
   }
 
-  /** Writes until `stopped` or the first error, which makes the write in flight unsure. */
+  /**
+   * Sends requests until `stopped` returns true or a request fails. A failed write is recorded as having an
+   * unknown outcome.
+   */
   async run(endpoint: string, stopped: () => boolean): Promise<void> {
     const client = new RawClient(endpoint);
     this.#lastRevision = 0;
@@ -65,7 +72,7 @@ export class Writer {
     try {
       revision = await send();
     } catch {
-      this.#ledger.unsure(changes);
+      this.#ledger.recordUnknown(changes);
       return false;
     }
     if (revision <= this.#lastRevision) {
@@ -78,13 +85,16 @@ export class Writer {
     return true;
   }
 
-  /** A linearizable read of an own key: nobody else writes it, so the answer is known. */
+  /**
+   * Checks a linearizable read of one of this writer's keys. No other client writes the key, so the expected
+   * value is known.
+   */
   async #read(client: RawClient): Promise<boolean> {
     const key = this.#ownKey();
     try {
-      const answer = await client.range(key);
-      this.#ledger.sawRevision(answer.revision);
-      const found = answer.kvs[0]?.value;
+      const response = await client.range(key);
+      this.#ledger.sawRevision(response.revision);
+      const found = response.kvs[0]?.value;
       const expected = this.#ledger.valueOf(key);
       if (found !== expected) {
         this.#ledger.violations.push(`${key}: read ${found ?? "nothing"}, wrote ${expected ?? "nothing"}`);

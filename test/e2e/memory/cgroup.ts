@@ -8,7 +8,7 @@ let created = 0;
 export class MemoryCgroup {
   readonly #path: string;
 
-  /** Creates the group below the one of this process. Throws if the system does not allow that. */
+  /** Creates the cgroup as a child of this process's cgroup. Throws if the system does not allow that. */
   constructor(limitBytes: number) {
     const own = readFileSync("/proc/self/cgroup", "utf8");
     const v1Path = /^\d+:memory:(.*)$/m.exec(own)?.[1];
@@ -33,7 +33,7 @@ export class MemoryCgroup {
     }
   }
 
-  /** The words to put before a command so that it runs in this group from its first instruction. */
+  /** Command prefix that runs a command in this cgroup from the start. */
   get wrapper(): readonly string[] {
     return ["sh", "-c", 'echo $$ > "$0" && exec "$@"', join(this.#path, "cgroup.procs")];
   }

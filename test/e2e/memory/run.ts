@@ -31,7 +31,7 @@ interface Run {
   readonly folder: string;
   readonly flags: readonly string[];
   readonly valueBytes: number;
-  /** Puts the server under a limit of its own from its next start on. */
+  /** Runs the server in its own memory-limited cgroup, starting with its next spawn. */
   readonly confine: (server: ServerProcess) => void;
 }
 
@@ -82,7 +82,7 @@ async function runOne(scenario: string, engine: string, limitMib: number, valueB
   const startMs = performance.now();
   try {
     const run = scenarios[scenario];
-    if (run === undefined) throw new Error(`--scenario is restart or snapshot, not ${scenario}`);
+    if (run === undefined) throw new Error(`--scenario must be restart or snapshot, not ${scenario}`);
     const { keys, quotaBytes, peakBytes } = await run({ folder, flags, valueBytes, confine });
     const seconds = Math.round((performance.now() - startMs) / 1_000);
     console.log(

@@ -1,3 +1,8 @@
+/**
+ * Scenarios that fill members to their storage quota and check that they recover. `run.ts` runs them under a
+ * memory limit.
+ */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -18,7 +23,10 @@ const TIMEOUT_MS = 1_800_000;
 const TXN_BYTES = 1_000_000;
 const TXN_PUTS_MAX = 128;
 const WRITERS = 4;
-/** Transactions that one transaction nests if its values are small, so that filling takes few requests. */
+/**
+ * Maximum number of nested transactions per request. Nesting lets few requests fill the store with small
+ * values.
+ */
 const NESTED_MAX = 60;
 
 export interface Outcome {
@@ -41,7 +49,7 @@ export async function fillAndRecover(server: ServerProcess, valueBytes: number):
     assert.equal(await countKeys(client), keys, "keys after the restart");
     await assert.rejects(client.kv.put("more", "x"), /database space exceeded/);
     assert.equal(await keysInBackup(server), keys, "keys in the backup");
-    await empty(client, keys);
+    await deleteAllAndDisarm(client, keys);
     await client.kv.put("more", "x");
     const { dbSizeQuota: quotaBytes } = await client.maintenance.status();
     return { keys, quotaBytes, peakBytes: Math.max(peakBeforeRestart, peakBytesOf(server)) };
@@ -56,7 +64,7 @@ export async function installOverFullStore(cluster: Cluster, valueBytes: number)
   const follower = cluster.members.find((member) => member !== leader) ?? assert.fail("no follower");
   await withClient(follower.process, countKeys);
   await follower.kill();
-  await withClient(leader.process, (client) => empty(client, firstKeys));
+  await withClient(leader.process, (client) => deleteAllAndDisarm(client, firstKeys));
   const keys = await fill([leader.process], valueBytes);
   follower.spawn();
   await follower.ready(TIMEOUT_MS);
@@ -105,7 +113,7 @@ export async function fill(servers: readonly ServerProcess[], valueBytes: number
 }
 
 /** Deletes all keys in one request, compacts, and disarms the alarms. */
-async function empty(client: MetaStoreClient, keys: number): Promise<void> {
+async function deleteAllAndDisarm(client: MetaStoreClient, keys: number): Promise<void> {
   // A very large delete can take longer than the server waits for a proposal. It is applied nevertheless.
   await client.kv.delete(prefix("key/")).then(
     ({ deleted }) => assert.equal(deleted, keys, "keys deleted"),
@@ -134,8 +142,8 @@ async function countKeys(client: MetaStoreClient): Promise<number> {
 
 async function keysInBackup(server: ServerProcess): Promise<number> {
   const path = join(server.folder, "backup.db");
-  const run = (...words: string[]) =>
-    promisify(execFile)(process.execPath, [join(repositoryRoot, "bin", "run.js"), "snapshot", ...words]);
+  const run = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [join(repositoryRoot, "bin", "run.js"), "snapshot", ...args]);
   const { stdout } = await run("save", path, `--endpoints=${server.endpoint}`, "--timeout=30m", "-o", "json");
   rmSync(path);
   return JSON.parse(stdout).totalKey;

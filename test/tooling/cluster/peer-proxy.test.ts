@@ -6,7 +6,7 @@ import { createPrng } from "../../../src/lib/prng.ts";
 import { type LinkFault, Links } from "../../e2e/cluster/harness/links.ts";
 import { PeerProxy } from "../../e2e/cluster/harness/peer-proxy.ts";
 
-/** What a member's peer port would receive, and how it answers: each piece comes back in capitals. */
+/** A fake member that records the bytes it receives and echoes them in upper case. */
 class EchoMember {
   readonly server: Server;
   received = "";
@@ -40,7 +40,7 @@ class Peer {
   }
 }
 
-describe("the proxy in front of a member's peer port", () => {
+describe("PeerProxy", () => {
   const links = new Links();
   const member = new EchoMember();
   let proxy: PeerProxy;
@@ -71,83 +71,83 @@ describe("the proxy in front of a member's peer port", () => {
     links.heal();
   });
 
-  /** A connection of the peer with this id, whose first request was answered. */
+  /** Opens a connection as the peer with `id` and waits for the response to its first request. */
   const opened = async (id: string): Promise<Peer> => {
     const peer = new Peer(proxy.port, id);
     peers.push(peer);
-    await seen(() => peer.received.includes("POST"));
+    await waitFor(() => peer.received.includes("POST"));
     peer.received = "";
     member.received = "";
     return peer;
   };
-  const seen = async (holds: () => boolean): Promise<void> => {
+  const waitFor = async (holds: () => boolean): Promise<void> => {
     for (let tries = 0; !holds(); tries++) {
-      assert.ok(tries < 200, "not within a second");
+      assert.ok(tries < 200, "the condition did not hold within one second");
       await sleep(5);
     }
   };
-  const stays = async (holds: () => boolean): Promise<void> => {
+  const assertRemains = async (holds: () => boolean): Promise<void> => {
     for (let i = 0; i < 10; i++) {
       assert.ok(holds());
       await sleep(5);
     }
   };
 
-  it("hands on bytes both ways while nothing is wrong", async () => {
+  it("forwards bytes in both directions on a healthy link", async () => {
     const peer = await opened("a1");
     peer.socket.write("hello");
-    await seen(() => peer.received === "HELLO");
+    await waitFor(() => peer.received === "HELLO");
     assert.equal(member.received, "hello");
   });
 
-  it("keeps what a stalled link carries until the link is whole, and lets the other peer through", async () => {
+  it("holds the bytes of a stalled link until it is restored, without affecting other peers", async () => {
     const [a, b] = [await opened("a1"), await opened("b2")];
     links.set(["a"], ["target"], { kind: "stall" });
     a.socket.write("from a");
     b.socket.write("from b");
-    await seen(() => b.received === "FROM B");
-    await stays(() => a.received === "");
+    await waitFor(() => b.received === "FROM B");
+    await assertRemains(() => a.received === "");
     links.heal();
-    await seen(() => a.received === "FROM A");
+    await waitFor(() => a.received === "FROM A");
   });
 
-  it("loses what a dropping link carries, and resets the connection once the link is whole", async () => {
+  it("discards the bytes of a dropping link and resets the connection when the link is restored", async () => {
     const peer = await opened("a1");
     links.set(["a"], ["target"], { kind: "drop" });
     peer.socket.write("lost");
-    await stays(() => member.received === "" && !peer.isReset);
+    await assertRemains(() => member.received === "" && !peer.isReset);
     links.heal();
-    await seen(() => peer.isReset);
+    await waitFor(() => peer.isReset);
     assert.equal(member.received, "");
   });
 
-  it("resets connections over a link that resets, new ones too", async () => {
+  it("resets existing and new connections on a link with the reset fault", async () => {
     const old = await opened("a1");
     links.set(["a"], ["target"], { kind: "reset" });
-    await seen(() => old.isReset);
+    await waitFor(() => old.isReset);
     const late = new Peer(proxy.port, "a1");
     peers.push(late);
-    await seen(() => late.isReset);
+    await waitFor(() => late.isReset);
   });
 
-  it("cuts one direction alone: what comes back waits, what goes there arrives", async () => {
+  it("stalls only the responses if only that direction is cut", async () => {
     const peer = await opened("a1");
     links.set(["target"], ["a"], { kind: "stall" });
     peer.socket.write("there");
-    await seen(() => member.received === "there");
-    await stays(() => peer.received === "");
+    await waitFor(() => member.received === "there");
+    await assertRemains(() => peer.received === "");
     links.heal();
-    await seen(() => peer.received === "THERE");
+    await waitFor(() => peer.received === "THERE");
   });
 
-  it("lets acknowledgements through where only messages are cut", async () => {
+  it("forwards responses if the fault applies only to Raft messages", async () => {
     const peer = await opened("a1");
     links.set(["target"], ["a"], { kind: "stall" }, "messages");
     peer.socket.write("there");
-    await seen(() => peer.received === "THERE");
+    await waitFor(() => peer.received === "THERE");
   });
 
-  it("delays a slow link's bytes and keeps their order", async () => {
+  it("delays the bytes of a slow link and preserves their order", async () => {
     const peer = await opened("a1");
     const slow: LinkFault = { kind: "slow", delayMs: 60, jitterMs: 40, bytesPerSecond: 1_000_000 };
     links.set(["a"], ["target"], slow);
@@ -156,12 +156,12 @@ describe("the proxy in front of a member's peer port", () => {
       peer.socket.write(piece);
       await sleep(2);
     }
-    await seen(() => member.received.length === 13);
+    await waitFor(() => member.received.length === 13);
     assert.equal(member.received, "one two three");
     assert.ok(performance.now() - beganMs >= 60);
   });
 
-  it("hides the end of a connection while its link is cut", async () => {
+  it("does not forward the end of a connection until its link is restored", async () => {
     const peer = await opened("a1");
     let hasEnded = false;
     links.set(["a"], ["target"], { kind: "stall" });
@@ -169,26 +169,26 @@ describe("the proxy in front of a member's peer port", () => {
     peer.socket.once("end", () => {
       hasEnded = true;
     });
-    await stays(() => !hasEnded);
+    await assertRemains(() => !hasEnded);
     links.heal();
-    await seen(() => hasEnded);
+    await waitFor(() => hasEnded);
   });
 
-  it("lets a caller without a name pass unless nobody can", async () => {
-    const nameless = connect(proxy.port, "127.0.0.1");
-    let answer = "";
-    nameless.on("data", (bytes) => {
-      answer += bytes.toString();
+  it("blocks an unidentified dialler only if the links from all members are cut", async () => {
+    const anonymous = connect(proxy.port, "127.0.0.1");
+    let response = "";
+    anonymous.on("data", (bytes) => {
+      response += bytes.toString();
     });
     links.set(["a"], ["target"], { kind: "stall" });
-    nameless.write("GET /version HTTP/1.1\r\n\r\n");
-    await seen(() => answer.includes("VERSION"));
-    answer = "";
+    anonymous.write("GET /version HTTP/1.1\r\n\r\n");
+    await waitFor(() => response.includes("VERSION"));
+    response = "";
     links.set(["b"], ["target"], { kind: "stall" });
-    nameless.write("more");
-    await stays(() => answer === "");
+    anonymous.write("more");
+    await assertRemains(() => response === "");
     links.heal();
-    await seen(() => answer === "MORE");
-    nameless.destroy();
+    await waitFor(() => response === "MORE");
+    anonymous.destroy();
   });
 });

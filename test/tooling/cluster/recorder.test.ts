@@ -10,18 +10,18 @@ const request: ModelRequest = { kind: "leaseRevoke", lease: "7" };
 const failure = (grpc: number, message: string, outcome: "unknown" | "not-applied") =>
   new MetaStoreError({ grpc, message, endpoint: "m1", outcome });
 
-describe("the recorder of the chaos clients", () => {
-  it("writes down an answered operation with both its times", async () => {
+describe("Recorder", () => {
+  it("records a successful operation with its call and return times", async () => {
     const recorder = new Recorder();
-    const answer = { kind: "done", revision: 3 } as const;
-    const result = await recorder.perform("leaseRevoke", 1, request, () => Promise.resolve(answer));
+    const response = { kind: "done", revision: 3 } as const;
+    const result = await recorder.perform("leaseRevoke", 1, request, () => Promise.resolve(response));
     const [operation] = recorder.operations;
-    assert.deepEqual(result, { outcome: "ok", response: answer });
-    assert.deepEqual(operation?.response, answer);
+    assert.deepEqual(result, { outcome: "ok", response: response });
+    assert.deepEqual(operation?.response, response);
     assert.ok(operation!.callMs <= operation!.returnMs && operation!.returnMs < Number.POSITIVE_INFINITY);
   });
 
-  it("leaves an operation of unknown outcome open for ever", async () => {
+  it("records an operation with an unknown outcome as never returning", async () => {
     const recorder = new Recorder();
     const error = failure(grpcCode.deadlineExceeded, "Deadline exceeded", "unknown");
     await recorder.perform("leaseRevoke", 1, request, () => Promise.reject(error));
@@ -29,32 +29,32 @@ describe("the recorder of the chaos clients", () => {
     assert.equal(recorder.operations[0]?.response, undefined);
   });
 
-  it("does not write down what surely had no effect", async () => {
+  it("does not record an operation that certainly had no effect", async () => {
     const recorder = new Recorder();
     const error = failure(grpcCode.unavailable, "No connection established", "not-applied");
     await recorder.perform("leaseRevoke", 1, request, () => Promise.reject(error));
     assert.deepEqual(recorder.operations, []);
     assert.equal(recorder.counts.get("leaseRevoke")?.notApplied, 1);
-    assert.deepEqual(recorder.finalErrors, []);
+    assert.deepEqual(recorder.nonRetryableErrors, []);
   });
 
-  it("writes down a refusal by the state with etcd's text", async () => {
+  it("records an error from the state machine as a response with etcd's error text", async () => {
     const recorder = new Recorder();
     const { grpc, text } = errorTable.leaseNotFound;
     const error = failure(grpc, text, "not-applied");
     await recorder.perform("leaseRevoke", 1, request, () => Promise.reject(error));
     assert.deepEqual(recorder.operations[0]?.response, { kind: "refused", error: text });
-    assert.deepEqual(recorder.finalErrors, []);
+    assert.deepEqual(recorder.nonRetryableErrors, []);
   });
 
-  it("keeps the errors that no retry helps against", async () => {
+  it("collects non-retryable errors", async () => {
     const recorder = new Recorder();
     const error = failure(grpcCode.internal, "a defect", "unknown");
     await recorder.perform("leaseRevoke", 1, request, () => Promise.reject(error));
-    assert.deepEqual(recorder.finalErrors, ["INTERNAL: a defect"]);
+    assert.deepEqual(recorder.nonRetryableErrors, ["INTERNAL: a defect"]);
   });
 
-  it("lets a defect of the test itself through", async () => {
+  it("rethrows an error that does not come from the client library", async () => {
     const defect = new TypeError("undefined is not a function");
     const recorder = new Recorder();
     await assert.rejects(
@@ -70,8 +70,8 @@ const put = (key: string, modRevision: number): EventSeen => ({
   prev: undefined,
 });
 
-describe("the log of revisions that the chaos clients keep", () => {
-  it("groups events by revision and takes none twice", () => {
+describe("EventLog", () => {
+  it("groups events by revision and ignores revisions that it already has", () => {
     const log = new EventLog();
     log.append([put("a", 2), put("b", 2), put("c", 3)], 1);
     log.append([put("c", 3), put("d", 4)], 2);
@@ -86,7 +86,7 @@ describe("the log of revisions that the chaos clients keep", () => {
     assert.equal(log.last, 4);
   });
 
-  it("tells of a deletion once", () => {
+  it("calls a deletion listener only for the first deletion of the key", () => {
     const log = new EventLog();
     const seen: number[] = [];
     log.onDeletion("a", (atMs) => seen.push(atMs));
@@ -96,14 +96,17 @@ describe("the log of revisions that the chaos clients keep", () => {
     assert.deepEqual(seen, [5]);
   });
 
-  it("names where the history that a member tells differs", () => {
+  it("is compared with a member's history by findHistoryDifference, which names the first differing revision", () => {
     const log = [
       { revision: 2, events: [put("a", 2)] },
       { revision: 3, events: [put("b", 3)] },
     ];
     assert.equal(findHistoryDifference(log, log, 1), undefined);
     assert.equal(findHistoryDifference(log, log.slice(1), 2), undefined);
-    assert.match(findHistoryDifference(log, log.slice(0, 1), 1) ?? "", /log has revision 3.*nothing more/);
+    assert.match(
+      findHistoryDifference(log, log.slice(0, 1), 1) ?? "",
+      /log has revision 3.*no further revision/,
+    );
     const other = [log[0]!, { revision: 3, events: [put("c", 3)] }];
     assert.match(findHistoryDifference(log, other, 1) ?? "", /put b=v3.*put c=v3/);
   });

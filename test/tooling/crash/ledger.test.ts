@@ -8,12 +8,14 @@ const put = (key: string, value: string, modRevision: number): WireEvent => ({
 });
 const present = (...events: WireEvent[]) => new Map(events.map(({ kv }) => [kv.key, kv] as const));
 
-/** a=1 acknowledged at revision 2, b=2 at 3, and c=3 sent without an answer. */
+/**
+ * Returns a ledger in which a=1 was acknowledged at revision 2, b=2 at revision 3, and c=3 got no response.
+ */
 function written(): Ledger {
   const ledger = new Ledger();
   ledger.acknowledge(new Map([["a", "1"]]), 2);
   ledger.acknowledge(new Map([["b", "2"]]), 3);
-  ledger.unsure(new Map([["c", "3"]]));
+  ledger.recordUnknown(new Map([["c", "3"]]));
   return ledger;
 }
 
@@ -21,44 +23,50 @@ const a = put("a", "1", 2);
 const b = put("b", "2", 3);
 const c = put("c", "3", 4);
 
-describe("the ledger of the kill loop", () => {
-  it("accepts a server that lost the unsure write", () => {
+describe("Ledger of the kill loop", () => {
+  it("accepts a server that did not apply a write with an unknown outcome", () => {
     const ledger = written();
     ledger.check(3, [a, b], present(a, b));
     assert.deepEqual(ledger.violations, []);
   });
 
-  it("accepts a server that kept the unsure write, and holds it to that from then on", () => {
+  it("accepts a server that applied a write with an unknown outcome, and requires that write from then on", () => {
     const ledger = written();
     ledger.check(4, [a, b, c], present(a, b, c));
     assert.deepEqual(ledger.violations, []);
     ledger.check(4, [], present(a, b));
-    assert.match(ledger.violations[0] ?? "", /^c: 3 of revision 4 is now gone$/);
+    assert.match(ledger.violations[0] ?? "", /^c: expected 3 from revision 4, found no value$/);
   });
 
-  it("does not accept an unsure write that comes up after a check that did not see it", () => {
+  it("reports a write with an unknown outcome that appears after an earlier check did not find it", () => {
     const ledger = written();
     ledger.check(3, [a, b], present(a, b));
     ledger.check(4, [c], present(a, b, c));
-    assert.match(ledger.violations[0] ?? "", /which nobody wrote/);
+    assert.match(ledger.violations[0] ?? "", /which no client wrote/);
   });
 
   const faults: [name: string, revision: number, events: WireEvent[], keys: WireEvent[], message: RegExp][] =
     [
       ["a lost write", 3, [a], [a], /acknowledged revision 3 is not in the history/],
-      ["a lost key", 3, [a, b], [a], /^b: 2 of revision 3 is now gone/],
-      ["another value", 3, [a, b], [a, put("b", "x", 3)], /^b: 2 of revision 3 is now x/],
+      ["a lost key", 3, [a, b], [a], /^b: expected 2 from revision 3, found no value/],
       [
-        "another revision",
+        "a key with the wrong value",
+        3,
+        [a, b],
+        [a, put("b", "x", 3)],
+        /^b: expected 2 from revision 3, found x/,
+      ],
+      [
+        "a write that moved to another revision",
         4,
         [a, put("b", "2", 4)],
         [a, put("b", "2", 4)],
         /revision 3 is not in the history/,
       ],
-      ["a revision that went back", 2, [a, b], [a, b], /revision went back from 3 to 2/],
-      ["a write nobody made", 4, [a, b, put("d", "1", 4)], [a, b], /d=1, which nobody wrote/],
-      ["a key nobody wrote", 3, [a, b], [a, b, put("d", "1", 1)], /^d: nobody wrote it/],
-      ["a history out of order", 3, [b, a], [a, b], /the history goes back from 3 to 2/],
+      ["a current revision that decreased", 2, [a, b], [a, b], /revision went back from 3 to 2/],
+      ["an event that no client wrote", 4, [a, b, put("d", "1", 4)], [a, b], /d=1, which no client wrote/],
+      ["a key that no client wrote", 3, [a, b], [a, b, put("d", "1", 1)], /^d: exists but was never written/],
+      ["a history that is out of order", 3, [b, a], [a, b], /the history goes back from 3 to 2/],
     ];
   for (const [name, revision, events, keys, message] of faults) {
     it(`reports ${name}`, () => {
@@ -71,7 +79,7 @@ describe("the ledger of the kill loop", () => {
     });
   }
 
-  it("reports one revision acknowledged to two writes", () => {
+  it("reports two writes that were acknowledged with the same revision", () => {
     const ledger = written();
     ledger.acknowledge(new Map([["d", "1"]]), 3);
     assert.deepEqual(ledger.violations, ["revision 3 was acknowledged twice"]);

@@ -54,8 +54,8 @@ async function checkFinalState(endpoints: readonly string[], writers: Writers): 
       const lost = await writers.findLostWrites(admin.client);
       violations.push(...lost.map((text) => `${name}: ${text}`));
     }
-    const { counts, errors, finalErrors } = writers.recorder;
-    const errorTexts = [...new Set(finalErrors)].map(
+    const { counts, errors, nonRetryableErrors } = writers.recorder;
+    const errorTexts = [...new Set(nonRetryableErrors)].map(
       (text) => `a write failed with a non-retryable error: ${text}`,
     );
     return {

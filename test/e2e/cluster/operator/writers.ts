@@ -108,7 +108,7 @@ export class Writers {
         if (era === this.#generation) this.#acknowledged.set(key, header.revision);
         await sleep(PAUSE_MS);
       } catch (error) {
-        this.recorder.failed("put", error);
+        this.recorder.recordFailure("put", error);
         await sleep(PAUSE_AFTER_FAILURE_MS);
       }
     }

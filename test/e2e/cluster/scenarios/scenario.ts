@@ -68,7 +68,7 @@ export async function withWorkload<T>(
  */
 export function describeViolations(verdict: Verdict, recorder: Recorder): string[] {
   const texts = verdict.violations.map(({ promise, detail }) => `${promise}: ${detail}`);
-  const errors = [...new Set(recorder.finalErrors)];
+  const errors = [...new Set(recorder.nonRetryableErrors)];
   return errors.length === 0 ? texts : [...texts, `non-retryable errors: ${errors.join("; ")}`];
 }
 

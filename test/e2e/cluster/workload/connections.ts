@@ -1,14 +1,22 @@
+/** Connection handling for the workload's clients. */
+
 import { connect, type MetaStoreClient } from "../../../../src/client/index.ts";
 import type { Prng } from "../../../../src/lib/prng.ts";
 import type { Cluster, Member } from "../harness/index.ts";
 
-/** A call to a member that is paused or cut off waits this long; the election time-out is half of it. */
+/**
+ * Timeout of each call, which is twice the default election timeout. Calls to a paused or partitioned member
+ * take this long.
+ */
 export const CALL_TIMEOUT_MS = 2_000;
 const CONNECT_TIMEOUT_MS = 500;
-/** How long a member that failed a call is left alone, at most. */
+/** Maximum time for which a member is avoided after a call to it failed. */
 const AVOIDED_MS = 1_500;
 
-/** One client's connections to the members: one member per connection and nothing tried again, so that an outcome is exact. */
+/**
+ * One workload client's connections, one to each member. The connections neither retry nor fail over, so each
+ * recorded outcome belongs to exactly one attempt.
+ */
 export class Connections {
   readonly #cluster: Cluster;
   readonly #prng: Prng;
@@ -21,7 +29,7 @@ export class Connections {
     this.#prng = prng;
   }
 
-  /** Any member, but rarely one that failed a moment ago. */
+  /** Returns a random member. Members that failed recently are rarely chosen. */
   pick(): Member {
     const nowMs = performance.now();
     const members = this.#cluster.members;
@@ -45,7 +53,7 @@ export class Connections {
         connectTimeoutMs: CONNECT_TIMEOUT_MS,
         retryRoundsMax: 1,
       });
-      // What is still under way at the end must not leave a client that tries to connect for ever.
+      // A call that starts after `close()` must not leave behind a client that reconnects forever.
       if (this.#isClosed) client.close();
       else this.#clients.set(member, client);
     }

@@ -1,3 +1,8 @@
+/**
+ * Translates between the requests and responses of the checkers' model (`test/support/checkers`) and the
+ * client library.
+ */
+
 import {
   between,
   compare,
@@ -24,14 +29,14 @@ import type {
 
 export interface ExecuteOptions {
   readonly timeoutMs: number;
-  /** For ranges. */
+  /** Makes a range request serializable instead of linearizable. */
   readonly serializable?: boolean;
 }
 
 /**
- * Sends a request of the model to a server and answers in the model's words.
+ * Sends a model request to a member and returns the result as a model response.
  *
- * @throws MetaStoreError
+ * @throws MetaStoreError if the call fails.
  */
 export async function execute(
   client: MetaStoreClient,
@@ -46,7 +51,7 @@ export async function execute(
         serializable: options.serializable ?? false,
         timeoutMs,
       });
-      return { kind: "range", revision: result.header.revision, kvs: result.kvs.map(seen) };
+      return { kind: "range", revision: result.header.revision, kvs: result.kvs.map(toModelKeyValue) };
     }
     case "txn":
       return write(client, request, timeoutMs);
@@ -61,7 +66,7 @@ export async function execute(
   }
 }
 
-/** One put or delete goes by its own method, everything else by Txn. */
+/** Sends a single unconditional put or delete with its own RPC, and everything else as a Txn. */
 async function write(
   client: MetaStoreClient,
   request: ModelRequest & { kind: "txn" },
@@ -93,15 +98,15 @@ async function write(
     kind: "txn",
     revision: result.header.revision,
     succeeded: result.succeeded,
-    results: result.responses.map(operationSeen),
+    results: result.responses.map(toModelResult),
   };
 }
 
-export function seen(kv: KeyValue): KeyValueSeen {
-  return seenMessage(kv.message);
+export function toModelKeyValue(kv: KeyValue): KeyValueSeen {
+  return messageToModelKeyValue(kv.message);
 }
 
-export function seenMessage(kv: KeyValueMessage): KeyValueSeen {
+export function messageToModelKeyValue(kv: KeyValueMessage): KeyValueSeen {
   return {
     key: toUtf8(kv.key),
     value: toUtf8(kv.value),
@@ -134,15 +139,15 @@ function operation(part: WriteOrRead): RequestOp {
   return op[part.kind](target(part.key, part.rangeEnd));
 }
 
-function operationSeen(result: OperationResult): (ModelResponse & { kind: "txn" })["results"][number] {
+function toModelResult(result: OperationResult): (ModelResponse & { kind: "txn" })["results"][number] {
   switch (result.kind) {
     case "put":
       return { kind: "put" };
     case "delete":
       return { kind: "delete", deleted: result.deleted };
     case "range":
-      return { kind: "range", kvs: result.kvs.map(seen) };
+      return { kind: "range", kvs: result.kvs.map(toModelKeyValue) };
     case "txn":
-      throw new Error("the model nests no transactions");
+      throw new Error("the model does not support nested transactions");
   }
 }

@@ -1,3 +1,8 @@
+/**
+ * The workload client that issues random puts, deletes, transactions and reads, and records them for the
+ * linearizability checker.
+ */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import type {
@@ -14,7 +19,7 @@ import type { Recorder } from "./recorder.ts";
 export const KEY_PREFIX = "k/";
 export const KEY_PREFIX_END = "k0";
 
-/** How often each operation is drawn, out of their sum. */
+/** Relative weight of each kind of operation. */
 export interface OperationMix {
   readonly put: number;
   readonly delete: number;
@@ -54,29 +59,32 @@ export interface KeyClientOptions {
   readonly seed: number;
   readonly mix: OperationMix;
   readonly keyCount: number;
-  /** Pause between operations, at most. */
+  /** Maximum pause between two operations. */
   readonly pauseMs: number;
-  /** Keys of its own instead of the shared ones: all of them survive. */
+  /** Key prefix to use instead of the prefix that all clients share. */
   readonly keyPrefix?: string;
-  /** A planted fault, for the proof that the checks see it: linearizable reads that are not. */
+  /**
+   * Injects a bug to prove that the checkers detect it: reads are sent as serializable but recorded as
+   * linearizable.
+   */
   readonly areReadsStale?: boolean;
-  /** Restricts whom it talks to. */
+  /** Restricts the members to which requests are sent. */
   readonly members?: () => readonly Member[];
 }
 
 const LONG_LEASE_TTL_SECONDS = 3_600;
 const PAUSE_AFTER_FAILURE_MS = 60;
 
-/** A client with one operation outstanding, on few keys that all clients share. */
+/** Issues one operation at a time on a small set of keys that all clients share. */
 export class KeyClient {
   readonly #options: KeyClientOptions;
   readonly #recorder: Recorder;
   readonly #prng: Prng;
   readonly #connections: Connections;
-  readonly #draws: readonly (keyof OperationMix)[];
+  readonly #weightedKinds: readonly (keyof OperationMix)[];
   #client: number;
-  /** The last this client saw of each key, for compares. */
-  readonly #seen = new Map<string, number>();
+  /** The last mod revision that this client saw for each key, used for compare-and-swap. */
+  readonly #modRevisions = new Map<string, number>();
   #revisionSeen = 1;
   #lease: string | undefined;
 
@@ -86,15 +94,15 @@ export class KeyClient {
     this.#prng = createPrng(options.seed);
     this.#connections = new Connections(options.cluster, this.#prng);
     this.#client = options.recorder.newClient();
-    this.#draws = (Object.entries(options.mix) as [keyof OperationMix, number][]).flatMap(([kind, weight]) =>
-      Array.from({ length: weight }, () => kind),
+    this.#weightedKinds = (Object.entries(options.mix) as [keyof OperationMix, number][]).flatMap(
+      ([kind, weight]) => Array.from({ length: weight }, () => kind),
     );
   }
 
   async run(isStopped: () => boolean): Promise<void> {
     try {
       while (!isStopped()) {
-        await this.#step(this.#draws[this.#prng.below(this.#draws.length)]!);
+        await this.#step(this.#weightedKinds[this.#prng.below(this.#weightedKinds.length)]!);
         if (this.#options.pauseMs > 0) await sleep(this.#prng.below(this.#options.pauseMs));
       }
     } finally {
@@ -114,7 +122,7 @@ export class KeyClient {
         return this.#write(kind, [], [{ kind: "delete", key: start, rangeEnd: `${rangeEnd}!` }], []);
       }
       case "cas": {
-        const compare = { key, target: "modRevision", equals: this.#seen.get(key) ?? 0 } as const;
+        const compare = { key, target: "modRevision", equals: this.#modRevisions.get(key) ?? 0 } as const;
         return this.#write(kind, [compare], [this.#put(key)], [{ kind: "range", key, rangeEnd: "" }]);
       }
       case "create": {
@@ -190,7 +198,8 @@ export class KeyClient {
       const request = { kind: "range", key, rangeEnd, revision: 0 } as const;
       const options = { timeoutMs: CALL_TIMEOUT_MS, serializable: true };
       const response = await execute(this.#connections.to(member), request, options);
-      if (response.kind !== "range") throw new Error(`a range was answered with ${response.kind}`);
+      if (response.kind !== "range")
+        throw new Error(`a range request returned a response of kind ${response.kind}`);
       const { revision, kvs } = response;
       const returnMs = performance.now();
       this.#recorder.serializableReads.push({
@@ -198,7 +207,7 @@ export class KeyClient {
       });
       this.#recorder.count("serializable", "ok");
     } catch (error) {
-      this.#recorder.failed("serializable", error);
+      this.#recorder.recordFailure("serializable", error);
       this.#connections.avoid(member);
     }
   }
@@ -219,16 +228,17 @@ export class KeyClient {
   #remember(request: ModelRequest, response: ModelResponse): void {
     if (response.kind === "refused") return;
     this.#revisionSeen = Math.max(this.#revisionSeen, response.revision);
-    const note = (kvs: readonly KeyValueSeen[]): void => {
-      for (const kv of kvs) this.#seen.set(kv.key, kv.modRevision);
+    const recordRevisions = (kvs: readonly KeyValueSeen[]): void => {
+      for (const kv of kvs) this.#modRevisions.set(kv.key, kv.modRevision);
     };
-    if (response.kind === "range" && request.kind === "range" && request.revision === 0) note(response.kvs);
+    if (response.kind === "range" && request.kind === "range" && request.revision === 0)
+      recordRevisions(response.kvs);
     if (response.kind !== "txn" || request.kind !== "txn") return;
-    for (const result of response.results) if (result.kind === "range") note(result.kvs);
+    for (const result of response.results) if (result.kind === "range") recordRevisions(result.kvs);
     if (!response.succeeded) return;
     for (const part of request.success) {
-      if (part.kind === "put") this.#seen.set(part.key, response.revision);
-      else if (part.kind === "delete") this.#seen.delete(part.key);
+      if (part.kind === "put") this.#modRevisions.set(part.key, response.revision);
+      else if (part.kind === "delete") this.#modRevisions.delete(part.key);
     }
   }
 
@@ -245,7 +255,7 @@ export class KeyClient {
     const members = this.#options.members?.();
     if (members === undefined) return this.#connections.pick();
     const member = members[this.#prng.below(members.length)];
-    if (member === undefined) throw new Error("no member to talk to");
+    if (member === undefined) throw new Error("no member to send the request to");
     return member;
   }
 }

@@ -1,3 +1,5 @@
+/** The workload client that exercises lease expiry and records a history for the lease checker. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import type {
@@ -19,10 +21,13 @@ export interface LeaseClientOptions {
 
 type Renewal = LeaseHistory["renewals"][number];
 
-/** etcd's smallest TTL with the default election time-out. */
+/** etcd's minimum TTL with the default election timeout. */
 const TTL_SECONDS_MIN = 2;
 
-/** Grants short leases, puts a key with each, renews it for a while and lets go of it: the key must stay so long and go then. */
+/**
+ * Repeatedly grants a short lease, attaches a key, renews the lease a few times and then abandons it. The key
+ * must exist until the lease expires and must be deleted afterwards.
+ */
 export class LeaseClient {
   readonly #recorder: Recorder;
   readonly #prng: Prng;
@@ -37,7 +42,7 @@ export class LeaseClient {
     this.#client = options.recorder.newClient();
   }
 
-  /** Keys whose lease has not taken them yet. */
+  /** The keys whose deletion has not been observed yet. */
   get liveKeys(): readonly string[] {
     return [...this.#live];
   }
@@ -73,7 +78,7 @@ export class LeaseClient {
     this.#live.add(key);
     const written = await this.#perform("put", { kind: "txn", compares: [], success: [put], failure: [] });
     if (written?.kind !== "txn") {
-      // Whether the key is there is not known; what is not there does not go.
+      // The key may not exist, so do not wait for its deletion.
       this.#live.delete(key);
       return;
     }
@@ -81,7 +86,7 @@ export class LeaseClient {
       await sleep((ttlSeconds * 1_000) / 3);
       if (!this.#live.has(key)) return;
       renewals.push(await this.#renew(lease));
-      await this.#look(key, observations);
+      await this.#observeKey(key, observations);
     }
   }
 
@@ -93,19 +98,19 @@ export class LeaseClient {
       this.#recorder.count("leaseKeepAlive", "ok");
       return { callMs, returnMs: performance.now(), outcome: "renewed" };
     } catch (error) {
-      // Unless it was refused, the lease may have been renewed.
-      const isRefused = this.#recorder.failed("leaseKeepAlive", error) === "refused";
-      if (isRefused) return { callMs, returnMs: performance.now(), outcome: "gone" };
+      // Unless the request was rejected, the lease may have been renewed.
+      const isRejected = this.#recorder.recordFailure("leaseKeepAlive", error) === "refused";
+      if (isRejected) return { callMs, returnMs: performance.now(), outcome: "gone" };
       this.#connections.avoid(member);
       return { callMs, returnMs: Number.POSITIVE_INFINITY, outcome: "unknown" };
     }
   }
 
-  async #look(key: string, observations: LeaseObservation[]): Promise<void> {
+  async #observeKey(key: string, observations: LeaseObservation[]): Promise<void> {
     const callMs = performance.now();
-    const answer = await this.#perform("range", { kind: "range", key, rangeEnd: "", revision: 0 });
-    if (answer?.kind !== "range") return;
-    if (answer.kvs.length > 0) observations.push({ kind: "alive", atMs: callMs });
+    const response = await this.#perform("range", { kind: "range", key, rangeEnd: "", revision: 0 });
+    if (response?.kind !== "range") return;
+    if (response.kvs.length > 0) observations.push({ kind: "alive", atMs: callMs });
     else observations.push({ kind: "gone", atMs: performance.now() });
   }
 

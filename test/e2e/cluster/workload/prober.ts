@@ -1,3 +1,5 @@
+/** Probes whether a cluster or a member is available, for example to measure the length of an outage. */
+
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { Cluster, Member } from "../harness/index.ts";
 import { CALL_TIMEOUT_MS, Connections } from "./connections.ts";
@@ -7,26 +9,29 @@ import type { Recorder } from "./recorder.ts";
 export interface ProbeOptions {
   readonly members: () => readonly Member[];
   readonly limitMs: number;
-  /** A new write is sent this often, whatever became of those before. */
+  /** Interval between probe writes, regardless of whether earlier writes have completed. */
   readonly periodMs?: number;
 }
 
-/** Asks from outside whether the cluster takes writes: new ones all the time, none of which waits for another. */
+/** Sends probe writes and reads, and records them in the history. Probes do not wait for each other. */
 export class Prober {
   readonly #recorder: Recorder;
   readonly #connections: Connections;
-  readonly #waiting = new Set<Promise<unknown>>();
+  readonly #pending = new Set<Promise<unknown>>();
 
   constructor(cluster: Cluster, recorder: Recorder) {
     this.#recorder = recorder;
     this.#connections = new Connections(cluster, createPrng(1));
   }
 
-  /** Milliseconds from now until the first acknowledgement of a write that was sent after now; undefined: none in time. */
+  /**
+   * Sends writes to the members in turn until one is acknowledged. Returns the elapsed milliseconds, or
+   * undefined after `limitMs`.
+   */
   firstAcknowledged(options: ProbeOptions): Promise<number | undefined> {
     const beganMs = performance.now();
     return new Promise((resolve) => {
-      let turn = 0;
+      let attempt = 0;
       let isOver = false;
       const finish = (tookMs: number | undefined): void => {
         isOver = true;
@@ -39,8 +44,8 @@ export class Prober {
           return;
         }
         const members = options.members();
-        const member = members[turn % Math.max(1, members.length)];
-        turn += 1;
+        const member = members[attempt % Math.max(1, members.length)];
+        attempt += 1;
         if (member === undefined) return;
         void this.put(member).then((isAcknowledged) => {
           if (isAcknowledged && !isOver) finish(performance.now() - beganMs);
@@ -51,22 +56,25 @@ export class Prober {
     });
   }
 
-  /** One write by one member; whether it was acknowledged. */
+  /** Sends one write to `member` and returns whether it was acknowledged. */
   put(member: Member): Promise<boolean> {
     const put = { kind: "put", key: "probe", value: this.#recorder.newValue(), lease: "" } as const;
     const request = { kind: "txn", compares: [], success: [put], failure: [] } as const;
     return this.#send("probe write", member, request).then((revision) => revision !== undefined);
   }
 
-  /** One linearizable read by one member: the revision it answered. */
+  /**
+   * Sends one linearizable read to `member`. Returns the response's revision, or undefined if the read
+   * failed.
+   */
   read(member: Member, timeoutMs = CALL_TIMEOUT_MS): Promise<number | undefined> {
     const request = { kind: "range", key: "probe", rangeEnd: "", revision: 0 } as const;
     return this.#send("probe read", member, request, timeoutMs);
   }
 
-  /** Every call that is still open has ended. */
+  /** Waits for all pending calls, then closes the connections. */
   async close(): Promise<void> {
-    await Promise.all(this.#waiting);
+    await Promise.all(this.#pending);
     this.#connections.close();
   }
 
@@ -79,12 +87,12 @@ export class Prober {
     const sent = this.#recorder.perform(kind, this.#recorder.newClient(), request, () =>
       execute(this.#connections.to(member), request, { timeoutMs }),
     );
-    this.#waiting.add(sent);
+    this.#pending.add(sent);
     try {
       const { response } = await sent;
       return response === undefined || response.kind === "refused" ? undefined : response.revision;
     } finally {
-      this.#waiting.delete(sent);
+      this.#pending.delete(sent);
     }
   }
 }

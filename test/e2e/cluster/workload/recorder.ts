@@ -1,3 +1,8 @@
+/**
+ * Collects the history that the checkers in `test/support/checkers` verify, and classifies the errors that
+ * clients see.
+ */
+
 import { MetaStoreError } from "../../../../src/client/index.ts";
 import type {
   LeaseHistory,
@@ -9,12 +14,18 @@ import type {
 } from "../../../support/checkers/index.ts";
 import { EventLog } from "../checks/event-log.ts";
 
-/** "notApplied": failed, surely without effect. */
+/**
+ * The outcome of an operation. "rejected" is a deterministic error from the state machine, and "notApplied"
+ * is any other failure that certainly had no effect.
+ */
 export type OutcomeKind = "ok" | "refused" | "unknown" | "notApplied";
 export type OutcomeCounts = Record<OutcomeKind, number>;
 
-/** Texts by which the state itself refuses: the answer is the same on every member. */
-const stateRefusals = new Set([
+/**
+ * Codes of the errors that the state machine returns. They are the same on every member, so they are part of
+ * the history.
+ */
+const stateMachineErrors = new Set([
   "leaseNotFound",
   "leaseExists",
   "compacted",
@@ -23,7 +34,7 @@ const stateRefusals = new Set([
   "leaseTtlTooLarge",
 ]);
 
-/** What all clients of one run did and saw, on one clock. */
+/** Records the operations and observations of all clients of one run, with timestamps from one clock. */
 export class Recorder {
   readonly operations: Operation[] = [];
   readonly serializableReads: SerializableRead[] = [];
@@ -31,15 +42,18 @@ export class Recorder {
   readonly leases: LeaseHistory[] = [];
   readonly log = new EventLog();
   readonly counts = new Map<string, OutcomeCounts>();
-  /** Texts of failures, with how often each came. */
+  /** Number of occurrences of each error message. */
   readonly errors = new Map<string, number>();
-  /** Failures after which a retry makes no sense, with their text: none is expected. */
-  readonly finalErrors: string[] = [];
+  /** Messages of non-retryable errors. Any entry fails the run. */
+  readonly nonRetryableErrors: string[] = [];
   #clients = 0;
   #serial = 0;
   #leases = 0;
 
-  /** A number that no client had before. A client whose last operation may still happen goes on under a new one. */
+  /**
+   * Returns an unused client id. A client takes a new id after an operation with an unknown outcome, because
+   * that operation may still take effect.
+   */
   newClient(): number {
     this.#clients += 1;
     return this.#clients;
@@ -59,7 +73,7 @@ export class Recorder {
     return [...this.counts.values()].reduce((sum, counts) => sum + counts.ok, 0);
   }
 
-  /** When the first write called after `sinceMs` was acknowledged. */
+  /** Returns the earliest time at which a write that was sent at or after `sinceMs` was acknowledged. */
   firstWriteAfter(sinceMs: number): number | undefined {
     const writes = this.operations.filter(
       ({ callMs, response }) => callMs >= sinceMs && response?.kind === "txn" && response.succeeded,
@@ -73,7 +87,10 @@ export class Recorder {
     this.counts.set(kind, counts);
   }
 
-  /** Sends an operation and records what came of it; undefined: no answer. */
+  /**
+   * Sends an operation and records its outcome. `response` is undefined if the outcome is "unknown" or
+   * "notApplied".
+   */
   async perform(
     kind: string,
     client: number,
@@ -90,7 +107,7 @@ export class Recorder {
       this.count(kind, "ok");
       return { outcome: "ok", response };
     } catch (error) {
-      const outcome = this.failed(kind, error);
+      const outcome = this.recordFailure(kind, error);
       if (outcome === "unknown") record(Number.POSITIVE_INFINITY, undefined);
       if (outcome !== "refused") return { outcome, response: undefined };
       const response: ModelResponse = { kind: "refused", error: (error as Error).message };
@@ -99,36 +116,42 @@ export class Recorder {
     }
   }
 
-  /** Counts a failure and says what it leaves behind. Anything but an error of the client library is thrown on. */
-  failed(kind: string, error: unknown): OutcomeKind {
+  /** Counts a failed call and returns its outcome. Rethrows any error that is not a `MetaStoreError`. */
+  recordFailure(kind: string, error: unknown): OutcomeKind {
     if (!(error instanceof MetaStoreError)) throw error;
-    const isRefusal = error.etcdCode !== undefined && stateRefusals.has(error.etcdCode);
-    const outcome = isRefusal ? "refused" : error.outcome === "unknown" ? "unknown" : "notApplied";
+    const isRejection = error.etcdCode !== undefined && stateMachineErrors.has(error.etcdCode);
+    const outcome = isRejection ? "refused" : error.outcome === "unknown" ? "unknown" : "notApplied";
     this.count(kind, outcome);
     const text = errorText(error);
     this.errors.set(text, (this.errors.get(text) ?? 0) + 1);
-    if (!isRefusal && !isRetryable(error)) this.finalErrors.push(text);
+    if (!isRejection && !isRetryable(error)) this.nonRetryableErrors.push(text);
     return outcome;
   }
 }
 
-/** Without what differs from case to case. */
+/**
+ * Returns the error's code and message with addresses and durations masked, so that equal errors are counted
+ * together.
+ */
 function errorText(error: MetaStoreError): string {
   const text = error.message.replaceAll(/127\.0\.0\.1:\d+/g, "member").replaceAll(/\d+(\.\d+)?s/g, "Ns");
   return `${error.code}: ${text.split("\n")[0]}`;
 }
 
 /**
- * A learner refuses until it is promoted, a dropped proposal found no leader; the last two are what etcd says while it
- * stops, and what it makes of a
- * client's deadline that it saw pass first.
+ * Messages of errors that count as retryable. A learner rejects requests until it is promoted, and a proposal
+ * is dropped if there is no leader. etcd reports "context deadline exceeded" if it notices the client's
+ * deadline before the client does.
  */
 const retryableTexts = [
   /rpc not supported for learner/,
   /raft proposal dropped/,
   /context deadline exceeded/,
 ];
-/** Of a server that dies while it answers; and of renewals, which the client library gives up for good. */
+/**
+ * Status codes that count as retryable. They occur if a member dies while it responds, and for lease
+ * renewals, whose errors the client library treats as final.
+ */
 const retryableCodes = new Set(["CANCELLED", "DEADLINE_EXCEEDED", "UNAVAILABLE"]);
 
 function isRetryable(error: MetaStoreError): boolean {

@@ -1,3 +1,5 @@
+/** The workload client that runs watches and records their responses for the watch checker. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ClientDuplexStream } from "@grpc/grpc-js";
 import {
@@ -11,7 +13,7 @@ import { createPrng, type Prng } from "../../../../src/lib/prng.ts";
 import type { EventSeen, WatchSeen } from "../../../support/checkers/index.ts";
 import { RawClient } from "../../../support/harness/index.ts";
 import type { Cluster, Member } from "../harness/index.ts";
-import { seenMessage } from "./execute.ts";
+import { messageToModelKeyValue } from "./execute.ts";
 import type { Recorder } from "./recorder.ts";
 
 export interface WatchClientOptions {
@@ -25,10 +27,16 @@ export interface WatchClientOptions {
   readonly onEvents?: (events: readonly EventSeen[], atMs: number) => void;
 }
 
-/** Streams are left for another member after so long at most: a watch must survive that at any revision. */
-const STAY_MS = 6_000;
+/**
+ * Maximum random time on one stream before the watch reconnects to a random member. This tests resuming at
+ * arbitrary revisions.
+ */
+const STREAM_LIFETIME_MS = 6_000;
 
-/** One watch after another, each resumed on any member whenever its stream breaks, written down as it comes. */
+/**
+ * Runs one watch after another and records every response. If a stream ends, the watch resumes on a random
+ * member.
+ */
 export class WatchClient {
   readonly #options: WatchClientOptions;
   readonly #prng: Prng;
@@ -54,27 +62,28 @@ export class WatchClient {
     this.#stream?.cancel();
   }
 
-  /** From its creation until compaction takes what it needs, or the end of the run. */
+  /** Runs one watch until the revision that it needs is compacted or the client is stopped. */
   async #watch(): Promise<void> {
     const { recorder, key, rangeEnd, prevKv } = this.#options;
     const startRevision = this.#options.startRevision();
     const responses: WatchSeen[] = [];
     recorder.watches.push({ client: this.#client, key, rangeEnd, startRevision, prevKv, responses });
-    const place = { nextRevision: startRevision, isOver: false };
-    while (!this.#isStopped && !place.isOver) {
+    const position = { nextRevision: startRevision, isOver: false };
+    while (!this.#isStopped && !position.isOver) {
       const member = this.#pick();
-      if (member !== undefined) await this.#stay(member, place, responses);
+      if (member !== undefined) await this.#runStream(member, position, responses);
       await sleep(10 + this.#prng.below(40));
-      if (this.#isStopped || place.isOver || place.nextRevision === 0 || responses.length === 0) continue;
+      if (this.#isStopped || position.isOver || position.nextRevision === 0 || responses.length === 0)
+        continue;
       this.resumeCount += 1;
-      responses.push({ kind: "resumed", atMs: performance.now(), fromRevision: place.nextRevision });
+      responses.push({ kind: "resumed", atMs: performance.now(), fromRevision: position.nextRevision });
     }
   }
 
-  /** One stream to one member, until it breaks or its time is over. */
-  #stay(
+  /** Runs the watch on one stream to `member`, until the stream ends or its time is up. */
+  #runStream(
     member: Member,
-    place: { nextRevision: number; isOver: boolean },
+    position: { nextRevision: number; isOver: boolean },
     responses: WatchSeen[],
   ): Promise<void> {
     const { key, rangeEnd, prevKv } = this.#options;
@@ -82,7 +91,7 @@ export class WatchClient {
     const stream = client.stream("/etcdserverpb.Watch/Watch");
     this.#stream = stream;
     return new Promise((resolve) => {
-      const timer = setTimeout(() => stream.cancel(), 500 + this.#prng.below(STAY_MS));
+      const timer = setTimeout(() => stream.cancel(), 500 + this.#prng.below(STREAM_LIFETIME_MS));
       let isEnded = false;
       const end = (): void => {
         if (isEnded) return;
@@ -96,9 +105,9 @@ export class WatchClient {
       stream.on("end", end);
       stream.on("data", (message: Buffer) => {
         if (isEnded) return;
-        const seen = this.#receive(decodeWatchResponse(message), place);
+        const seen = this.#receive(decodeWatchResponse(message), position);
         if (seen !== undefined) responses.push(seen);
-        if (seen === undefined || place.isOver) end();
+        if (seen === undefined || position.isOver) end();
       });
       stream.write(
         encodeWatchRequest({
@@ -106,7 +115,7 @@ export class WatchClient {
           request: {
             key: fromUtf8(key),
             rangeEnd: fromUtf8(rangeEnd),
-            startRevision: place.nextRevision,
+            startRevision: position.nextRevision,
             progressNotify: true,
             filters: [],
             prevKv,
@@ -118,33 +127,39 @@ export class WatchClient {
     });
   }
 
-  /** undefined: the server ended the watch for a reason that is none of the watch's. */
-  #receive(response: WatchResponse, place: { nextRevision: number; isOver: boolean }): WatchSeen | undefined {
+  /**
+   * Converts a response for the history and advances the position. Returns undefined if the server canceled
+   * the watch for a reason other than compaction.
+   */
+  #receive(
+    response: WatchResponse,
+    position: { nextRevision: number; isOver: boolean },
+  ): WatchSeen | undefined {
     const atMs = performance.now();
     const revision = response.header?.revision ?? 0;
     if (response.compactRevision > 0) {
-      place.isOver = true;
+      position.isOver = true;
       this.compactedCount += 1;
       return { kind: "compacted", atMs, compactRevision: response.compactRevision };
     }
     if (response.canceled) return undefined;
     if (response.created) {
-      if (place.nextRevision === 0) place.nextRevision = revision + 1;
+      if (position.nextRevision === 0) position.nextRevision = revision + 1;
       return { kind: "created", atMs, revision };
     }
     if (response.events.length === 0) {
-      place.nextRevision = Math.max(place.nextRevision, revision + 1);
+      position.nextRevision = Math.max(position.nextRevision, revision + 1);
       return { kind: "progress", atMs, revision };
     }
     const events = response.events.map(
       (event): EventSeen => ({
         type: event.type === eventType.delete ? "delete" : "put",
-        kv: seenMessage(event.kv),
-        prev: event.prevKv === undefined ? undefined : seenMessage(event.prevKv),
+        kv: messageToModelKeyValue(event.kv),
+        prev: event.prevKv === undefined ? undefined : messageToModelKeyValue(event.prevKv),
       }),
     );
     this.eventCount += events.length;
-    place.nextRevision = Math.max(place.nextRevision, events.at(-1)!.kv.modRevision + 1);
+    position.nextRevision = Math.max(position.nextRevision, events.at(-1)!.kv.modRevision + 1);
     this.#options.onEvents?.(events, atMs);
     return { kind: "events", atMs, revision, events };
   }

@@ -1,3 +1,5 @@
+/** Combines the key, lease and watch clients into the workload of a scenario. */
+
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { Cluster, Member } from "../harness/index.ts";
 import { until } from "../harness/index.ts";
@@ -14,22 +16,22 @@ export interface WorkloadOptions {
   readonly mix?: OperationMix;
   readonly keyCount?: number;
   readonly pauseMs?: number;
-  /** Clients with short leases, besides. */
+  /** Number of lease clients, in addition to the key clients. */
   readonly leaseClients?: number;
-  /** Watches besides the one that keeps the log. */
+  /** Number of watch clients, in addition to the watch that feeds the event log. */
   readonly watchers?: number;
   readonly areReadsStale?: boolean;
-  /** Whom the key clients talk to. */
+  /** Restricts the members to which the key clients send requests. */
   readonly members?: () => readonly Member[];
 }
 
 const ALL_KEYS = "\0";
 
-/** Clients of every kind against one cluster, from start() to stop(). */
+/** Runs all clients against one cluster, with a shared `Recorder`. */
 export class Workload {
   readonly recorder = new Recorder();
   readonly startedMs = performance.now();
-  readonly #scribe: WatchClient;
+  readonly #logWatcher: WatchClient;
   readonly #watchers: WatchClient[] = [];
   readonly #leaseClients: LeaseClient[] = [];
   readonly #running: Promise<void>[] = [];
@@ -42,7 +44,7 @@ export class Workload {
     const { recorder } = this;
     const seed = (): number => prng.below(2 ** 31);
     const shared = { cluster, recorder };
-    this.#scribe = new WatchClient({
+    this.#logWatcher = new WatchClient({
       ...{ ...shared, seed: seed(), key: ALL_KEYS, rangeEnd: ALL_KEYS, prevKv: true, startRevision: () => 1 },
       onEvents: (events, atMs) => recorder.log.append(events, atMs),
     });
@@ -54,13 +56,15 @@ export class Workload {
           ...(i % 3 === 2
             ? { key: `${KEY_PREFIX}1`, rangeEnd: "" }
             : { key: KEY_PREFIX, rangeEnd: KEY_PREFIX_END }),
-          // From now on, from the past, or from a revision that is still to come.
+          // Start at the current revision, at an earlier revision or at a future revision.
           startRevision: () =>
             watchPrng.below(3) === 0 ? 0 : Math.max(1, recorder.log.last - 100 + watchPrng.below(120)),
         }),
       );
     }
-    this.#watching.push(...[this.#scribe, ...this.#watchers].map((watcher) => this.#guard(watcher.run())));
+    this.#watching.push(
+      ...[this.#logWatcher, ...this.#watchers].map((watcher) => this.#guard(watcher.run())),
+    );
     const isStopped = (): boolean => this.#isStopped;
     for (let i = 0; i < options.clients; i++) {
       const client = new KeyClient({
@@ -82,12 +86,18 @@ export class Workload {
     return new Workload(cluster, options);
   }
 
-  /** Where every watch can resume from: history before it may be compacted. */
+  /**
+   * The highest revision in the event log. Compacting up to this revision loses no event that the checks
+   * need.
+   */
   get loggedRevision(): number {
     return this.recorder.log.last;
   }
 
-  /** A compaction as an operation of the history; false when it was refused or its outcome is not known. */
+  /**
+   * Compacts through `member` and records the operation. Returns false if the request failed or its outcome
+   * is unknown.
+   */
   async compact(member: Member, revision: number): Promise<boolean> {
     const request = { kind: "compaction", revision } as const;
     const client = this.recorder.newClient();
@@ -98,40 +108,40 @@ export class Workload {
   }
 
   get watchEventCount(): number {
-    return [this.#scribe, ...this.#watchers].reduce((sum, watcher) => sum + watcher.eventCount, 0);
+    return [this.#logWatcher, ...this.#watchers].reduce((sum, watcher) => sum + watcher.eventCount, 0);
   }
 
   get watchResumeCount(): number {
-    return [this.#scribe, ...this.#watchers].reduce((sum, watcher) => sum + watcher.resumeCount, 0);
+    return [this.#logWatcher, ...this.#watchers].reduce((sum, watcher) => sum + watcher.resumeCount, 0);
   }
 
   get leaseKeysLeft(): number {
     return this.#leaseClients.reduce((sum, client) => sum + client.liveKeys.length, 0);
   }
 
-  /** No further operations; the watches go on. Throws what a client threw. */
+  /** Stops the key and lease clients, but not the watches. Rethrows the first error that a client threw. */
   async stopClients(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#running);
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Ends the watches once the log reaches `revision`. */
+  /** Stops the watches once the event log has reached `revision`. */
   async stopWatches(revision: number, limitMs = 20_000): Promise<void> {
     try {
-      await until(`the watch over all keys sees revision ${revision}`, limitMs, () =>
+      await until(`the watch on all keys has seen revision ${revision}`, limitMs, () =>
         this.recorder.log.last >= revision ? true : undefined,
       );
     } finally {
-      for (const watcher of [this.#scribe, ...this.#watchers]) watcher.stop();
+      for (const watcher of [this.#logWatcher, ...this.#watchers]) watcher.stop();
       await Promise.all(this.#watching);
     }
   }
 
-  /** Ends everything, whatever state it is in. */
+  /** Stops all clients without waiting for the watches to catch up. */
   async abort(): Promise<void> {
     this.#isStopped = true;
-    for (const watcher of [this.#scribe, ...this.#watchers]) watcher.stop();
+    for (const watcher of [this.#logWatcher, ...this.#watchers]) watcher.stop();
     await Promise.all([...this.#running, ...this.#watching]);
   }
 
@@ -139,7 +149,7 @@ export class Workload {
     try {
       await running;
     } catch (error) {
-      // One client is broken: the run is worth nothing, so all end.
+      // An error in one client invalidates the run, so stop the others too.
       this.#failure ??= error;
       this.#isStopped = true;
     }
