@@ -10,8 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { storageOf } from "../../support/harness/storages.ts";
+import { ChaosTotals } from "./chaos-totals.ts";
 import { type ChaosReport, chaosRound } from "./scenarios/chaos-round.ts";
-import { ChaosTotals } from "./totals.ts";
 
 const { values: flags } = parseArgs({
   options: {
