@@ -1,6 +1,11 @@
+/** Seeded random numbers and hashes, which make a simulation reproducible. */
+
 import { createPrng, type Prng } from "../../src/lib/prng.ts";
 
-/** Draws of one part of a simulation: each part has its own stream, so that a change in one leaves the others alone. */
+/**
+ * A seeded random stream for one part of a simulation. Each part has its own stream, so extra draws in one
+ * part do not affect the others.
+ */
 export class Random implements Prng {
   readonly #prng: Prng;
 
@@ -8,12 +13,12 @@ export class Random implements Prng {
     this.#prng = createPrng(hashText(part, seed));
   }
 
-  /** An integer in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number {
     return this.#prng.below(bound);
   }
 
-  /** An integer in [low, high]. */
+  /** Returns an integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.#prng.below(high - low + 1);
   }
@@ -22,12 +27,12 @@ export class Random implements Prng {
     return probability > 0 && this.fraction() < probability;
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   fraction(): number {
     return this.#prng.below(0x4000_0000) / 0x4000_0000;
   }
 
-  /** Exponentially distributed. */
+  /** Returns an exponentially distributed number with the given mean. */
   around(mean: number): number {
     return -Math.log(1 - this.fraction()) * mean;
   }
@@ -46,14 +51,14 @@ export class Random implements Prng {
   }
 }
 
-/** FNV-1a over the text, 32 bits; `start` mixes in what came before. */
+/** Returns the 32-bit FNV-1a hash of a string. Pass an earlier hash as `start` to chain hashes. */
 export function hashText(text: string, start = 0): number {
   let hash = (0x811c9dc5 ^ start) >>> 0;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193) >>> 0;
   return hash;
 }
 
-/** A hash of plain data, whatever it is made of: objects by names and values, arrays in order. */
+/** Hashes plain data recursively: objects by property names and values, and arrays in order. */
 export function hashValue(value: unknown, start = 0): number {
   if (typeof value !== "object" || value === null) return hashText(`${typeof value}${value}`, start);
   let hash = hashText(Array.isArray(value) ? "[" : "{", start);
@@ -61,7 +66,7 @@ export function hashValue(value: unknown, start = 0): number {
   return hashText("}", hash);
 }
 
-/** A running hash of all that happens, for "same seed, same course". */
+/** A running hash of all events, used to check that the same seed produces the same run. */
 export class TraceHash {
   #low = 0x811c9dc5;
   #high = 0x1b873593;

@@ -12,25 +12,28 @@ import { type FaultKind, faultKinds } from "./settings.ts";
 import { runWorld } from "./simulation.ts";
 
 /**
- * npm run test:simulation: whole clusters in one process, from a seed.
- *   --seed N      the first seed (1)
- *   --seeds N     how many, one after the other (1)
- *   --time T      virtual time with faults: 90s, 5m, 1h, or seconds (60s)
- *   --members N   members at the start; drawn from the seed without it
- *   --faults F    what may go wrong, with commas between; drawn from the seed without it
- *   --storage S   the engines of the members: memory, rocksdb (over a simulated database), or mixed (memory)
- *   --leaseholders N   clients that hold leases; drawn from the seed without it
- *   --jobs N      processes that share the seeds (one per core, at most one per 10 seeds)
- *   --harsh       disks, messages and turns are late on their own with every seed, not with some
- *   --trace       prints every event and every log line of the members
- *   --mutant N,N  with rules of test/mutants broken: ends at the first seed that finds it
- *   --planted     runs each planted bug until it is found, at most 200 seeds each
- *   --mended      does the same with faults of the past, their mends taken back: at most 1,000 harsh seeds each
- *   --sample      leaves out those of them that take long
- * Ends with 1 when a seed failed or a planted bug was not found.
+ * The simulator's command line, `npm run test:simulation`. See README.md in this directory.
+ *
+ * - `--seed N`: the first seed (default 1).
+ * - `--seeds N`: number of consecutive seeds (default 1).
+ * - `--time T`: virtual duration of the fault phase, such as 90s, 5m or 1h (default 60s).
+ * - `--members N`: initial number of members (default: drawn from the seed).
+ * - `--faults F,F`: the faults to inject (default: drawn from the seed).
+ * - `--storage S`: the engine, one of memory (default), rocksdb (on a simulated database) and mixed.
+ * - `--leaseholders N`: number of lease clients (default: drawn from the seed).
+ * - `--jobs N`: number of worker processes (default: one per core, at most one per 10 seeds).
+ * - `--harsh`: enables latency spikes for every seed instead of only some.
+ * - `--trace`: prints every event and every log line of the members.
+ * - `--mutant N,N`: applies mutants from test/mutants, and stops at the first seed that detects them.
+ * - `--injected-bugs`: runs each injected bug until it is detected, for at most 200 seeds.
+ * - `--regressions`: reintroduces each fixed bug and runs until it is detected, for at most 1,000 harsh
+ *   seeds.
+ * - `--sample`: with `--regressions`, skips the bugs that take long to find.
+ *
+ * Exits with 1 if a seed fails or a bug is not detected.
  */
 const USAGE =
-  "npm run test:simulation -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--planted] [--mended [--sample]]";
+  "npm run test:simulation -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--injected-bugs] [--regressions [--sample]]";
 const PLANTED_SEEDS_MAX = 200;
 const MENDED_SEEDS_MAX = 1_000;
 const SEEDS_PER_JOB_MIN = 10;
@@ -52,7 +55,7 @@ interface Options {
   readonly isSample: boolean;
 }
 
-/** What a process tells of one seed. */
+/** The result of one seed, as a worker process reports it. */
 type Report =
   | { readonly seed: number; readonly failure: string }
   | {
@@ -79,8 +82,8 @@ function parseOptions(args: readonly string[]): Options {
       harsh: { type: "boolean", default: false },
       trace: { type: "boolean", default: false },
       mutant: { type: "string" },
-      planted: { type: "boolean", default: false },
-      mended: { type: "boolean", default: false },
+      "injected-bugs": { type: "boolean", default: false },
+      regressions: { type: "boolean", default: false },
       sample: { type: "boolean", default: false },
     },
   });
@@ -98,32 +101,34 @@ function parseOptions(args: readonly string[]): Options {
     isHarsh: values.harsh || undefined,
     isTraced: values.trace,
     mutants: values.mutant?.split(",").map(integer) ?? [],
-    isPlanted: values.planted,
-    isMended: values.mended,
+    isPlanted: values["injected-bugs"],
+    isMended: values.regressions,
     isSample: values.sample,
   };
 }
 
 function integer(text: string): number {
   const value = Number(text);
-  if (!Number.isInteger(value) || value < 0) throw new Error(`${text} is no number\n${USAGE}`);
+  if (!Number.isInteger(value) || value < 0)
+    throw new Error(`${text} is not a non-negative integer\n${USAGE}`);
   return value;
 }
 
 function faultKind(text: string): FaultKind {
   const kind = faultKinds.find((each) => each === text);
-  if (kind === undefined) throw new Error(`${text} is none of ${faultKinds.join(",")}\n${USAGE}`);
+  if (kind === undefined)
+    throw new Error(`unknown fault ${text}; expected one of ${faultKinds.join(",")}\n${USAGE}`);
   return kind;
 }
 
 function duration(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)?$/.exec(text);
   const unitsMs: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-  if (match === null) throw new Error(`${text} is no duration\n${USAGE}`);
+  if (match === null) throw new Error(`${text} is not a duration\n${USAGE}`);
   return Number(match[1]) * unitsMs[match[2] ?? "s"]!;
 }
 
-/** What makes the world of a seed. */
+/** Returns the arguments that, together with a seed, determine a simulation. */
 function worldArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }: Options): string[] {
   return [
     ...["--time", `${safetyMs / 1000}s`],
@@ -135,7 +140,7 @@ function worldArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }
   ];
 }
 
-/** The command that runs one seed again, as it was run. */
+/** Returns the command that reproduces the run of one seed. */
 function replayCommand(seed: number, options: Options): string {
   const rest = worldArgs(options).map((arg) => (arg.includes(" ") ? JSON.stringify(arg) : arg));
   return `npm run test:simulation -- --seed ${seed} ${rest.join(" ")}`;
@@ -157,16 +162,16 @@ async function runSeed(seed: number, options: Options): Promise<Report> {
   }
 }
 
-/** Runs the seeds from `first` on in strides of `jobs`. */
+/** Runs one worker's share of the seeds: every `jobs`-th seed, starting at offset `first`. */
 async function runShare(options: Options, first: number, onReport: (report: Report) => void): Promise<void> {
   for (let i = first; i < options.seeds; i += options.jobs) {
     onReport(await runSeed(options.seed + i, options));
-    // The world leaves the event loop no time, which the report needs to get out.
+    // A simulation never yields to the event loop, so yield here to let the report be sent.
     await new Promise((resolve) => setImmediate(resolve));
   }
 }
 
-/** Runs the seeds on all processes, until they are done or `onReport` has enough. */
+/** Runs the seeds in worker processes until all are done or `onReport` calls `stop`. */
 async function runShares(
   options: Options,
   onReport: (report: Report, stop: () => void) => void,
@@ -186,7 +191,7 @@ async function runShares(
       child.on("error", reject);
       child.on("exit", (code) => {
         if (code === 0 || enough.signal.aborted) resolve();
-        else reject(new Error(`a process of the simulation ended with ${code}`));
+        else reject(new Error(`a simulation worker exited with code ${code}`));
       });
     });
   try {
@@ -239,8 +244,8 @@ async function runSeeds(options: Options): Promise<boolean> {
 }
 
 /**
- * The first seed that finds the broken rules ends it; the same world must be sound without them. `broken` is the invariant that they
- * break; undefined: any.
+ * Runs seeds with mutants applied until one fails with a message that matches `expectedFailure`. Returns true
+ * only if that seed also passes without the mutants.
  */
 async function runMutant(
   options: Options,
@@ -261,7 +266,7 @@ async function runMutant(
   const verdict = found === undefined ? "MISSED" : sound?.failure === undefined ? "found " : "UNSURE";
   const told = found === undefined ? "nothing" : `seed ${found.seed}: ${found.failure}`;
   console.log(`${verdict}  ${what}: ${seeds} seeds in ${seconds} s; ${told}`);
-  if (verdict === "UNSURE") console.log(`        that seed fails without it too: ${sound?.failure}`);
+  if (verdict === "UNSURE") console.log(`        that seed also fails without the mutant: ${sound?.failure}`);
   return verdict === "found ";
 }
 
@@ -277,7 +282,10 @@ async function runMended(options: Options): Promise<boolean> {
   return missed === 0;
 }
 
-/** Each planted bug must be found; the production code without it passes them (`npm run test:simulation -- --seeds 200`). */
+/**
+ * Returns true if every injected bug is detected. To check that the same seeds pass without the bugs, run
+ * with `--seeds 200`.
+ */
 async function runPlanted(options: Options): Promise<boolean> {
   let missed = 0;
   for (const { name, seams, faults: needed } of plantedBugs) {
@@ -296,14 +304,14 @@ async function runPlanted(options: Options): Promise<boolean> {
       `${found === undefined ? "MISSED" : "found "}  ${name}: ${tried} seeds; ${found ?? "nothing"}`,
     );
   }
-  console.log(`${plantedBugs.length - missed} of ${plantedBugs.length} planted bugs found`);
+  console.log(`${plantedBugs.length - missed} of ${plantedBugs.length} injected bugs found`);
   return missed === 0;
 }
 
 const options = parseOptions(process.argv.slice(2));
 const share = process.env.METASTORE_SIM_SHARE;
 if (share !== undefined) {
-  // What the members do behind a promise that nobody waits for may throw: that is the seed's failure, and the end of this process.
+  // An unhandled error in a member fails the current seed and ends this worker.
   process.once("uncaughtException", (error) => {
     process.send!({ seed: seedUnderWay, failure: error.stack ?? error.message }, () => process.exit(1));
   });

@@ -1,3 +1,8 @@
+/**
+ * Draws the configuration of a simulation from its seed. Changing the order of the draws changes what every
+ * seed means.
+ */
+
 import type { CatchUpLimits } from "../../src/server/watch/index.ts";
 import type { NetworkSettings } from "./environment/endpoint.ts";
 import { drawLateness, type Lateness } from "./environment/latency.ts";
@@ -24,7 +29,7 @@ export const faultKinds = [
 ] as const;
 export type FaultKind = (typeof faultKinds)[number];
 
-/** Everything that is drawn once for a run: the configuration itself is part of what is tested. */
+/** The settings that are drawn once per run. Randomizing them puts the configuration itself under test. */
 export interface WorldSettings {
   readonly members: number;
   readonly heartbeatMs: number;
@@ -42,24 +47,24 @@ export interface WorldSettings {
   readonly watchProgressMs: number;
   readonly watchCatchUp: Partial<CatchUpLimits>;
   readonly network: NetworkSettings;
-  /** Mean of a write that is made durable. */
+  /** Mean latency of a disk operation, in milliseconds. */
   readonly diskMs: number;
-  /** 0.05: clocks run between 0.95 and 1.05 times as fast as the world's. */
+  /** Maximum clock drift. With 0.05, clocks run between 0.95 and 1.05 times as fast as virtual time. */
   readonly driftMax: number;
   readonly faults: readonly FaultKind[];
-  /** Mean between two faults. */
+  /** Mean interval between faults, in milliseconds. */
   readonly faultMs: number;
   readonly clients: number;
   readonly watchers: number;
   readonly leaseholders: number;
-  /** Mean between two operations of one client. */
+  /** Mean pause between two operations of a client, in milliseconds. */
   readonly thinkMs: number;
   readonly keys: number;
   /** Members start with a build that supports only the baseline cluster version, and are upgraded later. */
   readonly isUpgraded: boolean;
-  /** Leaders compare what the members hold, all the time. */
+  /** Whether leaders run the periodic corruption check, at short intervals. */
   readonly isCompared: boolean;
-  /** Of a harsh world; undefined in the others, which are faster to run. */
+  /** The latency spikes of a harsh simulation. Undefined in other simulations, which run faster. */
   readonly lateness: Lateness | undefined;
 }
 
@@ -79,7 +84,8 @@ export function drawWorldSettings(
   leaseholders: number | undefined,
 ): WorldSettings {
   const heartbeatMs = random.pick([50, 100]);
-  // These and comparisons are drawn behind all else: seeds that documents name keep their course.
+  // These faults and the corruption check are drawn last, so that the seeds cited in documents keep their
+  // meaning.
   const late: readonly FaultKind[] = [
     "stranger",
     "greedy client",

@@ -1,3 +1,8 @@
+/**
+ * Runs one deterministic simulation of a whole cluster: a fault phase, a healing phase with liveness checks,
+ * and a final check of the clients' histories. See README.md in this directory.
+ */
+
 import { RequestError, StorageFailure } from "../../src/lib/errors.ts";
 import { clusterVersionKnown } from "../../src/server/state/index.ts";
 import {
@@ -36,19 +41,19 @@ import { WatchClient } from "./workload/watch-client.ts";
 
 export interface WorldRun {
   readonly seed: number;
-  /** How long the faults go on, in virtual milliseconds; what comes after takes about half a minute more. */
+  /** Duration of the fault phase, in virtual milliseconds. The later phases take about half a minute more. */
   readonly safetyMs: number;
   readonly members?: number | undefined;
-  /** What may go wrong; drawn from the seed without it. */
+  /** The faults to inject. Drawn from the seed by default. */
   readonly faults?: readonly FaultKind[] | undefined;
-  /** Whether disks, messages and turns are late on their own; drawn from the seed without it. */
+  /** Whether disks, messages and event loops suffer latency spikes. Drawn from the seed by default. */
   readonly isHarsh?: boolean | undefined;
-  /** Clients that hold leases; drawn from the seed without it. */
+  /** Number of lease clients. Drawn from the seed by default. */
   readonly leaseholders?: number | undefined;
-  /** The engines of the members; in memory when absent. */
+  /** The members' engine. Defaults to memory. */
   readonly storage?: Storage | undefined;
   readonly seams?: Seams;
-  /** Told of every event and every line of the members' logs. */
+  /** Called with every event and every log line of the members. */
   readonly onTrace?: ((line: string) => void) | undefined;
 }
 
@@ -60,12 +65,15 @@ export interface WorldOutcome {
   readonly counts: FaultCounts;
 }
 
-/** At peace a write succeeds within this, and some more later all members are equal. */
+/** Maximum time for a write to succeed after healing. The members must then converge within `CONVERGE_MS`. */
 const RECOVER_MS = 20_000;
 const CONVERGE_MS = 10_000;
 const CHANGES_MS = 3_000;
 const TRIALS_MS = 60_000;
-/** From the end of a lease until its key is gone: a scan, a revoke, and a new leader that gives it its time again. */
+/**
+ * Allowed delay from a lease's expiry to the deletion of its key. It covers the expiry scan, the revocation,
+ * and a new leader that restarts the TTL.
+ */
 const LEASE_BOUND_MS = 5_000;
 const LEASE_TTL_MS_MAX = 5_000;
 
@@ -73,12 +81,13 @@ const BURST_CLIENTS = 150;
 const BURST_CLIENT_FIRST = 1_000;
 
 /**
- * A cluster of production members, its clients and its misfortunes, all in one process and one order of events: a
- * pure function of the seed. First everything may go wrong, then nothing does, and the cluster must come to rest.
- * Throws InvariantBroken.
+ * Runs production members, clients and fault injection in one process, under a single order of events. The
+ * run is a pure function of the options.
+ *
+ * @throws InvariantViolation if a safety or liveness check fails.
  */
 export async function runWorld(run: WorldRun): Promise<WorldOutcome> {
-  // Whoever calls: from here on all runs between promises, where a tick comes after the last of them (see turn).
+  // Continue in a microtask, whatever the caller's context. `drainMicrotasks()` relies on that.
   await Promise.resolve();
   return await new World(run).run();
 }
@@ -117,7 +126,7 @@ export class World {
     const founders = Array.from({ length: this.settings.members }, (_, i) => BigInt(i + 1));
     this.#invariants = new RaftInvariants(founders.length, this.tripwire);
     this.network.onSend = (from, message) => {
-      // Who has made another cluster by mistake has another id there.
+      // A member that bootstrapped a different cluster by mistake sends with an id that is unknown here.
       if (this.cluster.place(from) !== undefined)
         this.tripwire.guard(() => this.#invariants.sent(from, message));
     };
@@ -151,7 +160,7 @@ export class World {
     for (const each of flags) this.cluster.add(each);
   }
 
-  /** A member has lost what it had written. */
+  /** Records that a member has lost data that it had written. */
   forget(id: bigint): void {
     this.#invariants.forgotten(id);
     this.network.forget(id);
@@ -191,7 +200,7 @@ export class World {
 
   async runUntil(untilMs: number, isDone: () => boolean = () => false): Promise<void> {
     while (!isDone() && this.time.step(untilMs)) {
-      // Everything that the event has set going in promises runs to its end.
+      // Let all the promise callbacks that the event triggered run.
       await turn();
       this.cluster.observe();
       if (this.tripwire.broken !== undefined) throw this.tripwire.broken;
@@ -226,7 +235,10 @@ export class World {
       this.#attend(client.run());
   }
 
-  /** So many writes that a member which misses them needs a snapshot; a few hundred at a time. */
+  /**
+   * Issues enough writes that a member that misses them needs a snapshot. `BURST_CLIENTS` clients write
+   * concurrently.
+   */
   burst(writes: number): void {
     const burst = ++this.#bursts;
     const random = new Random(this.#run.seed, `burst ${this.time.nowMs}`);
@@ -256,7 +268,7 @@ export class World {
     });
   }
 
-  /** Members at the same revision have the same content, at any time. */
+  /** Periodically checks that members have the same KV hash at the same revision. */
   #hashNowAndThen(): void {
     this.time.after(2_000, "hash", () => {
       if (this.#isClosing) return;
@@ -265,7 +277,7 @@ export class World {
         .flatMap(({ id, process, client, state }) =>
           client === undefined || state === undefined || process.isPaused ? [] : [{ id, process, state }],
         );
-      // One revision that all have reached and none has compacted.
+      // Use a revision that all members have reached, and skip members that have compacted it.
       const revision = Math.min(...states.map(({ state }) => state.store.currentRevision));
       for (const { id, process, state } of states) {
         if (state.store.compactRevision > revision) continue;
@@ -279,7 +291,7 @@ export class World {
     });
   }
 
-  // ---- Peace.
+  // ---- Healing.
 
   async #comeToRest(): Promise<void> {
     this.#isAtPeace = true;
@@ -287,9 +299,9 @@ export class World {
     this.network.isDisturbed = false;
     this.cluster.makePeace();
     this.#startNamedNowAndThen();
-    // What is late already arrives first.
+    // Wait for the latency spikes in progress to end.
     if (this.settings.lateness !== undefined) await this.runUntil(this.time.nowMs + LATE_MS_MAX);
-    // Megabytes for greedy clients may be on their way for a minute where the network is slow.
+    // On a slow network, the greedy client's megabytes of data can stay in flight for a minute.
     if (this.settings.faults.includes("greedy client")) await this.runUntil(this.network.busyUntilMs);
     await this.#untilWriteSucceeds();
     this.operator.stopRemoved();
@@ -297,7 +309,10 @@ export class World {
     for (const watcher of this.#watchers) watcher.settle();
     await this.runUntil(this.time.nowMs + RECOVER_MS, () => !this.operator.isBusy);
     if (this.operator.isBusy) {
-      this.tripwire.fail("mistakes can be mended", `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`);
+      this.tripwire.fail(
+        "operator mistakes can be repaired",
+        `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
+      );
     }
     await this.#untilAllServe();
     await this.#changeMembersAtOnce();
@@ -343,7 +358,7 @@ export class World {
     while (!isWritten) {
       if (this.time.nowMs >= untilMs) {
         this.tripwire.fail(
-          "liveness at peace",
+          "liveness after healing",
           `no write succeeds within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
         );
       }
@@ -363,7 +378,10 @@ export class World {
       );
   }
 
-  /** Raft makes one change at a time: who asks for another meanwhile is told so, and does not wait in vain. */
+  /**
+   * Checks that two concurrent membership changes both get a prompt response. Raft allows one at a time, so
+   * the second must not be left waiting.
+   */
   async #changeMembersAtOnce(): Promise<void> {
     const leader = this.cluster.members().find(({ id, client }) => client?.leaderId === id);
     const self = leader?.client?.members().find(({ id }) => id === leader.id);
@@ -377,7 +395,7 @@ export class World {
     await this.runUntil(this.time.nowMs + CHANGES_MS, () => answered === changes.length);
     if (answered < changes.length)
       this.tripwire.fail(
-        "changes of members are answered",
+        "membership changes get a response",
         `${answered} of ${changes.length} within ${CHANGES_MS} ms`,
       );
   }
@@ -393,10 +411,13 @@ export class World {
       }),
     );
     await this.runUntil(this.time.nowMs + TRIALS_MS, () => isDone);
-    if (!isDone) this.tripwire.fail("a cluster at peace answers", `not within ${TRIALS_MS} ms`);
+    if (!isDone) this.tripwire.fail("liveness checks finish after healing", `not within ${TRIALS_MS} ms`);
   }
 
-  /** What could not be served once, for want of a descriptor, is served by now. */
+  /**
+   * Checks that every member serves HTTP, even if loading the HTTP code failed earlier for lack of file
+   * descriptors.
+   */
   async #askHttp(): Promise<void> {
     for (const { id, client, connections } of this.cluster.members()) {
       if (client === undefined) continue;
@@ -405,11 +426,11 @@ export class World {
         isServed = answer;
       });
       await turn();
-      if (!isServed) this.tripwire.fail("HTTP is served at peace", `not by member ${id}`);
+      if (!isServed) this.tripwire.fail("HTTP is served after healing", `not by member ${id}`);
     }
   }
 
-  /** What broke off on its way to a disk is gone from there. */
+  /** Checks that the files of interrupted snapshots are removed. */
   async #untilWithoutDrafts(): Promise<void> {
     const untilMs = this.time.nowMs + CONVERGE_MS;
     let drafts: readonly string[] = [];
@@ -423,7 +444,7 @@ export class World {
       this.#attend(look());
       await this.runUntil(this.time.nowMs + 500, () => isClean);
     }
-    if (!isClean) this.tripwire.fail("no draft of a snapshot stays", String(drafts));
+    if (!isClean) this.tripwire.fail("no partial snapshot remains", String(drafts));
   }
 
   async #untilEqual(): Promise<void> {
@@ -441,24 +462,33 @@ export class World {
       return isEqual && this.cluster.namedMembers().every((member) => member.client !== undefined);
     });
     if (!isEqual) {
-      this.tripwire.fail("all members get equal", `not within ${CONVERGE_MS} ms\n${this.cluster.describe()}`);
+      this.tripwire.fail("all members converge", `not within ${CONVERGE_MS} ms\n${this.cluster.describe()}`);
     }
     await this.#compareStates(this.cluster.namedMembers());
     this.#checkLogs();
     await this.#untilWithoutDrafts();
   }
 
-  /** A snapshot for which there was no room is tried again a minute later. */
+  /**
+   * Checks that the WALs are bounded. Skipped with failing disks, because a snapshot that ran out of space is
+   * retried only a minute later.
+   */
   #checkLogs(): void {
     const { faults } = this.settings;
     if (!faults.includes("greedy client") || faults.includes("failing disk")) return;
     for (const { id, logBytesTooMany } of this.cluster.namedMembers()) {
       if (logBytesTooMany <= 0) continue;
-      this.tripwire.fail("a log stays short", `that of member ${id} has ${logBytesTooMany} bytes too many`);
+      this.tripwire.fail(
+        "a log stays short",
+        `the WAL of member ${id} is ${logBytesTooMany} bytes too large`,
+      );
     }
   }
 
-  /** All at the same moment; what is left of hashing takes turns of the members' own clocks. */
+  /**
+   * Checks that the members have equal states. All digests start at the same instant, and virtual time
+   * advances until they finish.
+   */
   async #compareStates(members: readonly WorldMember[]): Promise<void> {
     const works = members.map(async ({ state }) => {
       const list = state!.membership.list().map(({ id, isLearner }) => `${id}${isLearner ? "l" : ""}`);
@@ -475,13 +505,13 @@ export class World {
     const other = digests?.findIndex((digest) => digest !== digests![0]) ?? 0;
     if (other < 0) return;
     const detail = `members ${members[0]!.id} and ${members[other]!.id}:\n${digests?.[0]}\n${digests?.[other]}`;
-    this.tripwire.fail("equal members have equal states", detail);
+    this.tripwire.fail("converged members have equal states", detail);
   }
 
-  // ---- The verdict.
+  // ---- History checks.
 
   async #check(): Promise<void> {
-    // Watches get what is under way, then they must have everything. A slow disk gives them history in small bites.
+    // Let watches receive the events in flight. With a slow disk, they catch up on history in small batches.
     await this.runUntil(this.time.nowMs + 2_000);
     await this.runUntil(this.time.nowMs + CONVERGE_MS, () =>
       this.#watchers.every((watcher) => watcher.nextRevision > this.#golden.lastRevision),
@@ -508,19 +538,23 @@ export class World {
     if (violations.length > 0) {
       throw new InvariantBroken(violations[0]!.promise, `\n${describeViolations(violations)}`);
     }
-    if (verdict.kind !== "linearizable") throw new InvariantBroken("linearizability", "nobody can tell");
+    if (verdict.kind !== "linearizable")
+      throw new InvariantBroken("linearizability", "the checker could not reach a verdict");
   }
 }
 
-/** Compaction may overtake a hash that is being computed, and the member may stop. */
+/**
+ * Ignores the expected failures of a hash computation (compaction, shutdown or a disk failure), and rethrows
+ * all others.
+ */
 function unlessBrokenOff(error: unknown): void {
   const code = error instanceof RequestError ? error.code : undefined;
   if (code !== "compacted" && code !== "stopped" && !(error instanceof StorageFailure)) throw error;
 }
 
 /**
- * Lets all promises that can go on go on: a tick comes when no promise is left to run. Nothing of the world runs in
- * between, and nothing in it waits for the event loop itself, which costs more than most events.
+ * Resolves once the microtask queue is empty. Called from a microtask, `process.nextTick` fires only after
+ * all other microtasks. This avoids a real event-loop iteration, which costs more than most simulated events.
  */
 function turn(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));

@@ -1,3 +1,8 @@
+/**
+ * Manages the members of a simulated cluster: creates their disks and processes, crashes and restarts them,
+ * and judges whether a member's exit is expected.
+ */
+
 import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import { clusterVersionBaseline, clusterVersionKnown } from "../../../src/server/state/index.ts";
@@ -19,41 +24,44 @@ import type { WorldSettings } from "../settings.ts";
 import { WorldMember } from "./full-member.ts";
 import type { Seams } from "./seams.ts";
 
-/** What a member's directory is on. */
+/** The storage that holds a member's data directory. */
 export interface Disk {
   readonly fs: SimFs;
   readonly database: SimDiskDatabase | undefined;
 }
 
-/** A member as the world keeps it over its runs. */
+/** The host of a member: the disk and the configuration that persist across its incarnations. */
 export interface Place {
   readonly id: bigint;
   fs: SimFs;
   database: SimDiskDatabase | undefined;
   runs: number;
-  /** What its build knows of cluster versions. */
+  /** The highest cluster version that the installed build supports. */
   versionKnown: number;
   member: WorldMember | undefined;
-  /** What it is started with. */
+  /** The bootstrap flags with which the member is started. */
   flags: InitialMembers;
   isRemoved: boolean;
-  /** Its disk was told to fail: it may end for that. */
+  /** Whether a disk fault was injected, which makes a storage failure an expected exit. */
   isDiskFailing: boolean;
-  /** The operator has stopped it, and starts it again. */
+  /** Whether the operator has stopped the member. It stays down until the operator starts it. */
   isHeld: boolean;
-  /** Its flags have made another cluster, of which it is the only member that runs. */
+  /**
+   * Whether wrong flags made the member bootstrap a different cluster, in which it is the only running
+   * member.
+   */
   isStray: boolean;
-  /** A copy of its directory that the operator has made. */
+  /** A copy of the data directory, made by the operator. */
   backup: Disk | undefined;
 }
 
-/** Who is asked what to do about a member that must not go on. */
+/** Hooks through which the simulated operator follows and influences the lifecycle of members. */
 export interface Caretaker {
-  /** What the member is really started with, when it is started first. */
+  /** Returns the flags to use for a member's first start, which may differ from the correct ones. */
   firstFlags(flags: InitialMembers): InitialMembers;
-  /** True: it will be seen to. */
+  /** Called when a member exits with an error. Returns true if the operator handles the exit. */
   ended(place: Place, error: Error): boolean;
-  /** Its directory is its own as far as the member can tell, and it is about to speak. */
+  /** Called when a member has accepted its data directory and is about to contact its peers. */
   opened(place: Place, identity: MemberIdentity): void;
   serves(place: Place): void;
 }
@@ -70,12 +78,12 @@ export interface ClusterOptions {
   readonly tripwire: Tripwire;
   readonly seams: Seams;
   readonly onTrace: ((line: string) => void) | undefined;
-  /** The first members. */
+  /** Ids of the founding members. */
   readonly founders: readonly bigint[];
   readonly caretaker: Caretaker;
 }
 
-/** The members with their disks and processes: who is up, who is down and comes back, who is gone for good. */
+/** The members of a simulation, with their disks and processes. Includes members that are down or removed. */
 export class Cluster {
   readonly #options: ClusterOptions;
   readonly #places = new Map<bigint, Place>();
@@ -91,12 +99,12 @@ export class Cluster {
     this.#nextId = BigInt(options.founders.length + 1);
   }
 
-  /** Of a member that is yet to be added: its host too is a new one. */
+  /** Allocates the id for a new member, which also names its new host. */
   takeId(): bigint {
     return this.#nextId++;
   }
 
-  /** Those whose process exists, and takes part. */
+  /** Returns the members that have a live process and belong to this cluster. */
   members(): WorldMember[] {
     return [...this.#places.values()].flatMap(({ member, isStray }) =>
       member === undefined || member.process.isKilled || isStray ? [] : [member],
@@ -107,7 +115,7 @@ export class Cluster {
     return this.#places.get(id);
   }
 
-  /** All that were ever started, removed ones aside. */
+  /** Returns the ids of all members that were ever started, except the removed ones. */
   ids(): bigint[] {
     return [...this.#places.values()].filter(({ isRemoved }) => !isRemoved).map(({ id }) => id);
   }
@@ -116,12 +124,15 @@ export class Cluster {
     for (const { member } of this.#places.values()) member?.observe();
   }
 
-  /** The members that the newest membership names. */
+  /** Returns the members in the most recent membership. */
   namedMembers(): WorldMember[] {
     return this.namedIds().flatMap((id) => this.#places.get(id)?.member ?? []);
   }
 
-  /** As an operator does: starts whom the membership names and nobody has started, as who asked for it never heard. */
+  /**
+   * Starts members that are in the membership but were never started. This happens when the response to a
+   * member addition is lost.
+   */
   startNamed(): void {
     const ids = this.namedIds();
     for (const id of ids) if (!this.#places.has(id)) this.add(flagsOf(id, ids, "existing"));
@@ -133,7 +144,7 @@ export class Cluster {
     return newest?.node?.members().map((member) => member.id) ?? [];
   }
 
-  /** A new member, with an empty disk. */
+  /** Adds and starts a member with an empty disk. */
   add(flags: InitialMembers): void {
     const id = idAt(flags.self.peerUrls);
     const place: Place = {
@@ -155,14 +166,17 @@ export class Cluster {
     };
   }
 
-  /** As an operator stops it: it comes back when `start` says so. */
+  /**
+   * Stops a member on the operator's behalf and returns its disk. The member stays down until `startOn()` is
+   * called.
+   */
   hold(place: Place): Disk {
     place.isHeld = true;
     place.member?.kill();
     return { fs: place.member?.fs ?? place.fs, database: place.member?.database ?? place.database };
   }
 
-  /** Starts a member that was held, on what is on `disk`, or on an empty one. */
+  /** Starts a member that `hold()` stopped, on `disk` or on an empty disk. */
   startOn(place: Place, disk: Disk | undefined, flags = place.flags): void {
     const { id, runs } = place;
     const found = disk === undefined ? this.#emptyDisk(id, runs) : this.#rebooted(place, disk, "clean");
@@ -170,7 +184,9 @@ export class Cluster {
     this.#start(place, flags);
   }
 
-  /** Runs a copy of the member's directory as it is now, on the same host, with the flags of a new member. */
+  /**
+   * Starts a second process on a copy of the member's current data directory, with the flags of a new member.
+   */
   startCopy({ id, member, versionKnown }: Place, onOpened: () => void): Promise<void> {
     const disk = copyOf(member!, this.#copies);
     const run = this.#copies++;
@@ -181,12 +197,15 @@ export class Cluster {
 
   #copies = 0;
 
-  /** cp, while the member runs. */
+  /** Copies the member's data directory while the member is running, as `cp` would. */
   backUp(place: Place): void {
     if (place.member !== undefined) place.backup = copyOf(place.member, place.runs);
   }
 
-  /** The process ends at once; the disk is as `mode` says when it starts again. */
+  /**
+   * Kills the member immediately and restarts it after `downMs`. `mode` decides what happens to its unsynced
+   * data.
+   */
   crash(member: WorldMember, mode: CrashMode, downMs: number): void {
     const place = this.#places.get(member.id)!;
     if (place.member !== member || member.process.isKilled) return;
@@ -194,7 +213,7 @@ export class Cluster {
     this.#rebootLater(place, member, mode, downMs);
   }
 
-  /** As an operator restarts it. */
+  /** Stops the member gracefully and restarts it after `downMs`. */
   restart(member: WorldMember, downMs: number): void {
     const place = this.#places.get(member.id)!;
     member.process.run(() => {
@@ -212,13 +231,13 @@ export class Cluster {
     else member.fs.failNext(code);
   }
 
-  /** Others leave `freeBytes` of its disk. */
+  /** Fills the member's disk so that only `freeBytes` remain. */
   fillDisk({ id, fs }: WorldMember, freeBytes: number): void {
     this.#places.get(id)!.isDiskFailing = true;
     fs.capacityBytes = fs.usedBytes + freeBytes;
   }
 
-  /** Others take all file descriptors of its computer. */
+  /** Makes other processes use up all file descriptors on the member's host. */
   takeDescriptors({ id, fs }: WorldMember): void {
     this.#places.get(id)!.isDiskFailing = true;
     fs.isWithoutDescriptors = true;
@@ -272,13 +291,13 @@ export class Cluster {
     const random = new Random(this.#options.seed, `database ${id} ${run}`);
     return {
       seed: random.below(0x4000_0000),
-      // Most reads are answered by the cache of the system.
+      // Most reads are served from the page cache.
       delay: (operation) =>
         this.#diskTime(id, random, database(), operation === "getMany" || operation === "next" ? 0.1 : 1),
     };
   }
 
-  /** How long one operation of a disk takes. */
+  /** Resolves after the simulated latency of one disk operation. */
   #diskTime(id: bigint, random: Random, disk: SimFs | SimDiskDatabase | undefined, share = 1): Promise<void> {
     const { time, settings } = this.#options;
     const factor = this.#isAtPeace ? 0.1 : ((disk && this.#slowness.get(disk)) ?? 1);
@@ -340,7 +359,10 @@ export class Cluster {
     });
   }
 
-  /** Nobody goes back to an older build, and nobody joins with one once he would be kept out. */
+  /**
+   * Chooses the build for a member's next start. Members are never downgraded, and none uses the old build
+   * once the cluster version has been raised.
+   */
   #nextBuild({ id, runs, versionKnown }: Place): number {
     const { seed, settings } = this.#options;
     const isAgreed = this.members().some(
@@ -353,7 +375,7 @@ export class Cluster {
       : clusterVersionBaseline;
   }
 
-  /** A process that says that it must end. */
+  /** Handles a member's fatal error. An exit that no injected fault explains is an invariant violation. */
   #died(place: Place, member: WorldMember, error: Error): void {
     if (place.member !== member || member.process.isKilled) return;
     if (error instanceof InvariantBroken) return;
@@ -365,12 +387,13 @@ export class Cluster {
     }
     if (error.name === "RequestError" && (error as { code?: string }).code === "stopped") return;
     if (this.#options.caretaker.ended(place, error)) return;
-    // The log holds all that a snapshot would: it can wait until there is room again.
+    // A failed snapshot must not be fatal. The log holds the same data, so the snapshot can wait until
+    // resources are available.
     const isForSnapshot = /snapshot.*(?:ENOSPC|EMFILE)/s.test(error.message);
     if (error.name === "StorageFailure" && place.isDiskFailing && !isForSnapshot) {
-      this.#options.counts.add("members ended by their disk");
+      this.#options.counts.add("members stopped by disk failures");
       member.kill();
-      // The next process may find in the cache what the disk never got.
+      // The next process may find data in the page cache that never reached the disk.
       const random = new Random(this.#options.seed, `failed disk ${place.id} ${place.runs}`);
       this.#rebootLater(place, member, random.pick(["clean", "dropped", "torn"]), 1_000);
       return;
@@ -381,7 +404,10 @@ export class Cluster {
     );
   }
 
-  /** Clocks run alike, disks are fast, all that stand still go on, all that are down start again. */
+  /**
+   * Ends all faults: resets the clock rates, speeds up the disks, resumes paused members and restarts stopped
+   * ones. Members on the old build are upgraded.
+   */
   makePeace(): void {
     this.#isAtPeace = true;
     for (const place of this.#places.values()) {

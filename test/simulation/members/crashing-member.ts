@@ -1,3 +1,8 @@
+/**
+ * A disk-engine state machine that crashes at random while it applies a log.
+ * test/simulation/scenarios/random-log.test.ts compares it with an in-memory member that never crashes.
+ */
+
 import assert from "node:assert/strict";
 import type { RangeRequest, RangeResponse } from "../../../src/codec/index.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
@@ -13,18 +18,21 @@ import {
   yieldControl,
 } from "./log-member.ts";
 
-/** Disks on which a member crashes do so within so many operations. */
+/** Maximum number of disk operations before a scheduled crash. */
 const CRASH_OPERATIONS_MAX = 60;
 const PROPOSER = 1n;
 
-/** What was read while the log was applied, and the newest revision then. */
+/** A read made while the log was being applied, with the store's revision at that time. */
 export interface LogRead {
   readonly request: RangeRequest;
   readonly revision: number;
   readonly response: RangeResponse;
 }
 
-/** A member on disk that applies the log in batches of any size, crashes, and comes back with what its disk has kept. */
+/**
+ * A disk-engine member that applies the log in batches of random size, crashes, and recovers from what its
+ * disk kept.
+ */
 export class CrashingMember {
   readonly #random: Random;
   readonly #sizes: LogMemberSizes;
@@ -35,7 +43,7 @@ export class CrashingMember {
   #failure: Error | undefined;
   #incarnationId = 1;
   #reads: LogRead[] = [];
-  /** Taken while the log was applied. */
+  /** Snapshots taken while the log was being applied. */
   #snapshots: LogSnapshot[] = [];
 
   constructor(random: Random, log: RandomLog, sizes: LogMemberSizes) {
@@ -54,7 +62,10 @@ export class CrashingMember {
     return this.#member;
   }
 
-  /** As a member's start does: with the snapshot where the disk is behind it. */
+  /**
+   * Recovers the member from its database. As in the server, installs the latest snapshot if the database is
+   * behind it.
+   */
   async start(): Promise<void> {
     for (;;) {
       const isDone = await this.#unlessCrashed(async () => {
@@ -93,7 +104,10 @@ export class CrashingMember {
     await this.start();
   }
 
-  /** Applies the log to its end. The answers are those up to the first crash. */
+  /**
+   * Applies the rest of the log, restarting after each crash. Returns the apply results up to the first
+   * crash.
+   */
   async catchUp(): Promise<{ readonly answers: readonly LogAnswer[]; readonly hasCrashed: boolean }> {
     let answers: readonly LogAnswer[] | undefined;
     for (;;) {
@@ -118,7 +132,7 @@ export class CrashingMember {
     }
   }
 
-  /** Reads, and now and then takes a snapshot, at some moment while commands are applied. */
+  /** Performs a read, and sometimes takes a snapshot, at a random moment while commands are being applied. */
   async #lookOn(member: LogMember): Promise<void> {
     const random = this.#random;
     const request = this.#log.range();
@@ -134,7 +148,7 @@ export class CrashingMember {
     }
   }
 
-  /** What was seen since the last call while commands were applied. */
+  /** Returns and clears the reads and snapshots collected while commands were being applied. */
   takeSeen(): { readonly reads: readonly LogRead[]; readonly snapshots: readonly LogSnapshot[] } {
     const seen = { reads: this.#reads, snapshots: this.#snapshots };
     this.#reads = [];
@@ -142,7 +156,10 @@ export class CrashingMember {
     return seen;
   }
 
-  /** What the member tells once it has applied the whole log. */
+  /**
+   * Runs a query against the member. If the disk crashes, restarts the member, applies the whole log and
+   * tries again.
+   */
   async ask<T>(question: (member: LogMember) => Promise<T>): Promise<T> {
     for (;;) {
       const answers: T[] = [];
@@ -156,7 +173,7 @@ export class CrashingMember {
     }
   }
 
-  /** False: the disk has crashed before the end of the work. */
+  /** Runs `work`, and returns false if the disk crashed before it finished. */
   async #unlessCrashed(work: () => Promise<void>): Promise<boolean> {
     const { crashed } = this.#database;
     const isDone = await Promise.race([work().then(() => true), crashed.then(() => false)]);

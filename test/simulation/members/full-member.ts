@@ -1,3 +1,9 @@
+/**
+ * Assembles a complete production member (storage, Raft, state machine, leases and watches) on a simulated
+ * disk, network and clock. Wrappers around its log and state report everything it does to the invariant
+ * checks.
+ */
+
 import { RequestError, UsageError } from "../../../src/lib/errors.ts";
 import type { LogFields, Logger } from "../../../src/lib/logger.ts";
 import type { ClusterStart } from "../../../src/server/bootstrap/cluster-bootstrap.ts";
@@ -54,14 +60,14 @@ import { ClientConnections } from "../workload/client-connections.ts";
 import type { ClientSide, MemberLog, Seams } from "./seams.ts";
 import { inMemory } from "./state-member.ts";
 
-/** So little that most reads ask the disk. */
+/** Cache size of the disk engine. It is small so that most reads go to the database. */
 const DISK_CACHE_BYTES = 4_096;
 
 export interface WorldMemberOptions {
   readonly id: bigint;
   readonly process: SimProcess;
   readonly fs: SimFs;
-  /** Where the records are; undefined: in memory. */
+  /** The database of the disk engine, or undefined for the memory engine. */
   readonly database: SimDiskDatabase | undefined;
   readonly random: Random;
   readonly log: Logger;
@@ -73,7 +79,10 @@ export interface WorldMemberOptions {
   readonly tripwire: Tripwire;
   readonly flags: InitialMembers;
   readonly firstMembers: FirstMembers;
-  /** Its directory is its own, and it is about to speak; throws what must keep it from that. */
+  /**
+   * Called when the member has accepted its data directory and is about to contact its peers. May throw to
+   * prevent the start.
+   */
   readonly onOpened: (identity: MemberIdentity) => void;
   /** The newest cluster version that its build supports. An older build never raises the version or meets a newer one. */
   readonly versionKnown: number;
@@ -81,22 +90,31 @@ export interface WorldMemberOptions {
   readonly onFatal: (error: Error) => void;
 }
 
-/** For each URL that is asked who the members are, or whether a copy runs there. */
+/** Timeout per URL when a starting member queries the membership or checks for a running copy of itself. */
 const ASK_TIMEOUT_MS = 1_000;
 const DATA_DIR = "/data";
-/** Where clients are greedy long reads are those of more keys than this, so that there are many. */
+/**
+ * Keys per time slice of a read when the greedy client is enabled. It is low so that many reads span several
+ * slices.
+ */
 const KEYS_PER_TURN = 2;
-/** What a change of any size goes on with: a page of them, and the value that goes beyond it. */
+/**
+ * Maximum number of bytes that a change of any size may load at a time: one page, plus the value that
+ * overflows it.
+ */
 const PAGE_BYTES_MAX = 2_700_000;
 const KEYS_PER_PAGE = 8;
 const APPLIED_LOG_BYTES_MAX = 4_000_000;
-/** What may come behind that while a snapshot is written, on a slow disk. */
+/** Allowance for log growth while a snapshot is being written to a slow disk, in bytes. */
 const LATE_LOG_BYTES_MAX = 20_000_000;
-/** Any number of members agrees on it, so that it can be far lower than in the server. */
+/**
+ * Maximum number of keys that a transaction may examine. Any value works if all members share it, so it is
+ * far lower than in the server.
+ */
 export const TXN_KEYS_MAX = 1_000;
 const COMPARISON_TIMES = { contentMs: 1_900, compactionMs: 700 };
 
-/** One run of a production member, from its disk on, with everything it does under observation. */
+/** One incarnation of a production member, instrumented for the invariant checks. */
 export class WorldMember {
   readonly id: bigint;
   readonly process: SimProcess;
@@ -117,15 +135,18 @@ export class WorldMember {
     | undefined;
   #observed: ObservedState | undefined;
   #observers: Observers;
-  /** Of the revision that is being written: of a large change the store's listeners get no list. */
+  /**
+   * Records of the revision being written. They are collected here because the store's listeners receive no
+   * record list for a large change.
+   */
   #appended: VersionedRecord[] = [];
   #isServing = false;
-  /** How often a snapshot has taken the place of its state. */
+  /** Number of times that a snapshot has replaced the member's state. */
   restores = 0;
   #isStopping = false;
-  /** A compaction has begun to remove records from its disk. */
+  /** Called when a compaction starts removing a batch of records from the disk. */
   onBite: () => void = () => {};
-  /** Calls of clients that wait here; told when the process is gone. */
+  /** Callbacks of pending client calls, invoked when the process is killed. */
   readonly waiting = new Set<() => void>();
 
   constructor(options: WorldMemberOptions) {
@@ -147,12 +168,15 @@ export class WorldMember {
     return this.database !== undefined && this.#isAskedTooMuch ? KEYS_PER_PAGE : 1;
   }
 
-  /** Undefined: more than it ever has. */
+  /**
+   * Keys that a read processes per time slice. Undefined selects the default, which exceeds the number of
+   * keys in a simulation.
+   */
   get keysPerSlice(): number | undefined {
     return this.database === undefined && this.#isAskedTooMuch ? KEYS_PER_TURN : undefined;
   }
 
-  /** Undefined until its disk is read. */
+  /** The member's node, or undefined until its data directory is loaded. */
   get node(): MemberNode | undefined {
     return this.#running?.node;
   }
@@ -161,12 +185,15 @@ export class WorldMember {
     return this.#running?.state;
   }
 
-  /** What clients may call: undefined until it has caught up, and when it is down. */
+  /** The API for clients, or undefined while the member is catching up or down. */
   get client(): ClientSide | undefined {
     return this.#isServing && !this.process.isKilled ? this.#running?.client : undefined;
   }
 
-  /** Brings everything up; resolves when it serves, which takes a quorum. Rejects with UsageError as the server does. */
+  /**
+   * Starts the member and resolves once it serves clients, which requires a quorum. Rejects with `UsageError`
+   * in the same cases as the server.
+   */
   async start(): Promise<void> {
     const { id, process, fs, random, log, settings, seams, flags, firstMembers } = this.#options;
     const { clock } = process;
@@ -191,13 +218,13 @@ export class WorldMember {
       onFailure,
     });
     const { opened, snapshots, identity, durable } = storage;
-    // Nobody here knows what another cluster is to hold.
+    // A member of a different cluster must not be checked against this cluster's history.
     if (identity.clusterId !== CLUSTER_ID) this.#observers = this.#ofOtherCluster();
     const state = storage.state as ObservedState;
     state.observers = this.#observers;
     const { store } = state;
     const found = { hardState: opened.hardState, entries: opened.entries, snapshot: opened.snapshotRecord };
-    // As in the server: what it is told of its beginning counts until its log has begun.
+    // As in the server, the bootstrap flags apply as long as the log is empty.
     const isEmpty = found.snapshot === undefined && found.entries.length === 0;
     if (isEmpty) begin ??= await decide();
     const self = seams.self?.(flags.self) ?? flags.self;
@@ -209,7 +236,7 @@ export class WorldMember {
     const appliedIndex = state.appliedIndex;
     invariants.started(id, found, appliedIndex, {
       voters: () => [this.#voters(), this.#votersBefore],
-      // One that applies its own removal leads no more while the rest of the batch is applied.
+      // A leader that applies its own removal is no longer the leader while it applies the rest of the batch.
       leaderTerm: () => (node?.leaderId === id ? node.term : this.#ledTermBefore),
     });
     state.startAt(appliedIndex);
@@ -287,7 +314,7 @@ export class WorldMember {
       recordVersion: (version) => storage.markVersion(version),
     });
     const differ = (text: string, fields?: LogFields): void =>
-      tripwire.fail("members that are compared hold the same", `${text} ${JSON.stringify(fields)}`);
+      tripwire.fail("the corruption check finds no mismatch", `${text} ${JSON.stringify(fields)}`);
     const comparison = new CorruptionCheck(node, clock, { ...log, error: differ });
     this.#running = { node, client: seams.client?.(node) ?? node, state, storage, versions, comparison };
     await node.start();
@@ -303,7 +330,7 @@ export class WorldMember {
       const answer = await network.ask(id, process, url, ASK_TIMEOUT_MS).catch(() => undefined);
       if (answer !== undefined) return answer;
     }
-    throw new UsageError("no member of the cluster could be asked", "Start one.");
+    throw new UsageError("no member of the cluster responded", "Start one.");
   };
 
   #ofOtherCluster(): Observers {
@@ -316,7 +343,7 @@ export class WorldMember {
     };
   }
 
-  /** The state without content, under observation. */
+  /** Creates the member's instrumented state machine on its engine. */
   async #openState(onFailure: (failure: Error) => void): Promise<MemberState> {
     const { id, process, seams } = this.#options;
     const { database } = this;
@@ -331,7 +358,8 @@ export class WorldMember {
         : await DiskEngine.open({
             database,
             cacheSizeBytes: DISK_CACHE_BYTES,
-            // Of the same transactions one member loads all at once, and another does not.
+            // Vary the size, so that some members load a transaction's keys in one step and others in
+            // several.
             partBytesMax: id % 2n === 0n ? 1 : 1_000,
             yieldControl,
             onFailure,
@@ -341,13 +369,13 @@ export class WorldMember {
     engine.append = (records) => {
       append.call(engine, records);
       this.#appended.push(...records);
-      // On disk each bite is loaded, which ends the turn.
+      // The disk engine loads each batch asynchronously, so it always yields.
       if (disk === undefined) this.turns.appended(records);
     };
     if (disk !== undefined) {
       const { compactStep } = disk;
       disk.compactStep = (revision, recordsMax) => {
-        // Behind this turn's work: who compacts knows of the bite by then.
+        // Notify after the current synchronous work, when the compactor has registered this batch.
         queueMicrotask(() => this.onBite());
         return compactStep.call(disk, revision, recordsMax);
       };
@@ -369,18 +397,18 @@ export class WorldMember {
     return { state, durable, close: () => disk.close() };
   }
 
-  /** Whatever a request deletes, it has to fit in memory. */
+  /** Checks that a page of keys fits in memory, however much the request deletes. */
   #bounded(page: KeyPage): KeyPage {
     const sizeBytes = page.records.reduce((sum, { value }) => sum + value.length, 0);
     if (sizeBytes > PAGE_BYTES_MAX) {
       const { tripwire } = this.#options;
-      const detail = `member ${this.id} has loaded ${sizeBytes} bytes at once`;
+      const detail = `member ${this.id} loaded ${sizeBytes} bytes in one page`;
       tripwire.guard(() => tripwire.fail("a change of any size fits in memory", detail));
     }
     return page;
   }
 
-  /** To be called after every event of the world. */
+  /** Reports the member's current state to the invariant checks. Call this after every simulation event. */
   observe(): void {
     const node = this.node;
     if (node === undefined || this.process.isKilled || !this.process.takeHasRun()) return;
@@ -396,19 +424,23 @@ export class WorldMember {
       this.#appliedSeen = applied;
       this.#observed?.reached(applied);
       this.#votersBefore = this.#voters();
-      // A snapshot on its way into the state is committed already.
+      // Compare only when caught up, because a snapshot that is still being installed already counts as
+      // committed.
       if (applied === node.raftIndex) this.#checkVoters(node);
     }
     this.#ledTermBefore = node.leaderId === this.id ? node.term : undefined;
   }
 
-  /** By a command of the log or by a snapshot. */
+  /**
+   * Checks that neither a log entry nor a snapshot has raised the cluster version beyond what the member's
+   * build supports.
+   */
   #checkBuild({ clusterVersion }: MemberNode): void {
     const { versionKnown, tripwire } = this.#options;
     if (clusterVersion <= versionKnown) return;
     tripwire.fail(
-      "no build meets what it does not know",
-      `member ${this.id}: ${clusterVersion}, knows ${versionKnown}`,
+      "the build supports the cluster version",
+      `member ${this.id} is at cluster version ${clusterVersion}, but supports only ${versionKnown}`,
     );
   }
 
@@ -417,8 +449,8 @@ export class WorldMember {
     const known = this.#voters().incoming;
     if (sorted(voters) === sorted(known)) return;
     this.#options.tripwire.fail(
-      "a member counts the votes of the voters that it knows",
-      `member ${this.id} counts ${sorted(voters)}, knows ${sorted(known)}`,
+      "Raft's voters match the membership",
+      `member ${this.id} has Raft voters ${sorted(voters)}, but its membership has ${sorted(known)}`,
     );
   }
 
@@ -431,7 +463,10 @@ export class WorldMember {
   #ledTermBefore: number | undefined;
   #votersBefore: Voters = { incoming: [], outgoing: [] };
 
-  /** As SIGTERM does: hands leadership over, answers what waits, closes its files. */
+  /**
+   * Shuts down gracefully, as on SIGTERM: transfers leadership, settles pending requests and closes the
+   * files.
+   */
   async stop(): Promise<void> {
     const running = this.#running;
     this.#isServing = false;
@@ -444,21 +479,21 @@ export class WorldMember {
     await running.storage.close();
   }
 
-  /** By how much its log is longer than the next start should have to read. */
+  /** Number of bytes by which the WAL exceeds the amount that a restart should have to replay. */
   get logBytesTooMany(): number {
     const { wal, snapshots } = pathsIn(`${DATA_DIR}/member`);
     const dueBytes = Math.max(APPLIED_LOG_BYTES_MAX, 2 * this.fs.bytesIn(snapshots));
     return this.fs.bytesIn(wal) - dueBytes - LATE_LOG_BYTES_MAX;
   }
 
-  /** Names of snapshots that are not whole. */
+  /** Returns the file names of incomplete snapshots. */
   async snapshotDrafts(): Promise<string[]> {
     const names = await this.fs.readDirectory(pathsIn(`${DATA_DIR}/member`).snapshots);
     return names.filter((name) => name.endsWith(".tmp"));
   }
 
   kill(): void {
-    // It may have committed and told so in the very event in which it ends.
+    // The member may have committed entries, and announced that, in the same event in which it dies.
     this.observe();
     this.#isServing = false;
     this.process.kill();
@@ -471,7 +506,7 @@ export class WorldMember {
 
 type Observers = Pick<WorldMemberOptions, "invariants" | "golden" | "tripwire">;
 
-/** Tells the invariants what is written and what is durable. */
+/** Wraps the WAL and reports submitted and durable writes to the invariant checks. */
 class ObservedLog implements MemberLog {
   readonly #inner: MemberLog;
   readonly #id: bigint;
@@ -505,7 +540,10 @@ class ObservedLog implements MemberLog {
   }
 }
 
-/** Tells the invariants what applying each entry came to: a hash of answer, revision and lease time. */
+/**
+ * A state machine that reports a hash of each entry's apply result, revisions and lease state to the
+ * invariant checks.
+ */
 class ObservedState extends StateMachine {
   readonly #id: bigint;
   readonly #turns: TurnMeter;
@@ -523,7 +561,10 @@ class ObservedState extends StateMachine {
     this.#next = index + 1;
   }
 
-  /** All up to there is over; what was no command, or one that had been applied before, is not seen otherwise. */
+  /**
+   * Reports all entries up to `index` as applied. This covers entries that never reach `apply()`:
+   * non-commands and duplicates.
+   */
   reached(index: number): void {
     while (this.#next <= index) this.#applied(0);
   }
@@ -533,7 +574,10 @@ class ObservedState extends StateMachine {
     super.beginEntry(place);
   }
 
-  /** Every member gives the whole answer, also where nobody waits for it: they are compared. */
+  /**
+   * Prefetches for the full result even if no client waits for it, because the results of all members are
+   * compared.
+   */
   override prefetchRequests(command: Command): readonly PrefetchRequest[] {
     return super.prefetchRequests(command);
   }

@@ -1,3 +1,5 @@
+/** The apply path of a member without Raft or a WAL, for tests that feed it log entries directly. */
+
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { Lessor } from "../../../src/server/lease/index.ts";
 import { Store } from "../../../src/server/mvcc/index.ts";
@@ -12,7 +14,7 @@ import { createState } from "./state-member.ts";
 
 type Run = Omit<CommandId, "sequence">;
 
-/** What an engine on disk keeps in memory, and how much a turn does: small, so that everything takes many loads. */
+/** Memory and batch limits of the disk engine. Tests keep them small so that operations need many loads. */
 export interface LogMemberSizes {
   readonly cacheSizeBytes: number;
   readonly readBytesMax: number;
@@ -20,8 +22,8 @@ export interface LogMemberSizes {
   readonly deletesPerSliceMax: number;
 }
 
-/** What one proposal of the run was answered. */
-export type LogAnswer = readonly [sequence: number, answer: unknown];
+/** The result of one proposal of the current incarnation, with its sequence number. */
+export type LogAnswer = readonly [sequence: number, result: unknown];
 
 export interface LogSnapshot {
   readonly chunks: readonly Uint8Array[];
@@ -30,12 +32,12 @@ export interface LogSnapshot {
 
 export const yieldControl = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** The part of a member that applies the log, with the production applier, and nothing of raft. */
+/** Applies log entries to a state machine through the production `Applier`, and collects the results. */
 export class LogMember {
   readonly state: StateMachine;
   readonly durable: DurableState | undefined;
   readonly #applier: Applier;
-  /** Since they were last taken. */
+  /** Results collected since the last `takeResults()`. */
   #answers: LogAnswer[] = [];
 
   private constructor(state: StateMachine, run: Run, durable?: DurableState) {
@@ -70,7 +72,7 @@ export class LogMember {
     return new LogMember(createState({ yieldControl }), run);
   }
 
-  /** With what the database holds. */
+  /** Creates a disk-engine member that recovers its state from `database`. */
   static async onDisk(
     database: SimDiskDatabase,
     run: Run,
@@ -96,7 +98,7 @@ export class LogMember {
     this.#applier.beginIncarnation(run);
   }
 
-  /** The process has ended: nothing is applied any more. */
+  /** Stops applying entries, as if the process had exited. */
   stop(): void {
     this.#applier.stop();
   }
@@ -124,7 +126,7 @@ export class LogMember {
     await this.durable?.sync();
   }
 
-  /** All that the log determines. */
+  /** Returns a summary of all the state that the log determines, for comparing members. */
   async told() {
     const { store, lessor, position } = this.state;
     const { finishedCompactRevision: _, ...meta } = this.state.meta();

@@ -1,3 +1,5 @@
+/** A member of the Raft-only simulation (see raft-simulation.ts). */
+
 import { silentLogger } from "../../../src/lib/logger.ts";
 import type { PeerHandler, PeerNetwork } from "../../../src/server/node/peer-network.ts";
 import {
@@ -21,10 +23,10 @@ import type { SimProcess } from "../environment/process.ts";
 import type { RaftInvariants } from "../invariants/raft-invariants.ts";
 import { hashText, type Random } from "../random.ts";
 
-/** What is on the disk of a member of the core-only world. */
+/** The durable state of a member. */
 export interface CoreDisk {
   hardState: HardState;
-  /** Behind the snapshot. */
+  /** The entries after the snapshot. */
   entries: Entry[];
   snapshot: Snapshot | undefined;
 }
@@ -43,22 +45,22 @@ export interface CoreSettings {
     | "uncommittedBytesMax"
   >;
   readonly tickMs: number;
-  /** Mean. */
+  /** Mean latency of a write, in milliseconds. */
   readonly writeMs: number;
   readonly applyMs: number;
   readonly snapshotEntries: number;
   readonly keepEntries: number;
-  /** Disks are fast then. */
+  /** Returns whether the simulation has healed, in which case disks are fast. */
   readonly isAtPeace: () => boolean;
-  /** The first voters. */
+  /** The initial voters. */
   readonly voters: readonly bigint[];
 }
 
 export interface CoreEvents {
-  /** A proposal of this member was applied by it. */
+  /** Called when a member applies one of its own proposals. */
   acknowledged(id: bigint, data: string, index: number): void;
   read(id: bigint, context: string, index: number): void;
-  /** The configuration holds the member no more. */
+  /** Called when a member is no longer in the configuration. */
   removed(id: bigint): void;
 }
 
@@ -69,8 +71,8 @@ export function emptyDisk(): CoreDisk {
 }
 
 /**
- * Raft with nothing around it but a slow disk and a network: the smallest caller that does its duties. What it
- * applies is a list of texts, of which it keeps a hash.
+ * The smallest correct driver of `RawNode`, with a slow disk and a network. Its state machine is a running
+ * hash of the applied strings.
  */
 export class CoreMember implements PeerHandler {
   readonly id: bigint;
@@ -100,7 +102,7 @@ export class CoreMember implements PeerHandler {
     readonly settings: CoreSettings;
     readonly invariants: RaftInvariants;
     readonly events: CoreEvents;
-    /** A member of a new cluster, started for the first time. */
+    /** Whether this is the first start of a founding member. */
     readonly isNew: boolean;
   }) {
     const { id, disk, settings, random } = options;
@@ -145,7 +147,7 @@ export class CoreMember implements PeerHandler {
         settings.voters.map((nodeId) => ({ type: confChangeType.addNode, nodeId, context })),
       );
     }
-    // Whom raft talks to is its own affair here: everybody can reach everybody.
+    // Register every possible id as a peer, so that only Raft decides which members communicate.
     const ids = Array.from({ length: MEMBER_IDS_MAX }, (_, i) => BigInt(i + 1));
     this.#network.setPeers(ids.filter((other) => other !== id).map((other) => ({ id: other, peerUrls: [] })));
     this.#network.start(this);
@@ -203,7 +205,7 @@ export class CoreMember implements PeerHandler {
   }
 
   async receiveSnapshot(message: Message, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    // The state travels in the message itself here; the chunks only take their time.
+    // The state travels in the message itself. The chunks only simulate the transfer time.
     for await (const _ of chunks);
     this.process.run(() => this.receive([message]));
   }
@@ -225,10 +227,10 @@ export class CoreMember implements PeerHandler {
   }
 
   handleCall(): Promise<Uint8Array> {
-    return Promise.reject(new Error("nobody asks here"));
+    return Promise.reject(new Error("the Raft-only simulation does not support peer calls"));
   }
 
-  /** It was removed: the world takes it away. */
+  /** Reports that the member was removed, so that the simulation stops it. */
   mustStop(): void {
     this.#events.removed(this.id);
   }
@@ -237,7 +239,7 @@ export class CoreMember implements PeerHandler {
     while (this.raw.hasReady()) {
       const ready = this.raw.ready();
       const outgoing: Message[] = [];
-      // A candidate asks for votes when its own is durable.
+      // A candidate requests votes only after its own vote is durable.
       const votes = ready.messages.filter(({ type }) => type === messageType.vote);
       for (const message of ready.messages) {
         if (message.type === messageType.vote) continue;
@@ -283,7 +285,7 @@ export class CoreMember implements PeerHandler {
     return this.#random.around(this.#settings.isAtPeace() ? Math.min(meanMs, 0.1) : meanMs);
   }
 
-  /** All that waits goes in one write. */
+  /** Writes all queued messages as one batch. */
   #writeNext(): void {
     if (this.#writes.length === 0) return;
     const batch = this.#writes;
@@ -298,7 +300,7 @@ export class CoreMember implements PeerHandler {
     });
   }
 
-  /** Of the write under way a crash may leave some first part. */
+  /** Kills the member. A random prefix of the write in progress survives. */
   crash(): void {
     const kept = this.#random.below(this.#writing.length + 1);
     for (const message of this.#writing.slice(0, kept)) this.#store(message);
@@ -310,7 +312,7 @@ export class CoreMember implements PeerHandler {
     if (snapshot !== undefined) {
       disk.snapshot = snapshot;
       disk.entries = disk.entries.filter((entry) => entry.index > snapshot.metadata.index);
-      // What was behind the snapshot may belong to another history.
+      // Entries after the snapshot may belong to a conflicting history.
       if (disk.entries[0] !== undefined) disk.entries = [];
       this.#log.reset(snapshot.metadata.index, snapshot.metadata.term);
       const { index, term, confState } = snapshot.metadata;
@@ -357,7 +359,7 @@ export class CoreMember implements PeerHandler {
   }
 
   #apply(entry: Entry): void {
-    // A snapshot that was installed meanwhile is ahead of it.
+    // A snapshot installed in the meantime already covers this entry.
     if (entry.index <= this.#applied.index) return;
     let { hash, confState } = this.#applied;
     if (entry.type === entryType.normal) {
@@ -384,7 +386,7 @@ export class CoreMember implements PeerHandler {
     const { snapshotEntries, keepEntries } = this.#settings;
     const { index } = this.#applied;
     if (index - (this.#disk.snapshot?.metadata.index ?? 0) < snapshotEntries) return;
-    // Durable entries only: a snapshot may not be ahead of the log that it cuts.
+    // A snapshot must not be ahead of the durable log that it compacts.
     if (index > this.#log.lastIndex()) return;
     this.#disk.snapshot = this.#snapshot();
     this.#disk.entries = this.#disk.entries.filter((entry) => entry.index > index);

@@ -1,3 +1,8 @@
+/**
+ * A simulation of the Raft core alone, without storage or a key-value store. It is much faster than the full
+ * simulation, and also covers Raft settings that the server never uses.
+ */
+
 import { confChangeType } from "../../../src/server/raft/index.ts";
 import type { NetworkSettings } from "../environment/endpoint.ts";
 import { SimNetwork } from "../environment/network.ts";
@@ -29,8 +34,10 @@ export interface CoreOutcome {
 const HEAL_ELECTIONS = 20;
 
 /**
- * Raft alone under a hostile network, crashes and membership changes, then at peace: every step held against the
- * invariants. Synchronous; a run is a pure function of its seed. Throws InvariantBroken.
+ * Runs Raft under network faults, crashes and membership changes, then heals the cluster and checks that it
+ * converges. The invariants are checked after every step. A run is a pure function of its seed.
+ *
+ * @throws InvariantViolation if an invariant is violated.
  */
 export async function runCoreWorld(run: CoreRun): Promise<CoreOutcome> {
   return await new CoreWorld(run).run();
@@ -49,7 +56,7 @@ class CoreWorld {
   readonly #members = new Map<bigint, CoreMember>();
   readonly #disks = new Map<bigint, CoreDisk>();
   readonly #acknowledged = new Map<string, number>();
-  /** By context: the least index it may be answered with. */
+  /** For each read context, the lowest index that the read may return. */
   readonly #reads = new Map<string, number>();
   #readsAnswered = 0;
   #proposals = 0;
@@ -102,7 +109,7 @@ class CoreWorld {
 
   async #runUntil(untilMs: number): Promise<void> {
     while (this.#time.step(untilMs)) {
-      // Only a snapshot on its way waits for promises.
+      // Only snapshot transfers use promises, so there is no need to yield before the first one.
       if (this.#counts.of("snapshots sent") > 0) await turn();
     }
   }
@@ -133,7 +140,7 @@ class CoreWorld {
     this.#members.set(id, member);
   }
 
-  /** A removed member stops, after others had time to learn of the change from it. */
+  /** Stops a removed member after a delay, which lets other members learn of the change from it. */
   #retire(member: CoreMember): void {
     this.#time.after(1_000, "retire", () => {
       member.process.kill();
@@ -143,7 +150,7 @@ class CoreWorld {
 
   #readAnswered(context: string, index: number): void {
     const least = this.#reads.get(context);
-    // An answer to a question of an earlier life.
+    // Ignore a response to a read that is not being tracked.
     if (least === undefined) return;
     this.#readsAnswered++;
     if (index < least) {
@@ -277,7 +284,10 @@ class CoreWorld {
     }
   }
 
-  /** At peace there is one leader, a new proposal gets through, and all members of the configuration are equal. */
+  /**
+   * Checks liveness after healing: a leader is elected, a new proposal commits, and all members of the
+   * configuration apply it.
+   */
   async #converge(): Promise<void> {
     const { electionTicks } = this.#settings.raft;
     const electionMs = electionTicks * this.#settings.tickMs;
@@ -310,7 +320,7 @@ class CoreWorld {
       return;
     }
     const detail = `${reason} after ${HEAL_ELECTIONS * 2} election timeouts`;
-    throw new InvariantBroken("liveness at peace", `${detail}\n${this.#describe()}`);
+    throw new InvariantBroken("liveness after healing", `${detail}\n${this.#describe()}`);
   }
 }
 

@@ -1,3 +1,8 @@
+/**
+ * A cluster of production members that a test controls step by step, to reproduce one specific order of
+ * events.
+ */
+
 import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { Clock } from "../../../src/lib/clock.ts";
 import { RequestError } from "../../../src/lib/errors.ts";
@@ -29,30 +34,30 @@ const MESSAGE_MS = 1;
 
 export type MemberLog = NodeOptions["wal"];
 
-/** What one start of a member has otherwise than the rest. */
+/** Overrides for one start of a member. */
 export interface StartChanges {
   readonly node?: Partial<NodeOptions>;
   readonly log?: (log: MemberLog) => MemberLog;
 }
 
-/** One member: its disk outlives its processes. */
+/** A member of a scripted cluster. Its disk persists across restarts. */
 export class ScriptedMember {
   readonly id: bigint;
   fs: SimFs;
   database: SimDiskDatabase | undefined;
   handler: PeerHandler | undefined;
-  /** Of its current process. */
+  /** The admission module of the current process. */
   admission!: Admission;
   failures: Error[] = [];
-  /** What each thing that its disk is asked for waits for. */
+  /** Returns the promise that each disk operation waits for. */
   diskDelay: () => Promise<void> = () => Promise.resolve();
-  /** It has caught up and answers. */
+  /** Whether the member has caught up and serves clients. */
   isServing = false;
-  /** Counts its processes; 0 while none runs. */
+  /** Number of the current incarnation, or 0 while the member is down. */
   run = 0;
   runs = 0;
   #running: { readonly node: MemberNode; readonly storage: MemberStorage } | undefined;
-  /** While the process is stopped (SIGSTOP): what its timers and its sockets hold for it. */
+  /** The timers and messages that are queued while the process is paused (as by SIGSTOP). */
   #stopped: { readonly timers: Map<object, () => void>; readonly messages: (() => void)[] } | undefined;
   #diskHeld: { readonly until: Promise<void>; readonly release: () => void } | undefined;
 
@@ -63,12 +68,12 @@ export class ScriptedMember {
   }
 
   get node(): MemberNode {
-    if (this.#running === undefined) throw new Error(`member ${this.id} does not run`);
+    if (this.#running === undefined) throw new Error(`member ${this.id} is not running`);
     return this.#running.node;
   }
 
   get state(): StateMachine {
-    if (this.#running === undefined) throw new Error(`member ${this.id} does not run`);
+    if (this.#running === undefined) throw new Error(`member ${this.id} is not running`);
     return this.#running.storage.state;
   }
 
@@ -88,7 +93,7 @@ export class ScriptedMember {
     this.#running = running;
   }
 
-  /** What its disk is asked for from now on waits until the disk is released, or the member is killed. */
+  /** Stalls all new disk operations until `releaseDisk()` is called or the member is killed. */
   holdDisk(): void {
     let release = (): void => {};
     const until = new Promise<void>((resolve) => {
@@ -110,7 +115,9 @@ export class ScriptedMember {
     this.#stopped = { timers: new Map(), messages: [] };
   }
 
-  /** Timers that are due first, then `first`, which has come before what the other members have sent. */
+  /**
+   * Resumes the process. Runs the due timers, then `first`, and then the queued messages from other members.
+   */
   resume(first: () => void = () => {}): void {
     const stopped = this.#stopped;
     this.#stopped = undefined;
@@ -119,7 +126,10 @@ export class ScriptedMember {
     for (const run of stopped?.messages ?? []) run();
   }
 
-  /** One timer is due once, however long the process stood still. */
+  /**
+   * Runs a timer callback, or queues it while paused. A timer is queued only once, however long the pause
+   * lasts.
+   */
   runTimer(timer: object, work: () => void): void {
     if (this.#stopped === undefined) work();
     else if (!this.#stopped.timers.has(timer)) this.#stopped.timers.set(timer, work);
@@ -141,20 +151,20 @@ export function urlOf(id: bigint): string {
 }
 
 /**
- * Production members over simulated disks, each on its own, where nothing happens by chance: the test says which messages
- * pass, whose disk hangs, which process stands still, and how time goes on. For an order of events that must not break a
- * promise; the simulator (test/simulation/simulation.ts) draws such orders.
+ * Production members on simulated disks, without random faults. The test decides which messages are
+ * delivered, which disks stall, which processes pause and how time advances. The simulator
+ * (test/simulation/simulation.ts) makes such choices at random.
  */
 export class ScriptedCluster {
   readonly clock = new SimClock();
   readonly members: ScriptedMember[] = [];
-  /** Whether a message arrives. */
+  /** Decides whether a message is delivered. */
   passes: (from: bigint, to: bigint, message: Message) => boolean = () => true;
   onSend: (from: bigint, message: Message) => void = () => {};
   readonly #founders: readonly bigint[];
-  /** Pairs of processes that have connected. */
+  /** Pairs of processes that have completed a handshake. */
   readonly #introduced = new Set<string>();
-  /** Those that do not speak with each other. */
+  /** Pairs of processes whose handshake was rejected. */
   readonly #estranged = new Set<string>();
   readonly #changes: (id: bigint) => StartChanges & { readonly hasDatabase?: boolean };
 
@@ -166,7 +176,7 @@ export class ScriptedCluster {
     this.#changes = changes;
   }
 
-  /** Starts the founders and waits until all serve. */
+  /** Starts the founding members and waits until all of them serve clients. */
   async begin(): Promise<void> {
     for (const id of this.#founders) await this.start(id);
     await this.until(() => this.members.every(({ isServing }) => isServing));
@@ -181,7 +191,7 @@ export class ScriptedCluster {
 
   get leader(): ScriptedMember {
     const leader = this.members.find(({ isLeader }) => isLeader);
-    if (leader === undefined) throw new Error("nobody leads");
+    if (leader === undefined) throw new Error("the cluster has no leader");
     return leader;
   }
 
@@ -189,7 +199,10 @@ export class ScriptedCluster {
     return this.members.filter(({ isLeader }) => !isLeader);
   }
 
-  /** Resolves when the member's disk is read; it serves once a quorum lets it. */
+  /**
+   * Starts a member. Resolves once its data directory is loaded; it serves clients later, when it reaches a
+   * quorum.
+   */
   async start(id: bigint, changed: StartChanges = {}): Promise<ScriptedMember> {
     const changes = { ...this.#changes(id), ...changed };
     let member = this.members.find((each) => each.id === id);
@@ -270,7 +283,7 @@ export class ScriptedCluster {
       ...(durable === undefined ? {} : { durable }),
       watchHub: {
         openStream: () => {
-          throw new Error("nobody watches here");
+          throw new Error("scripted clusters do not support watches");
         },
       },
       onRestored: () => {},
@@ -288,7 +301,7 @@ export class ScriptedCluster {
     };
   }
 
-  /** What a process has set going ends with it. */
+  /** Returns a clock whose timers stop firing when this incarnation ends. */
   #clockOf(member: ScriptedMember, run: number): Clock {
     const { clock } = this;
     const live = (work: () => void): void => {
@@ -348,7 +361,10 @@ export class ScriptedCluster {
     target.take(() => target.handler?.receive([message]));
   }
 
-  /** Two processes tell each other of the past before the first message passes, as in peer/. */
+  /**
+   * Performs the handshake between two processes before their first message, as the real transport does.
+   * Returns whether they are connected.
+   */
   #areIntroduced(from: ScriptedMember, to: ScriptedMember): boolean {
     const pair = pairOf(from, to);
     if (!from.isRunning || this.#introduced.has(pair)) return true;
@@ -401,14 +417,14 @@ export class ScriptedCluster {
     from.handler?.snapshotSent(message.to, await isSent);
   }
 
-  /** A new disk, where the old one was. */
+  /** Replaces the member's disk with an empty one. */
   loseDisk(id: bigint): void {
     const member = this.member(id);
     member.fs = new SimFs(member.diskOptions());
     if (member.database !== undefined) member.database = new SimDiskDatabase({ seed: member.runs });
   }
 
-  /** The process ends at once; its disk keeps what `mode` says (test/simulation/environment/disk.ts). */
+  /** Kills the member immediately. `mode` decides what happens to its unsynced data (see `CrashMode`). */
   kill(id: bigint, mode: CrashMode): void {
     const member = this.member(id);
     member.run = 0;
@@ -423,15 +439,15 @@ export class ScriptedCluster {
     for (let passedMs = 0; passedMs < durationMs; passedMs++) await this.#step();
   }
 
-  /** Throws when it does not come about in time. */
+  /** Advances time until the condition holds. Throws on timeout. */
   async until(isSo: () => boolean, timeoutMs = 20_000): Promise<void> {
     for (let passedMs = 0; !isSo(); passedMs++) {
-      if (passedMs >= timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${isSo}`);
+      if (passedMs >= timeoutMs) throw new Error(`condition not met within ${timeoutMs} ms: ${isSo}`);
       await this.#step();
     }
   }
 
-  /** Moves time on until `work` is done. */
+  /** Advances time until `work` settles, and returns its result. */
   async settle<T>(work: Promise<T>, timeoutMs = 20_000): Promise<T> {
     let isSettled = false;
     const settled = (): void => {
@@ -454,7 +470,7 @@ export function put({ node }: ScriptedMember, key: string, value = "v") {
   return node.propose({ kind: "put", request: { ...request, key: fromUtf8(key), value: fromUtf8(value) } });
 }
 
-/** The keys from a to z as the member has them. */
+/** Returns the member's local key-value pairs in the range ["a", "z"). */
 export async function keyValues({ state }: ScriptedMember) {
   const request = { limit: 0, revision: 0, sortOrder: 0, sortTarget: 0, serializable: true, keysOnly: false };
   const bounds = { minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
@@ -462,7 +478,7 @@ export async function keyValues({ state }: ScriptedMember) {
   return (await state.store.range({ ...interval, ...request, ...bounds })).kvs;
 }
 
-/** All of a state as it is now; the snapshot is closed. */
+/** Reads all chunks of a snapshot and closes it. */
 export async function chunksOf({ chunks, close }: StateSnapshot): Promise<Uint8Array[]> {
   const copies: Uint8Array[] = [];
   try {

@@ -1,3 +1,5 @@
+/** The points at which the simulator can inject bugs into a member. */
+
 import type { Fs } from "../../../src/lib/fs/fs.ts";
 import type { InitialMember } from "../../../src/server/config/sections/members.ts";
 import type { Lessor } from "../../../src/server/lease/index.ts";
@@ -8,7 +10,7 @@ import type { StateMachine } from "../../../src/server/state/index.ts";
 
 export type MemberLog = NodeOptions["wal"];
 
-/** The member as clients of the simulation use it. */
+/** The part of a member's API that simulated clients use. */
 export type ClientSide = Pick<
   ServerNode,
   | "propose"
@@ -29,8 +31,8 @@ export type ClientSide = Pick<
 >;
 
 /**
- * Where a planted bug gets between the parts of a member: each takes a production object and gives one that does
- * wrong. What the world observes is what the members then do, so the observers sit outside of these.
+ * Hooks that wrap or replace production components with faulty ones. The invariant checks sit outside these
+ * wrappers, so they observe what the faulty member really does.
  */
 export interface Seams {
   readonly fs?: (fs: Fs) => Fs;
@@ -38,9 +40,9 @@ export interface Seams {
   readonly recovered?: (recovered: NodeOptions["recovered"]) => NodeOptions["recovered"];
   readonly network?: (network: PeerNetwork, memberId: bigint) => PeerNetwork;
   readonly past?: (past: IdentityInfo) => IdentityInfo;
-  /** As whom the flags name this member, when they are held against its directory. */
+  /** Changes the name and peer URLs that are checked against the data directory. */
   readonly self?: (self: InitialMember) => InitialMember;
-  /** Asks where another process runs as the same member. */
+  /** Wraps the query that detects another process running as the same member. */
   readonly ask?: (ask: FetchMembers) => FetchMembers;
   readonly lessor?: (lessor: Lessor) => Lessor;
   readonly state?: (state: StateMachine) => void;

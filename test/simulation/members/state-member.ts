@@ -1,3 +1,8 @@
+/**
+ * Fixtures for tests of a single member: a bare state machine, and a whole member on a simulated disk and
+ * clock.
+ */
+
 import { type Clock, yieldToEventLoop } from "../../../src/lib/clock.ts";
 import type { Fs } from "../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
@@ -13,7 +18,7 @@ import { type DiskDatabase, MemoryEngine } from "../../../src/server/storage/ind
 
 export const simIdentity = { clusterId: 0xc1n, memberId: 0x51n };
 
-/** The state machine of a member, with nothing around it. */
+/** Creates a standalone in-memory state machine. */
 export function createState(
   options: Partial<Pick<StoreOptions, "yieldControl" | "deletesPerSliceMax">> = {},
 ): StateMachine {
@@ -25,12 +30,15 @@ export function createState(
   );
 }
 
-/** The state as openMemberStorage takes it. */
+/** Wraps a state machine in the form that `openMemberStorage()` expects. */
 export function inMemory(state: StateMachine): MemberState {
   return { state, durable: undefined, close: async () => {} };
 }
 
-/** The empty state of a member, in memory or over what the database holds; a delete takes a turn for each key. */
+/**
+ * Opens a member's state in memory, or on `database` if given. Deletes yield to the event loop after each
+ * key.
+ */
 export async function memberStateOver(
   database: DiskDatabase | undefined,
   clock: Clock,
@@ -58,8 +66,8 @@ export interface SimMember {
 }
 
 /**
- * The production member over a simulated disk and clock: data directory, log, snapshots, raft, state. `changed`
- * takes the place of what the simulator would choose.
+ * Starts a single-member cluster on a simulated disk and clock, with the production data directory, WAL,
+ * snapshots, Raft and state machine. `changed` overrides the default node options.
  */
 export async function startMember(
   fs: Fs,
@@ -106,7 +114,7 @@ export async function startMember(
     ...(durable === undefined ? {} : { durable }),
     watchHub: {
       openStream: () => {
-        throw new Error("nobody watches here");
+        throw new Error("this member does not support watches");
       },
     },
     wal: opened.wal,
@@ -137,8 +145,8 @@ export async function startMember(
 }
 
 /**
- * Everything that the log determines, in short: equal digests, equal states. As it is at the call: while records on disk
- * are hashed, commands may be applied.
+ * Returns a digest of the replicated state, for comparing members. It describes the state at the time of the
+ * call, even if commands are applied while records on disk are being hashed.
  */
 export async function digestOf(state: StateMachine): Promise<string> {
   const { store, lessor, alarms } = state;
@@ -154,7 +162,7 @@ export async function digestOf(state: StateMachine): Promise<string> {
   return [...revisions, hash, ...beside].join("|");
 }
 
-/** Applies a command as a member would, refusals included. */
+/** Applies a command and, like a member, treats a `RequestError` as a normal result. */
 export function applyTo(state: StateMachine, command: Command): void {
   try {
     state.apply(command);

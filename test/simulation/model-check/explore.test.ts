@@ -3,17 +3,17 @@ import { explore } from "./explorer.ts";
 import { findPlanted } from "./injected-bugs.ts";
 import { sceneOf } from "./settings.ts";
 
-describe("All orders of events in a small world", function () {
+describe("The model checker", function () {
   this.timeout(60_000);
 
-  it("break no invariant", async () => {
+  it("finds no violation in any order of events of two elections", async () => {
     const { settings } = sceneOf("two elections", { timeOuts: 2 });
     const { states, isWhole, broken } = await explore(settings, 100_000);
     assert.equal(broken, undefined);
     assert.ok(isWhole && states > 1_000, `${states} states`);
   });
 
-  it("show a rule that is broken", async () => {
+  it("detects an injected bug that allows two votes in one term", async () => {
     assert.match((await findPlanted(21, 5_000)) ?? "", /^one vote per term: /);
   });
 });

@@ -1,3 +1,8 @@
+/**
+ * One member of the model checker: production Raft and its loop, with a disk, network and clock that the
+ * explorer controls.
+ */
+
 import type { Clock } from "../../../src/lib/clock.ts";
 import { silentLogger } from "../../../src/lib/logger.ts";
 import { type LogWriter, RaftLoop } from "../../../src/server/node/raft-loop.ts";
@@ -21,42 +26,48 @@ import { hashText } from "../random.ts";
 
 const ELECTION_TICKS = 3;
 
-/** What a member finds when it starts again. */
+/** The durable state that a member recovers after a crash. */
 export interface SmallDisk {
   hardState: HardState;
-  /** Behind the snapshot. */
+  /** The entries after the snapshot. */
   entries: readonly Entry[];
   snapshot: Snapshot;
 }
 
 export interface MemberSettings {
   readonly isPreVote: boolean;
-  /** A leader without a quorum steps down, and who has one ignores elections. */
+  /**
+   * Enables Raft's CheckQuorum: a leader without a quorum steps down, and a member with a live leader ignores
+   * vote requests.
+   */
   readonly isQuorumChecked: boolean;
-  /** Entries take time to be applied, and other things happen meanwhile. */
+  /** Whether applying entries is a separate event, so that other events can occur in between. */
   readonly isApplySlow: boolean;
 }
 
 type Batch = Parameters<LogWriter["append"]>[0];
 
-/** Where something that is under way stands in the order in which all of it began. */
+/** The position of a pending operation in the order in which all operations started. */
 export interface Turn {
   readonly number: number;
-  /** Something that began later was done before it: from then on it may come at any time. */
+  /** Whether a later operation has overtaken this one. If so, it may complete at any time. */
   isLate: boolean;
 }
 
-/** A write under way: the disk does one after the other, each when the explorer says so. */
+/** A pending write. Writes complete in order, each when the explorer chooses. */
 interface Write {
   readonly batch: Batch;
   readonly snapshot: Snapshot | undefined;
-  /** What waits for it, as text: part of what tells one state from another. */
+  /** The responses that wait for this write, as text. They are part of the state's identity. */
   readonly waiting: string;
   readonly turn: Turn;
   readonly done: () => void;
 }
 
-/** Remembers what waits for the write that comes next: the consensus loop hands out a closure. */
+/**
+ * A `RawNode` that records which responses wait for the next write, because the Raft loop passes only an
+ * opaque callback.
+ */
 class WatchedRaw extends RawNode {
   waiting = "";
 
@@ -68,7 +79,10 @@ class WatchedRaw extends RawNode {
   }
 }
 
-/** Production raft and its consensus loop; time, disk and network do what the explorer says, and nothing by themselves. */
+/**
+ * Production Raft and its loop. Time, the disk and the network advance only when the explorer performs an
+ * event.
+ */
 export class ExploredMember {
   readonly id: bigint;
   readonly disk: SmallDisk;
@@ -83,7 +97,7 @@ export class ExploredMember {
   #applying:
     | { readonly entries: readonly Entry[]; readonly turn: Turn; readonly done: () => void }
     | undefined;
-  /** The snapshot that came last, until it is installed. */
+  /** The most recently received snapshot. */
   #received: Snapshot | undefined;
   #applied: { index: number; term: number; hash: number; confState: ConfState };
   failure: Error | undefined;
@@ -169,12 +183,12 @@ export class ExploredMember {
     });
   }
 
-  /** Promises may be at work, and not the loop alone. */
+  /** Whether promises may be pending in addition to the loop's deferred callbacks. */
   get hasPromises(): boolean {
     return this.#isApplySlow || this.#received !== undefined;
   }
 
-  /** Of the entries that are being applied. */
+  /** The start order of the batch that is being applied, if any. */
   get applyTurn(): Turn | undefined {
     return this.#applying?.turn;
   }
@@ -183,7 +197,7 @@ export class ExploredMember {
     return this.#writes.map(({ turn }) => turn);
   }
 
-  /** What the loop has set itself to do; true while there was something. */
+  /** Runs the loop's deferred callbacks. Returns false if there were none. */
   work(): boolean {
     if (this.#deferred.length === 0) return false;
     for (const fn of this.#deferred.splice(0)) fn();
@@ -200,7 +214,7 @@ export class ExploredMember {
     this.#consensus.receive([message]);
   }
 
-  /** So much time passes that it wants to lead; on a leader, that it beats its heart. */
+  /** Advances time by an election timeout or, on a leader, by a heartbeat interval. */
   timeOut(): void {
     const isLeader = this.raw.isLeader;
     for (let tick = 0; tick < (isLeader ? 1 : ELECTION_TICKS); tick++) this.#consensus.tick();
@@ -216,7 +230,7 @@ export class ExploredMember {
     this.#consensus.wake();
   }
 
-  /** The first write is durable. */
+  /** Completes the oldest pending write. */
   finishWrite(): void {
     do {
       const write = this.#writes.shift()!;
@@ -225,7 +239,7 @@ export class ExploredMember {
     } while (this.#writes.length > 0 && isOfNoUse(this.#writes[0]!));
   }
 
-  /** What was being applied is. */
+  /** Completes the batch that is being applied. */
   finishApply(): void {
     const { entries, done } = this.#applying!;
     this.#applying = undefined;
@@ -233,14 +247,14 @@ export class ExploredMember {
     done();
   }
 
-  /** The process ends; what it was writing is on the disk, or is not. */
+  /** Crashes the member and returns its disk. `isWritten` decides whether the pending writes survive. */
   crash(isWritten: boolean): SmallDisk {
     if (isWritten) for (const write of this.#writes) this.#store(write);
     this.#consensus.stop();
     return this.disk;
   }
 
-  /** The log begins behind what is applied from now on. */
+  /** Takes a snapshot at the applied index and drops the entries that it covers from the disk. */
   takeSnapshot(): void {
     const { index } = this.#applied;
     this.disk.snapshot = this.#snapshot();
@@ -260,7 +274,7 @@ export class ExploredMember {
   #write(batch: Batch, done: () => void, snapshot?: Snapshot): void {
     this.#invariants.writes(this.id, batch);
     const write = { batch, done, snapshot, waiting: this.raw.waiting, turn: this.#nextTurn() };
-    // As the log does it: a commit index that comes alone is not written, and nothing waits for the disk.
+    // Like the real WAL, skip a write that only advances the commit index if nothing waits for it.
     if (this.#writes.length === 0 && isOfNoUse(write)) this.#deferred.push(done);
     else this.#writes.push(write);
   }
@@ -282,7 +296,7 @@ export class ExploredMember {
   #install(metadata: SnapshotMetadata): Promise<void> {
     const snapshot = this.#received;
     if (snapshot?.metadata.index !== metadata.index)
-      throw new Error("another snapshot is installed than came");
+      throw new Error("the snapshot being installed is not the one that was received");
     this.#invariants.installs(this.id, metadata);
     return new Promise((resolve) => {
       const done = (): void => {
@@ -318,7 +332,7 @@ export class ExploredMember {
     return { metadata: { index, term, confState }, data: Buffer.from(String(hash)) };
   }
 
-  /** All that decides what it does next. */
+  /** Serializes all the state that determines the member's future behaviour. */
   describe(): string {
     const { log, term, vote, leader, role, tracker, pendingConfIndex } = this.raw.state;
     const first = log.firstIndex();
@@ -365,7 +379,7 @@ function stateIn({ data }: Snapshot): number {
 const entriesText = (entries: readonly Entry[]): string =>
   entries.map(({ index, term, data }) => `${index}:${term}:${hashText(String(data))}`).join();
 
-/** What a message says, short. */
+/** Serializes a message compactly. */
 export function messageText(message: Message): string {
   const { type, to, term, index, logTerm, commit, reject, rejectHint, entries, snapshot } = message;
   const parts = [type, to, term, index, logTerm, commit, reject, rejectHint, snapshot?.metadata.index];

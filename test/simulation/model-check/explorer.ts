@@ -1,12 +1,14 @@
+/** The state-space search of the model checker. See README.md in this directory. */
+
 import { type Event, SmallWorld, type WorldSettings } from "./small-world.ts";
 
 export interface Exploration {
   readonly states: number;
-  /** So many events has the longest sequence that was looked at. */
+  /** Number of events in the longest explored sequence. */
   readonly depth: number;
-  /** There was nothing left to look at within the bounds. */
+  /** Whether the whole state space within the bounds was explored. */
   readonly isWhole: boolean;
-  /** The shortest sequence that breaks an invariant. */
+  /** The shortest sequence found that violates an invariant. */
   readonly broken: Broken | undefined;
 }
 
@@ -16,8 +18,10 @@ export interface Broken {
 }
 
 /**
- * Goes through all orders of events, and leaves out states that were seen before. A world cannot be copied: it goes on with what
- * happens next by itself, and each other event is done later, in a new world in which all before it is done again.
+ * Explores all orders of events, skipping states that were already seen.
+ *
+ * A model cannot be copied. The search therefore follows the first enabled event, and explores each
+ * alternative later by replaying the path to it in a new model.
  */
 export async function explore(
   settings: WorldSettings,
@@ -25,7 +29,7 @@ export async function explore(
   onProgress: (states: number) => void = () => {},
 ): Promise<Exploration> {
   const seen = new Set<number>();
-  /** By their length: the short ones come first. */
+  /** Paths that remain to be explored, indexed by length so that short ones come first. */
   const waiting: (readonly Event[])[][] = [[[]]];
   let broken: Broken | undefined;
   let depth = 0;

@@ -1,12 +1,14 @@
+/** Validates the model checker by running it against mutants from test/mutants/catalog. */
+
 import { spawnSync } from "node:child_process";
 import { rmSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { bundleProgram } from "../../mutants/program.ts";
 
-/** Rules of raft and its loop without which members can differ, lose what was acknowledged, or end. */
+/** Mutants of Raft and its loop that can make members diverge, lose acknowledged writes or crash. */
 export const plantedNumbers: readonly number[] = [7, 20, 21, 22, 101, 102, 175, 176];
 
-/** Breaks the rule with that number, and explores until an invariant does: which one, or undefined. */
+/** Runs the model checker with one mutant applied. Returns the violation that it reports, or undefined. */
 export async function findPlanted(number: number, statesMax: number): Promise<string | undefined> {
   const program = await bundleProgram(fileURLToPath(new URL("run.ts", import.meta.url)), [number]);
   try {

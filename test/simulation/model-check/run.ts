@@ -1,7 +1,10 @@
 /**
- * npm run test:model-check [-- --states N] [--scene TEXT] [--planted]: all orders of events in small worlds, see test/simulation/model-check/README.md. `--planted`
- * looks for rules of test/mutants that are broken on purpose. Ends with 1 when an invariant breaks, or a planted fault is
- * not found; with 64 when called wrongly.
+ * The model checker's command line (see test/simulation/model-check/README.md).
+ *
+ * Usage: `npm run test:model-check -- [--states N] [--scene TEXT] [--injected-bugs]`
+ *
+ * `--injected-bugs` checks that selected mutants from test/mutants are detected. Exits with 1 if an invariant
+ * is violated or an injected bug is missed, and with 64 on a usage error.
  */
 import { parseArgs } from "node:util";
 import { explore } from "./explorer.ts";
@@ -15,24 +18,24 @@ interface Options {
   readonly isPlanted: boolean;
 }
 
-/** Throws Error when called wrongly. */
+/** Parses the command line. Throws on a usage error. */
 function parseOptions(): Options {
   const { values } = parseArgs({
     options: {
       states: { type: "string", default: "1000000" },
       scene: { type: "string", default: "" },
-      planted: { type: "boolean", default: false },
+      "injected-bugs": { type: "boolean", default: false },
     },
   });
   const statesMax = Number(values.states);
-  if (!Number.isInteger(statesMax) || statesMax < 1) throw new Error("--states is a number above 0");
+  if (!Number.isInteger(statesMax) || statesMax < 1) throw new Error("--states must be a positive integer");
   const chosen = scenes.filter(({ name }) => name.includes(values.scene));
   if (chosen.length === 0)
-    throw new Error(`--scene is in none of: ${scenes.map(({ name }) => name).join("; ")}`);
-  return { statesMax, scenes: chosen, isPlanted: values.planted };
+    throw new Error(`--scene must match one of: ${scenes.map(({ name }) => name).join("; ")}`);
+  return { statesMax, scenes: chosen, isPlanted: values["injected-bugs"] };
 }
 
-/** True: no invariant broke. */
+/** Explores one scene and prints the result. Returns true if no invariant was violated. */
 async function lookAt({ name, settings }: Scene, statesMax: number): Promise<boolean> {
   const startMs = performance.now();
   const { states, depth, isWhole, broken } = await explore(settings, statesMax);
@@ -45,17 +48,17 @@ async function lookAt({ name, settings }: Scene, statesMax: number): Promise<boo
   return false;
 }
 
-/** True: each planted fault was found. */
+/** Returns true if every injected bug was detected. */
 async function lookForPlanted(statesMax: number): Promise<boolean> {
   let missed = 0;
   for (const number of plantedNumbers) {
     const reason = await findPlanted(number, statesMax);
     if (reason === undefined) missed++;
     console.log(
-      `${reason === undefined ? "MISSED" : "found "}  mutant ${number}: ${reason ?? "nothing broke"}`,
+      `${reason === undefined ? "MISSED" : "found "}  mutant ${number}: ${reason ?? "no violation"}`,
     );
   }
-  console.log(`${plantedNumbers.length - missed} of ${plantedNumbers.length} planted faults found`);
+  console.log(`${plantedNumbers.length - missed} of ${plantedNumbers.length} injected bugs found`);
   return missed === 0;
 }
 

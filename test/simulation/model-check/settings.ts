@@ -1,3 +1,5 @@
+/** The scenes of the model checker. A scene sets how often each kind of event may occur. */
+
 import type { Bounds, WorldSettings } from "./small-world.ts";
 
 const none: Bounds = {
@@ -18,7 +20,10 @@ export const sceneOf = (name: string, bounds: Partial<Bounds>, rest: Partial<Wor
   },
 });
 
-/** What is looked at whole: all of it at once would be too much, and most faults need two or three of these to meet. */
+/**
+ * Each scene combines a few kinds of events. All kinds together would give too many states, and most bugs
+ * need only two or three.
+ */
 export const scenes: readonly Scene[] = [
   sceneOf("elections and crashes", { timeOuts: 2, crashes: 1, delays: 1 }),
   sceneOf("writes and elections", { timeOuts: 2, proposals: 1, delays: 1 }),
@@ -30,7 +35,7 @@ export const scenes: readonly Scene[] = [
     { isApplySlow: true },
   ),
   sceneOf(
-    "as members are run",
+    "production settings",
     { timeOuts: 3, proposals: 1, crashes: 1 },
     { isPreVote: true, isQuorumChecked: true },
   ),

@@ -1,3 +1,8 @@
+/**
+ * The model that the explorer searches: three members, their pending messages and writes, and the events that
+ * can occur next.
+ */
+
 import { emptyConfState, type Message } from "../../../src/server/raft/index.ts";
 import { RaftInvariants } from "../invariants/raft-invariants.ts";
 import { Tripwire } from "../invariants/violation.ts";
@@ -10,9 +15,15 @@ import {
   type Turn,
 } from "./explored-member.ts";
 
-/** How often each thing may happen in one sequence, beside what members do by themselves. */
+/**
+ * Maximum number of times that each kind of event may occur in one sequence. Deliveries, writes and applies
+ * are not limited.
+ */
 export interface Bounds {
-  /** A message, or a write, is overtaken by others that began later; it may come at any time then. */
+  /**
+   * Number of messages, writes or apply batches that may be overtaken by later ones. An overtaken operation
+   * may complete at any time.
+   */
   readonly delays: number;
   readonly timeOuts: number;
   readonly crashes: number;
@@ -40,13 +51,13 @@ const kinds = [
 ] as const;
 type Kind = (typeof kinds)[number];
 
-/** What each kind uses up. */
+/** The bound that each kind of event counts against. */
 const bounded: Readonly<Partial<Record<Kind, keyof Bounds>>> = {
   ...{ lose: "losses", timeOut: "timeOuts", crash: "crashes", crashWritten: "crashes" },
   ...{ propose: "proposals", remove: "removals", snapshot: "snapshots" },
 };
 
-/** One thing that happens, as a small number: the kind, the member that it happens to, and another one or 0. */
+/** An event, encoded as a small integer from its kind, the member it affects, and a second member (or 0). */
 export type Event = number;
 
 const eventOf = (kind: Kind, member: bigint, other = 0n): Event =>
@@ -55,15 +66,15 @@ const eventOf = (kind: Kind, member: bigint, other = 0n): Event =>
 const kindOf = (event: Event): Kind => kinds[event >> 4]!;
 
 const texts: Readonly<Record<Kind, (member: number, other: number) => string>> = {
-  deliver: (member, other) => `the next message of ${other} reaches ${member}`,
-  lose: (member, other) => `the next message of ${other} to ${member} is lost`,
-  write: (member) => `${member} has written to its disk`,
-  apply: (member) => `${member} has applied what it was applying`,
+  deliver: (member, other) => `the next message from ${other} reaches ${member}`,
+  lose: (member, other) => `the next message from ${other} to ${member} is lost`,
+  write: (member) => `${member} completes a disk write`,
+  apply: (member) => `${member} finishes applying a batch`,
   timeOut: (member) => `time passes for ${member}`,
-  crash: (member) => `${member} crashes, without what it was writing, and starts again`,
-  crashWritten: (member) => `${member} crashes, with what it was writing, and starts again`,
-  propose: (member) => `${member} is asked for a write`,
-  remove: (member, other) => `${member} is asked to remove ${other}`,
+  crash: (member) => `${member} crashes, loses its pending writes, and restarts`,
+  crashWritten: (member) => `${member} crashes, keeps its pending writes, and restarts`,
+  propose: (member) => `${member} proposes a write`,
+  remove: (member, other) => `${member} proposes to remove ${other}`,
   snapshot: (member) => `${member} takes a snapshot`,
 };
 
@@ -83,7 +94,7 @@ interface UnderWay {
 
 const ids: readonly bigint[] = [1n, 2n, 3n];
 
-/** What every member has on its disk: the cluster has begun, and holds nothing. */
+/** The initial disk of every member: a bootstrapped cluster with no data. */
 const beginning = {
   hardState: { term: 1, vote: 0n, commit: 1 },
   entries: [],
@@ -93,20 +104,20 @@ const beginning = {
   },
 };
 
-/** Three members, what is on its way between them, and nothing that happens by chance. */
+/** A deterministic cluster of three members, with the messages in flight between them. */
 export class SmallWorld {
   readonly #settings: WorldSettings;
   readonly #tripwire = new Tripwire();
   readonly #invariants = new RaftInvariants(0, this.#tripwire);
   readonly #members = new Map<bigint, ExploredMember>();
-  /** What one member has sent to another, in order, as on a connection. */
+  /** The messages in flight on each directed link, in order, as on a connection. */
   readonly #links = new Map<number, Sent[]>();
   #turns = 0;
   readonly #left: Record<keyof Bounds, number>;
   #proposed = 0;
   #failure: Error | undefined;
 
-  /** A cluster whose members have begun, and of which nobody leads. */
+  /** Creates a bootstrapped cluster that has no leader yet. */
   constructor(settings: WorldSettings) {
     this.#settings = settings;
     this.#left = { ...settings.bounds };
@@ -131,7 +142,7 @@ export class SmallWorld {
     );
   }
 
-  /** What can happen next, first what is expected to. */
+  /** Returns the enabled events, starting with the oldest pending operation. */
   events(): Event[] {
     const underWay = this.#underWay();
     const events = underWay
@@ -155,7 +166,10 @@ export class SmallWorld {
     return events;
   }
 
-  /** What comes by itself, some time: each connection's first message, each disk's first write, what each member applies. */
+  /**
+   * Returns the operations that can complete next: the first message of each link, the first write of each
+   * disk, and each apply batch.
+   */
   #underWay(): UnderWay[] {
     const underWay: UnderWay[] = [];
     for (const [id, member] of this.#members) {
@@ -174,7 +188,7 @@ export class SmallWorld {
     return this.#links.get(linkOf(from, to)) ?? [];
   }
 
-  /** Resolves when all that follows from it by itself is done. */
+  /** Performs an event, and resolves when all the work that it triggers has finished. */
   async perform(event: Event): Promise<void> {
     const id = BigInt((event >> 2) & 3);
     const other = BigInt(event & 3);
@@ -242,14 +256,17 @@ export class SmallWorld {
     for (const member of this.#members.values()) while (member.work());
   }
 
-  /** What must never be, and is. */
+  /** The message of the first invariant violation or member failure, if any. */
   get broken(): string | undefined {
     const failures = [...this.#members.values()].map(({ failure }) => failure);
     const first = this.#tripwire.broken ?? this.#failure ?? failures.find((failure) => failure !== undefined);
     return first?.message;
   }
 
-  /** Tells this state from others: what members and connections hold, and in which order it began. */
+  /**
+   * A hash that identifies this state: the content of members and links, and the start order of pending
+   * operations.
+   */
   get key(): number {
     const links = [...this.#links].map(
       ([link, sent]) => `${link}:${sent.map(({ message }) => messageText(message))}`,
@@ -276,7 +293,7 @@ export class SmallWorld {
   }
 }
 
-/** What began earlier and is expected to come earlier. */
+/** Returns the pending operations that would be newly overtaken if this one completed now. */
 function overtakenBy({ turn }: UnderWay, underWay: readonly UnderWay[]): UnderWay[] {
   if (turn.isLate) return [];
   return underWay.filter((other) => !other.turn.isLate && other.turn.number < turn.number);

@@ -17,7 +17,7 @@ const put = (node: MemberNode, call: ClientCall) =>
 const timesOut = (write: Promise<unknown>) => assert.rejects(write, { code: "timeout" });
 
 describe("A write whose client has cancelled or timed out", () => {
-  it("is not proposed when a leader is found", async () => {
+  it("is not proposed when the member finds a leader again", async () => {
     const { cluster, leader, follower, call } = await setUp();
     const { node } = follower;
     cluster.passes = (from, to) => from !== follower.id && to !== follower.id;

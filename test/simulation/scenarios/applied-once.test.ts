@@ -9,10 +9,10 @@ async function digests(cluster: ScriptedCluster) {
   return await cluster.settle(Promise.all(cluster.members.map(({ state }) => digestOf(state))));
 }
 
-describe("a snapshot that begins while a delete of many keys is under way", () => {
-  it("does not hold the delete as applied: own snapshot, then a restart", async () => {
+describe("A snapshot that starts during a large range deletion", () => {
+  it("does not record the deletion as applied, so a member that restarts from it matches the others", async () => {
     let marked = 0;
-    // Member 3 alone takes snapshots: after each batch of entries.
+    // Only member 3 takes snapshots, after each batch of entries.
     const cluster = new ScriptedCluster([1n, 2n, 3n], (id) =>
       id === 3n ? { node: { snapshotEntriesMin: 1, snapshotLogBytesMin: 1 } } : {},
     );
@@ -27,7 +27,7 @@ describe("a snapshot that begins while a delete of many keys is under way", () =
       if (store.isWriting) marked++;
       return openSnapshot(after);
     };
-    // Two batches to apply: more than 1 MiB is not handed out at once.
+    // Force two apply batches: Raft hands out at most 1 MiB at a time.
     const isPaused = member !== leader;
     assert.ok(isPaused);
     member.pause();
@@ -41,10 +41,10 @@ describe("a snapshot that begins while a delete of many keys is under way", () =
     member.resume();
     await cluster.until(() => member.node.appliedIndex === leader.node.appliedIndex);
     await cluster.until(() => !store.isWriting);
-    // It is killed before the next snapshot: nothing more is written.
+    // Kill the member before it writes its next snapshot.
     await cluster.pass(20);
     assert.equal(new Set(await digests(cluster)).size, 1, "before the restart");
-    assert.equal(marked, 1, "a snapshot began within the delete");
+    assert.equal(marked, 1, "expected one snapshot to start during the deletion");
     cluster.kill(member.id, "clean");
     await cluster.start(member.id, { node: { snapshotEntriesMin: 1e9 } });
     await cluster.until(() => member.isServing);
@@ -58,7 +58,7 @@ describe("a snapshot that begins while a delete of many keys is under way", () =
     );
   });
 
-  it("does not hold the delete as applied: a follower that is far behind", async () => {
+  it("does not record the deletion as applied, so a lagging follower that installs it matches the others", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries: 1 } }));
     await cluster.begin();
     await cluster.pass(500);
@@ -83,8 +83,8 @@ describe("a snapshot that begins while a delete of many keys is under way", () =
   });
 });
 
-describe("a member whose clock went back, which is started twice", () => {
-  it("does not take the commands of the run before for its own", async () => {
+describe("A member that restarts twice after its wall clock was set back", () => {
+  it("does not mistake commands of its previous incarnation for its own", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -98,14 +98,14 @@ describe("a member whose clock went back, which is started twice", () => {
     cluster.kill(member.id, "clean");
     await cluster.start(member.id);
     await cluster.until(() => member.isServing);
-    // It learns that its run is out of date, and begins another.
+    // The member learns that its incarnation id is outdated, and starts a new incarnation.
     put(member, "second").catch(() => {});
     await cluster.pass(100);
-    // The leader's process stands still; what it is asked for stays in its sockets.
+    // Pause the leader, so that forwarded proposals queue up in its sockets.
     old.pause();
     for (const key of ["lost1", "lost2", "lost3"]) put(member, key).catch(() => {});
     await cluster.pass(5);
-    // The member dies, and is back before there is another leader.
+    // The member crashes and restarts before a new leader is elected.
     cluster.kill(member.id, "clean");
     await cluster.start(member.id);
     await cluster.until(() => member.isServing);
@@ -118,7 +118,7 @@ describe("a member whose clock went back, which is started twice", () => {
     await cluster.settle(put(member, "third").catch(() => {}));
     await cluster.settle(put(member, "fourth"));
 
-    // The old leader goes on: it hears of the new one, and passes on what it was asked for.
+    // The old leader resumes, learns of the new leader, and forwards the queued proposals.
     let answered = "";
     cluster.onSend = (from, { type }) => {
       if (from !== old.id || type !== messageType.prop || answered !== "") return;
@@ -144,8 +144,8 @@ describe("a member whose clock went back, which is started twice", () => {
   });
 });
 
-describe("a member whose clock shows the same time whenever it starts", () => {
-  it("does not take its commands for those of the run before", async () => {
+describe("A member whose wall clock shows the same time at every start", () => {
+  it("does not mistake its new commands for those of an earlier incarnation", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const [member] = cluster.followers as [ScriptedMember];
@@ -164,9 +164,9 @@ describe("a member whose clock shows the same time whenever it starts", () => {
   });
 });
 
-describe("a write that the old leader never had", () => {
+describe("A write that never reached the old leader", () => {
   for (const catchUpEntries of [5_000, 1]) {
-    it(`is given to the next one, where the member ${catchUpEntries === 1 ? "gets a snapshot" : "catches up by the log"} first`, async () => {
+    it(`is forwarded to the new leader after the member ${catchUpEntries === 1 ? "installs a snapshot" : "catches up from the log"}`, async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries } }));
       await cluster.begin();
       const { leader } = cluster;

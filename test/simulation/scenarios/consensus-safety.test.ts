@@ -13,7 +13,7 @@ import {
 } from "../members/scripted-cluster.ts";
 import { digestOf } from "../members/state-member.ts";
 
-/** All running members have applied the same, and are in the same state. */
+/** Asserts that all members have the same state and that none has failed. */
 async function assertSame(cluster: ScriptedCluster): Promise<void> {
   const digests = await cluster.settle(Promise.all(cluster.members.map(({ state }) => digestOf(state))));
   assert.deepEqual(
@@ -26,8 +26,8 @@ async function assertSame(cluster: ScriptedCluster): Promise<void> {
   );
 }
 
-describe("a term", () => {
-  it("has one leader once, also when its disk hangs and it dies", async () => {
+describe("A Raft term", () => {
+  it("is led by only one incarnation, even if the candidate's disk stalls and it crashes", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -57,7 +57,7 @@ describe("a term", () => {
   });
 });
 
-/** Lets `left` writes through to the log, in their order; the others wait. */
+/** A WAL wrapper that lets `left` operations through, in order, and queues the rest. */
 class SlowLog {
   left = Number.POSITIVE_INFINITY;
   readonly #log: MemberLog;
@@ -94,9 +94,9 @@ class SlowLog {
   }
 }
 
-describe("a snapshot from the leader", () => {
+describe("A snapshot from the leader", () => {
   for (const hasDatabase of [false, true]) {
-    it(`takes the place of entries that waited to be applied (${hasDatabase ? "rocksdb" : "memory"})`, async () => {
+    it(`supersedes committed entries that are waiting to be applied (${hasDatabase ? "rocksdb" : "memory"})`, async () => {
       let log: SlowLog | undefined;
       const cluster = new ScriptedCluster([1n, 2n, 3n], (id) =>
         id === 3n
@@ -123,7 +123,7 @@ describe("a snapshot from the leader", () => {
       };
       const from = behind.node.appliedIndex;
       cluster.passes = (sender, to) => sender !== behind.id && to !== behind.id;
-      // A change of members is applied only when its commit index is durable: what follows it waits too.
+      // A membership change is applied only once its commit index is durable, so later entries wait too.
       await cluster.settle(leader.node.memberAdd([urlOf(4n)], true));
       for (const key of ["a", "b", "c"]) await cluster.settle(put(leader, key));
       await cluster.settle(leader.node.memberAdd([urlOf(5n)], true));
@@ -151,7 +151,7 @@ describe("a snapshot from the leader", () => {
       await cluster.pass(10);
       append(from + 5, from + 5, from + 5);
       await cluster.pass(10);
-      assert.equal(behind.node.appliedIndex, from, "nothing of it is applied");
+      assert.equal(behind.node.appliedIndex, from, "none of the entries should be applied yet");
 
       const { position: metadata } = leader.state;
       const chunks = await chunksOf(leader.state.openSnapshot());
@@ -174,8 +174,8 @@ describe("a snapshot from the leader", () => {
   }
 });
 
-describe("the last voter", () => {
-  it("cannot be removed: the member goes on", async () => {
+describe("The last voter", () => {
+  it("cannot be removed, and keeps serving after the attempt", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     await assert.rejects(cluster.settle(cluster.leader.node.memberRemove(1n)), (error: RequestError) => {
@@ -186,12 +186,12 @@ describe("the last voter", () => {
     assert.deepEqual(cluster.leader.failures, []);
   });
 
-  it("stays when two operators remove one of two each, and their members start again", async () => {
+  it("remains, even after a restart, when two members concurrently try to remove each other", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const { leader } = cluster;
     const [other] = cluster.followers as [ScriptedMember];
-    // The leader's word reaches the other one until that has the entry, and not after.
+    // Cut off the leader's appends and heartbeats as soon as the other member has received the entry.
     let isCut = false;
     cluster.passes = (from, to, { type, entries }) => {
       if (from !== leader.id || to !== other.id) return true;
@@ -216,16 +216,16 @@ describe("the last voter", () => {
   });
 });
 
-describe("a membership change beside another one", () => {
+describe("A membership change while another is in progress", () => {
   for (const asked of ["leader", "follower"] as const) {
-    it(`is refused at once by the ${asked}, and may be tried again`, async () => {
+    it(`is rejected immediately by the ${asked}, and succeeds when retried later`, async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n]);
       await cluster.begin();
       const { leader } = cluster;
       const [follower] = cluster.followers as [ScriptedMember];
       await cluster.pass(200);
       const { node } = asked === "leader" ? leader : follower;
-      // The first one cannot end before the others hear of it.
+      // Block replication, so that the first change cannot complete.
       cluster.passes = (_from, _to, { entries }) => entries.length === 0;
       leader.node.memberAdd([urlOf(4n)], true).catch(() => {});
       await cluster.pass(5);

@@ -3,8 +3,8 @@ import { put, ScriptedCluster, urlOf } from "../members/scripted-cluster.ts";
 
 const SLOW = 3n;
 
-describe("a member that still applies old changes of the members when a snapshot comes", () => {
-  it("counts the votes of those in the snapshot", async () => {
+describe("A member that receives a snapshot while it is still applying older membership changes", () => {
+  it("ends up with the voters of the snapshot", async () => {
     let gate: Promise<void> | undefined;
     const cluster = new ScriptedCluster([1n, 2n, SLOW], (id) => ({
       node: {

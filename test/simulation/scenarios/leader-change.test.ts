@@ -7,7 +7,7 @@ import { digestOf } from "../members/state-member.ts";
 
 const ELECTION_MS = 1_000;
 
-/** Three members that know what they have applied, and their roles. */
+/** Starts an idle three-member cluster and returns its leader and followers. */
 async function setUp() {
   const cluster = new ScriptedCluster([1n, 2n, 3n]);
   await cluster.begin();
@@ -17,22 +17,25 @@ async function setUp() {
   return { cluster, leader, asked, other };
 }
 
-/** How often each key was written. */
+/** Returns the version of each key, which is the number of times it was written. */
 async function versions(member: ScriptedMember): Promise<Record<string, number>> {
   return Object.fromEntries((await keyValues(member)).map(({ key, version }) => [key, version]));
 }
 
-describe("A write that a follower has passed on when the leader dies", () => {
+describe("A forwarded write whose leader crashes", () => {
   const cases: { readonly name: string; readonly passes: (message: Message) => boolean }[] = [
-    { name: "never reached it", passes: ({ type }) => type !== messageType.prop },
+    { name: "never reached the leader", passes: ({ type }) => type !== messageType.prop },
     {
-      name: "was in its log alone",
+      name: "was only in the leader's log",
       passes: ({ type, entries }) => type !== messageType.app || entries.length === 0,
     },
-    { name: "was committed, which nobody has heard", passes: ({ type }) => type !== messageType.appResp },
+    {
+      name: "was replicated but not known to be committed",
+      passes: ({ type }) => type !== messageType.appResp,
+    },
   ];
   for (const { name, passes } of cases) {
-    it(`is answered within two election timeouts, and applied once, where it ${name}`, async () => {
+    it(`completes within two election timeouts and is applied once if it ${name}`, async () => {
       const { cluster, leader, asked } = await setUp();
       cluster.passes = (_from, _to, message) => passes(message);
       const writes = ["a", "b", "c"].map((key) => put(asked, key));
@@ -50,18 +53,18 @@ describe("A write that a follower has passed on when the leader dies", () => {
     });
   }
 
-  it("is applied once, where the old leader comes back with it in its sockets", async () => {
+  it("is applied once if the old leader resumes with the write still queued in its socket", async () => {
     const { cluster, leader, asked, other } = await setUp();
     leader.pause();
     const write = put(asked, "a");
     await cluster.settle(write);
     assert.notEqual(asked.node.leaderId, leader.id);
     await cluster.settle(put(other, "b"));
-    // The member that was asked would know that it has its answer.
+    // Move leadership away from the originating member, which would recognize its own completed write.
     asked.node.moveLeader(other.id).catch(() => {});
     await cluster.until(() => other.isLeader);
     await cluster.pass(300);
-    // The old leader hears of the new one first, and passes on to it what it was asked for.
+    // The old leader first learns of the new leader, and then forwards the queued proposal to it.
     const { id: from, node } = other;
     const heartbeat = makeMessage({ type: messageType.heartbeat, to: leader.id, from, term: node.term });
     leader.resume(() => leader.handler?.receive([heartbeat]));
@@ -72,8 +75,8 @@ describe("A write that a follower has passed on when the leader dies", () => {
   });
 });
 
-describe("A write that a follower has passed on, where the leader stays", () => {
-  it("is answered within two election timeouts and applied once, after a hand-over that failed", async () => {
+describe("A forwarded write whose leader stays in office", () => {
+  it("completes within two election timeouts and is applied once after a failed leadership transfer", async () => {
     const { cluster, leader, asked, other } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.timeoutNow;
     const transfer = leader.node.moveLeader(other.id).catch((error: Error) => error.message);
@@ -89,7 +92,7 @@ describe("A write that a follower has passed on, where the leader stays", () => 
     for (const member of cluster.members) assert.deepEqual(await versions(member), { a: 1, b: 1, c: 1 });
   });
 
-  it("is answered soon where it was lost with the connection that it was on", async () => {
+  it("completes within one election timeout if the forwarding message was lost", async () => {
     const { cluster, asked } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.prop;
     const writes = ["a", "b", "c"].map((key) => put(asked, key));
@@ -102,13 +105,13 @@ describe("A write that a follower has passed on, where the leader stays", () => 
     for (const member of cluster.members) assert.deepEqual(await versions(member), { a: 1, b: 1, c: 1 });
   });
 
-  it("is asked for again one at a time while a cluster is slow to answer", async () => {
+  it("is retried only one command at a time while the cluster is slow to commit", async () => {
     const { cluster, leader, asked, other } = await setUp();
     let handedOn = 0;
     cluster.onSend = (from, { type, entries }) => {
       if (from === asked.id && type === messageType.prop) handedOn += entries.length;
     };
-    // Both disks that a majority needs.
+    // Stall both followers' disks, so that no majority can persist the writes.
     other.holdDisk();
     asked.holdDisk();
     const writes = Array.from({ length: 200 }, (_, at) => put(asked, `k${at}`));
@@ -117,13 +120,13 @@ describe("A write that a follower has passed on, where the leader stays", () => 
     other.releaseDisk();
     await cluster.settle(Promise.all(writes));
     assert.equal(cluster.leader, leader);
-    assert.ok(handedOn <= 200 + 4 * 2, `${handedOn} commands were handed on`);
+    assert.ok(handedOn <= 200 + 4 * 2, `${handedOn} commands were forwarded`);
     assert.equal(new Set(Object.values(await versions(asked))).size, 1);
   });
 });
 
-describe("A leader whose disk hangs", () => {
-  it("hands over to a member whose disk works, and its lease renewals and writes of others go on", async () => {
+describe("A leader whose disk stalls", () => {
+  it("transfers leadership to a member with a working disk, so that writes continue", async () => {
     const { cluster, leader, asked } = await setUp();
     await cluster.pass(5 * ELECTION_MS);
     leader.holdDisk();
@@ -137,7 +140,7 @@ describe("A leader whose disk hangs", () => {
     for (const member of cluster.members) assert.deepEqual(await versions(member), { a: 1, b: 1 });
   });
 
-  it("goes on leading where the others cannot do without it", async () => {
+  it("stays leader if the other members have no quorum without it", async () => {
     const { cluster, leader, asked, other } = await setUp();
     cluster.kill(other.id, "clean");
     leader.holdDisk();
@@ -148,12 +151,12 @@ describe("A leader whose disk hangs", () => {
     await cluster.settle(write);
   });
 
-  it("has it for a while before it hands over: leadership does not go round where disks hang now and then", async () => {
+  it("keeps leadership for a minimum time, so that intermittent stalls do not cause constant transfers", async () => {
     const { cluster, leader } = await setUp();
     const leaders = [leader];
     for (let passedMs = 0; passedMs < 20_000; passedMs += 50) {
       for (const member of cluster.members) {
-        // Each hangs half of the time, one after the other.
+        // Each disk stalls half of the time, with staggered phases.
         const phaseMs = (passedMs + 800 * Number(member.id)) % 2_400;
         if (phaseMs === 0) member.holdDisk();
         if (phaseMs === 1_200) member.releaseDisk();
@@ -166,7 +169,7 @@ describe("A leader whose disk hangs", () => {
     assert.ok(leaders.length <= 5, `${leaders.length} leaders`);
   });
 
-  it("goes on leading where the disks of all are slow: an election would wait for them too", async () => {
+  it("stays leader if all disks are slow, because an election would wait for them too", async () => {
     const { cluster, leader } = await setUp();
     const prng = createPrng(1);
     for (const member of cluster.members) {
@@ -181,8 +184,8 @@ describe("A leader whose disk hangs", () => {
   });
 });
 
-describe("A membership change that a follower has asked for when the leader's disk breaks", () => {
-  it("is not refused because of itself: whoever asked is told that the outcome is unknown", async () => {
+describe("A membership change forwarded to a leader whose disk then fails", () => {
+  it("times out with an unknown outcome instead of being rejected as conflicting with itself", async () => {
     const { cluster, leader, asked } = await setUp();
     leader.holdDisk();
     const added = asked.node.memberAdd([urlOf(4n)], true).then(

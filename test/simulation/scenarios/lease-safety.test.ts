@@ -3,8 +3,8 @@ import { messageType } from "../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../src/server/raft/messages.ts";
 import { ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
 
-describe("a renewal of a lease that was revoked before", () => {
-  it("says that it is gone, where the leader's disk is slower than the others'", async () => {
+describe("Renewing a revoked lease", () => {
+  it("returns TTL 0 even if the leader's slow disk delays applying the revocation", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const { leader } = cluster;
@@ -21,14 +21,15 @@ describe("a renewal of a lease that was revoked before", () => {
   });
 });
 
-describe("a lease that was granted under the id of one that is over", () => {
-  it("has its time, where the log stood still for so long that the revoke of the old one timed out", async () => {
+describe("A lease that reuses the id of an expired lease", () => {
+  it("survives even if the log stalled until the old lease's revocation timed out", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const { leader, followers } = cluster;
     await cluster.settle(leader.node.leaseGrant(7n, 2));
     for (const follower of followers) follower.holdDisk();
-    // Its revoke is proposed after 2 s, is given up after 7 more, and would be proposed again after another 7.
+    // The revocation is proposed after 2 s, times out 7 s later, and would be proposed again after another 7
+    // s.
     await cluster.pass(13_000);
     const grant = leader.node.leaseGrant(7n, 60);
     await cluster.pass(5_000);
@@ -41,7 +42,7 @@ describe("a lease that was granted under the id of one that is over", () => {
 
 const TTL = 10;
 
-/** A member has led for 100 seconds, and is asked for a lease while it hands over. */
+/** Requests a lease from a member that has led for 100 seconds, while it transfers leadership. */
 async function setUp() {
   const cluster = new ScriptedCluster([1n, 2n, 3n]);
   await cluster.begin();
@@ -54,15 +55,15 @@ async function setUp() {
   return { cluster, next, grant };
 }
 
-describe("a lease that is granted while leadership is handed over", () => {
-  it("ends when its time is over", async () => {
+describe("A lease that is granted during a leadership transfer", () => {
+  it("has no more than the requested TTL", async () => {
     const { cluster, next, grant } = await setUp();
     await cluster.settle(grant);
     const { ttl } = await cluster.settle(next.node.leaseTimeToLive(7n, false));
-    assert.ok(ttl <= TTL, `${ttl} s are left of ${TTL} s`);
+    assert.ok(ttl <= TTL, `${ttl} s remain of ${TTL} s`);
   });
 
-  it("does not end the leases of others before their time", async () => {
+  it("does not make other leases expire early", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -71,7 +72,7 @@ describe("a lease that is granted while leadership is handed over", () => {
     old.node.moveLeader(next.id).catch(() => {});
     const grant = old.node.leaseGrant(7n, TTL);
     cluster.clock.runDeferred();
-    // It stands still for two seconds, in which the next leader grants a lease.
+    // The old leader pauses for two seconds, during which the new leader grants a lease.
     old.pause();
     await cluster.until(() => next.isLeader);
     await cluster.pass(1_000);
@@ -83,10 +84,10 @@ describe("a lease that is granted while leadership is handed over", () => {
     await cluster.until(() => third.isLeader);
     await cluster.pass(3_000);
     const { ttl } = await cluster.settle(third.node.leaseTimeToLive(8n, false));
-    assert.ok(ttl > 50, `${ttl} s are left of 60 s, after 6 s`);
+    assert.ok(ttl > 50, `${ttl} s remain of 60 s, after 6 s`);
   });
 
-  it("ends when its time is over, where the old leader stood still and hears of the new one in the same turn", async () => {
+  it("has no more than the requested TTL if the old leader resumes and learns of the new one in the same event-loop iteration", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -103,12 +104,15 @@ describe("a lease that is granted while leadership is handed over", () => {
     });
     await cluster.settle(grant as Promise<unknown>);
     const { ttl } = await cluster.settle(next.node.leaseTimeToLive(7n, false));
-    assert.ok(ttl <= TTL, `${ttl} s are left of ${TTL} s`);
+    assert.ok(ttl <= TTL, `${ttl} s remain of ${TTL} s`);
   });
 });
 
-describe("a lease that a leader was asked for and could tell no other member of before it was deposed", () => {
-  /** The next leader has granted lease 8n, of 60 s, before it hears of the one that the old leader was asked for. */
+describe("A lease grant that an isolated leader could not replicate before it was deposed", () => {
+  /**
+   * Isolates the leader with a pending grant, lets the new leader grant lease 8 for 60 s, and heals the
+   * partition.
+   */
   async function deposed() {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
@@ -118,7 +122,7 @@ describe("a lease that a leader was asked for and could tell no other member of 
     const grant = old.node.leaseGrant(7n, TTL);
     await cluster.until(() => cluster.members.some((each) => each !== old && each.isLeader));
     const next = cluster.members.find((each) => each !== old && each.isLeader) as ScriptedMember;
-    // Until it has applied the first entry of its term it counts no lease time.
+    // The new leader's lease clock starts only once it has applied the first entry of its term.
     await cluster.pass(1_000);
     await cluster.settle(next.node.leaseGrant(8n, 60));
     const healedMs = cluster.clock.nowMs();
@@ -126,7 +130,7 @@ describe("a lease that a leader was asked for and could tell no other member of 
     return { cluster, old, next, grant, healedMs };
   }
 
-  it("is granted by the next leader, a moment later, and has its whole time from then", async () => {
+  it("is completed by the new leader shortly after healing, with its full TTL from then on", async () => {
     const { cluster, next, grant, healedMs } = await deposed();
     const { id, ttl } = await cluster.settle(grant);
     assert.deepEqual([id, ttl], [7n, TTL]);
@@ -138,13 +142,13 @@ describe("a lease that a leader was asked for and could tell no other member of 
     for (const { state } of cluster.members) assert.equal(state.lessor.has(7n), false);
   });
 
-  it("does not bring the old leader's lease clock along, which would end the leases of others", async () => {
+  it("does not carry over the old leader's lease clock, which would expire other leases", async () => {
     const { cluster, old, next, grant } = await deposed();
     await cluster.settle(grant);
     const third = cluster.members.find((each) => each !== old && each !== next) as ScriptedMember;
     next.node.moveLeader(third.id).catch(() => {});
     await cluster.until(() => third.isLeader);
     const { ttl } = await cluster.settle(third.node.leaseTimeToLive(8n, false));
-    assert.ok(ttl > 50, `${ttl} s are left of 60 s`);
+    assert.ok(ttl > 50, `${ttl} s remain of 60 s`);
   });
 });

@@ -14,8 +14,8 @@ const keysOf = async (member: ScriptedMember): Promise<string[]> =>
   (await keyValues(member)).map(({ key }) => toUtf8(key));
 
 for (const hasDatabase of [false, true]) {
-  describe(`Members whose data is gone or old (${hasDatabase ? "on disk" : "in memory"})`, () => {
-    it("elect nobody with one that was away, so that no acknowledged write is lost", async () => {
+  describe(`Members with lost or outdated data (${hasDatabase ? "on disk" : "in memory"})`, () => {
+    it("cannot form a quorum with a lagging member, so no acknowledged write is lost", async () => {
       const cluster = await served(hasDatabase);
       cluster.kill(1n, "dropped");
       await cluster.until(() => cluster.members.some(({ isLeader }) => isLeader));
@@ -32,7 +32,7 @@ for (const hasDatabase of [false, true]) {
       assert.deepEqual(await keysOf(cluster.member(1n)), ["acked"]);
     });
 
-    it("are known by what a member has in its log alone, which it was not told to be committed", async () => {
+    it("are detected from a peer's log entries that the peer does not know to be committed", async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ hasDatabase }));
       for (const id of [1n, 2n]) await cluster.start(id);
       await cluster.until(() => [1n, 2n].every((id) => cluster.member(id).isServing));
@@ -46,7 +46,7 @@ for (const hasDatabase of [false, true]) {
       await cluster.settle(Promise.all([published, put(cluster.leader, "acked")]));
       cluster.kill(first, "dropped");
       cluster.loseDisk(first);
-      // What it has sent before is still under way.
+      // Let the messages that the member sent before the crash arrive.
       await cluster.pass(10);
       cluster.passes = () => true;
       await cluster.start(first);
@@ -54,7 +54,7 @@ for (const hasDatabase of [false, true]) {
       assert.match(String(cluster.member(first).failures[0]), /has already been bootstrapped/);
     });
 
-    it("do not serve old keys beside a cluster that was begun anew", async () => {
+    it("do not serve old keys after the other members have bootstrapped a new cluster", async () => {
       const cluster = await served(hasDatabase);
       await cluster.settle(put(cluster.leader, "old"));
       await cluster.pass(200);
@@ -72,7 +72,7 @@ for (const hasDatabase of [false, true]) {
       for (const id of [1n, 2n]) assert.deepEqual(await keysOf(cluster.member(id)), ["real"]);
     });
 
-    it("do not lead a cluster that was begun anew and has no command yet", async () => {
+    it("do not lead a newly bootstrapped cluster that has no commands yet", async () => {
       const cluster = await served(hasDatabase);
       await cluster.settle(put(cluster.leader, "old"));
       await cluster.pass(200);
@@ -81,7 +81,7 @@ for (const hasDatabase of [false, true]) {
         cluster.loseDisk(id);
         await cluster.start(id);
       }
-      // Nobody's command arrives, or is written, before the old one comes.
+      // Block all commands until the member with the old data has started.
       cluster.passes = (_from, _to, { entries }) => entries.every(({ data }) => data.length === 0);
       await cluster.until(() => cluster.members.some(({ isLeader }) => isLeader));
       await cluster.start(3n);

@@ -7,8 +7,8 @@ import { applyTo, createState, digestOf, type SimMember, startMember } from "../
 import { randomCommands } from "../workload/commands.ts";
 
 /**
- * A whole member over a disk that crashes: METASTORE_FULL=1 crashes at every operation of 2,000 commands, otherwise a
- * sample of a shorter run.
+ * Crash recovery of a whole member. With METASTORE_FULL=1, the test crashes at every disk operation of 2,000
+ * commands. Otherwise it crashes at a sample of the operations of a shorter run.
  */
 const isFull = process.env.METASTORE_FULL === "1";
 const COMMANDS = isFull ? 2_000 : 400;
@@ -17,7 +17,7 @@ const OUTSTANDING_MAX = 8;
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
 
 interface Run {
-  /** Answered commands, all before the crash; those after them may or may not have survived. */
+  /** Number of commands acknowledged before the crash. Later commands may or may not have survived. */
   readonly acknowledged: number;
   readonly proposed: number;
   readonly operations: number;
@@ -26,7 +26,7 @@ interface Run {
 
 const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** Moves the clock and the disk on until `work` is done or `until` says stop. */
+/** Advances the clock until `work` settles or `until` returns true. */
 async function drive<T>(
   clock: SimClock,
   work: Promise<T>,
@@ -50,7 +50,7 @@ async function drive<T>(
   return outcome.value;
 }
 
-/** Proposes the commands, a few at a time, until all are answered or the disk crashes or fails. */
+/** Proposes the commands, a few at a time, until all are acknowledged or the disk crashes or fails. */
 async function runWorkload(fs: SimFs, commands: readonly Command[], seed: number): Promise<Run> {
   const clock = new SimClock();
   const isOver = (): boolean => fs.isCrashed;
@@ -65,7 +65,8 @@ async function runWorkload(fs: SimFs, commands: readonly Command[], seed: number
     acknowledged++;
   };
   const refused = (error: Error): void => {
-    // A refusal by the state machine is an answer; "stopped" and the like say nothing.
+    // A rejection by the state machine is a definite result. After "stopped" or a timeout, the outcome is
+    // unknown.
     if (isRunning() && !/stopped|timed out/.test(error.message)) answered();
   };
   const work = (async () => {
@@ -84,7 +85,10 @@ async function runWorkload(fs: SimFs, commands: readonly Command[], seed: number
   return { acknowledged, proposed, operations: fs.operations, failures: member.failures };
 }
 
-/** Starts from what the crash left: its state must be that of a prefix of the commands with every answered one. */
+/**
+ * Restarts the member, and asserts that its state results from a prefix of the commands that includes every
+ * acknowledged one.
+ */
 async function recoveredPrefix(
   fs: SimFs,
   commands: readonly Command[],
@@ -103,7 +107,7 @@ async function recoveredPrefix(
       return;
     }
   }
-  assert.fail(`the state after recovery is none that the commands lead to (${run.acknowledged} answered)`);
+  assert.fail(`the recovered state matches no prefix of the commands (${run.acknowledged} acknowledged)`);
 }
 
 describe("A member whose disk crashes", function () {
@@ -111,7 +115,7 @@ describe("A member whose disk crashes", function () {
   const commands = randomCommands(createPrng(SEED), COMMANDS);
 
   for (const mode of ["clean", "torn", "dropped"] satisfies CrashMode[]) {
-    it(`keeps every answered command at whatever disk operation it crashes (${mode}, seed ${SEED})`, async () => {
+    it(`keeps every acknowledged command, whichever disk operation it crashes at (${mode}, seed ${SEED})`, async () => {
       const whole = await runWorkload(new SimFs({ seed: SEED }), commands, SEED);
       assert.equal(whole.acknowledged, COMMANDS);
       assert.deepEqual(whole.failures, []);
@@ -130,7 +134,7 @@ describe("A member whose disk crashes", function () {
     });
   }
 
-  it(`answers nothing after a failed write or sync, and keeps what it answered (seed ${SEED})`, async () => {
+  it(`acknowledges nothing after a failed write or sync, and keeps what it acknowledged before (seed ${SEED})`, async () => {
     const whole = await runWorkload(new SimFs({ seed: SEED }), commands, SEED);
     let stopped = 0;
     for (let operation = 1; operation <= whole.operations; operation += STEP) {
@@ -140,7 +144,7 @@ describe("A member whose disk crashes", function () {
       try {
         run = await runWorkload(disk, commands, SEED);
       } catch (error) {
-        // It did not even start: refused, with a reason.
+        // The failure hit during startup, which must report a storage failure.
         assert.match(
           (error as Error).name,
           /StorageFailure/,
@@ -156,6 +160,6 @@ describe("A member whose disk crashes", function () {
         },
       );
     }
-    assert.ok(stopped > 0, "some failures hit a running member");
+    assert.ok(stopped > 0, "expected some failures to hit a running member");
   });
 });

@@ -6,10 +6,10 @@ const SEED = Number(process.env.METASTORE_SEED ?? 1);
 const SEEDS = isFull ? 2_000 : 8;
 const SAFETY_MS = isFull ? 30_000 : 10_000;
 
-describe("Raft alone in a hostile world", function () {
+describe("The Raft core under random faults", function () {
   this.timeout(isFull ? 3_600_000 : 60_000);
 
-  it(`breaks no invariant and comes to rest at peace (seeds ${SEED} to ${SEED + SEEDS - 1})`, async () => {
+  it(`violates no invariant and converges after healing (seeds ${SEED} to ${SEED + SEEDS - 1})`, async () => {
     let acknowledged = 0;
     for (let seed = SEED; seed < SEED + SEEDS; seed++) {
       const outcome = await runCoreWorld({ seed, safetyMs: SAFETY_MS }).catch((error: Error) => {
@@ -18,10 +18,10 @@ describe("Raft alone in a hostile world", function () {
       });
       acknowledged += outcome.acknowledged;
     }
-    assert.ok(acknowledged > 0, "proposals were committed");
+    assert.ok(acknowledged > 0, "expected some proposals to be committed");
   });
 
-  it("takes the same course for the same seed", async () => {
+  it("produces the same trace for the same seed", async () => {
     const first = await runCoreWorld({ seed: SEED, safetyMs: 5_000 });
     const second = await runCoreWorld({ seed: SEED, safetyMs: 5_000 });
     const other = await runCoreWorld({ seed: SEED + 1, safetyMs: 5_000 });

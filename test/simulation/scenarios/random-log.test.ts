@@ -8,11 +8,11 @@ import { type LogShape, RandomLog } from "../workload/random-log.ts";
 
 const SEED = Number(process.env["METASTORE_SEED"] ?? 1);
 const SEEDS = Number(process.env["METASTORE_LOG_SEEDS"] ?? 40);
-/** One seed in so many is run with very many keys too. */
+/** The test with many keys runs one seed for every this many ordinary seeds. */
 const MANY_KEYS_SHARE = 20;
 const STRETCHES = 4;
 const STRETCH_ENTRIES_MAX = 60;
-/** What a member on disk may say in the place of an answer that does not fit in its memory. */
+/** Errors that the disk engine may return instead of a result that does not fit in memory. */
 const cutAnswers = new Set(
   (["responseLost", "responseTooLarge"] as const).map((code) => new RequestError(code).message),
 );
@@ -35,14 +35,17 @@ function sizesOf(random: Random): LogMemberSizes {
   };
 }
 
-/** Page by page a thousand looks at a thousand keys would take minutes. */
+/**
+ * Large batches for the test with many keys. With small pages, a thousand scans of a thousand keys would take
+ * minutes.
+ */
 const largeTurns: LogMemberSizes = {
   cacheSizeBytes: 65_536,
   deletesPerSliceMax: 1_000,
   partBytesMax: 4_194_304,
   readBytesMax: Number.POSITIVE_INFINITY,
 };
-/** More keys than one turn looks at or deletes. */
+/** A log with more keys than one time slice reads or deletes. */
 const manyKeys: LogShape = { keys: 1_200, valueBytesMax: 10, operationsMax: 100, isFull: true };
 
 function assertSameAnswers(memory: readonly LogAnswer[], disk: readonly LogAnswer[], isPart: boolean): void {
@@ -53,7 +56,7 @@ function assertSameAnswers(memory: readonly LogAnswer[], disk: readonly LogAnswe
   if (!isPart) assert.equal(disk.length, memory.length);
 }
 
-/** At the revision that was newest then, the member in memory still reads the same. */
+/** Asserts that the in-memory member returns the same result at the revision at which the read ran. */
 async function assertSameRead(memory: LogMember, { request, revision, response }: LogRead): Promise<void> {
   const asked = request.revision > 0 ? request.revision : revision;
   if (asked < memory.state.store.compactRevision) return;
@@ -108,18 +111,18 @@ async function runAll(seeds: number, hasManyKeys: boolean): Promise<void> {
     try {
       await run(seed, hasManyKeys);
     } catch (error) {
-      throw new Error(`METASTORE_SEED=${seed} METASTORE_LOG_SEEDS=1 repeats it`, { cause: error });
+      throw new Error(`reproduce with METASTORE_SEED=${seed} METASTORE_LOG_SEEDS=1`, { cause: error });
     }
   }
 }
 
-describe("Any log", () => {
-  it("gives a member on disk the state and the answers that it gives one in memory", async function () {
+describe("A random log", () => {
+  it("produces the same state and results on a crashing disk engine as on the memory engine", async function () {
     this.timeout(0);
     await runAll(SEEDS, false);
   });
 
-  it("does so where transactions look at very many keys", async function () {
+  it("produces the same state and results on both engines when transactions examine very many keys", async function () {
     this.timeout(0);
     await runAll(Math.ceil(SEEDS / MANY_KEYS_SHARE), true);
   });

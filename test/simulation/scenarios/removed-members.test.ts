@@ -3,25 +3,25 @@ import { messageType } from "../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../src/server/raft/messages.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
 
-describe("the removal of one of two members (node/DESIGN.md, I12)", () => {
-  it("is not told before the commit index that covers it is durable here", async () => {
+describe("Removing one of two members", () => {
+  it("is not announced as committed until the leader's commit index is durable", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const { leader } = cluster;
     const [other] = cluster.followers as [ScriptedMember];
-    // The change is in both logs, which the leader does not know yet.
+    // Both logs contain the change, but the leader does not know that yet.
     cluster.passes = (from, _to, { type }) => !(from === other.id && type === messageType.appResp);
     leader.node.memberRemove(other.id).catch(() => {});
     const index = leader.node.raftIndex + 1;
     await cluster.pass(10);
-    // A write of the leader's disk takes long. Meanwhile the change is committed.
+    // The change is committed while a write stalls on the leader's disk.
     leader.holdDisk();
     cluster.passes = () => true;
     put(leader, "a").catch(() => {});
     await cluster.until(() => leader.node.raftIndex === index);
     await cluster.pass(5);
-    assert.equal(other.node.raftIndex, index - 1, "not told yet");
-    // That write ends, and the next one, which has the commit index, takes long too.
+    assert.equal(other.node.raftIndex, index - 1, "the commit must not be announced yet");
+    // That write completes, and the next one, which holds the commit index, stalls too.
     leader.releaseDisk();
     leader.holdDisk();
     await cluster.pass(100);
@@ -35,10 +35,10 @@ describe("the removal of one of two members (node/DESIGN.md, I12)", () => {
   });
 });
 
-describe("changes of members that would cost the quorum", () => {
+describe("A membership change that would break the quorum", () => {
   const strict = { node: { reconfiguration: { isStrict: true, learnersMax: 1 } } };
 
-  it("are refused too where a member is asked that has not heard yet of the change before", async () => {
+  it("is rejected even by a member that has not yet learned of the previous change", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n, 4n], () => strict);
     await cluster.begin();
     const { leader } = cluster;
@@ -46,14 +46,14 @@ describe("changes of members that would cost the quorum", () => {
     await cluster.settle(Promise.all(cluster.members.map(({ node }) => node.publish([]))));
     await cluster.pass(6_000);
     cluster.kill(down.id, "clean");
-    // It takes the change into its log, and hears no more.
+    // The member appends the change to its log and is then cut off.
     let isCutOff = false;
     cluster.passes = (_from, to) => to !== late.id || !isCutOff;
     cluster.onSend = (from, { type }) => {
       isCutOff ||= from === late.id && type === messageType.appResp;
     };
     await cluster.settle(leader.node.memberRemove(gone.id));
-    assert.equal(late.node.members().length, 4, "it has not heard of it");
+    assert.equal(late.node.members().length, 4, "the member must not have applied the removal");
     const refused = assert.rejects(late.node.memberRemove(late.id), /unhealthy cluster/);
     await cluster.pass(50);
     cluster.passes = () => true;
@@ -61,7 +61,7 @@ describe("changes of members that would cost the quorum", () => {
     await cluster.settle(put(leader, "a"));
   });
 
-  it("are refused where a learner that is away would get a vote that the cluster then needs", async () => {
+  it("is rejected if it promotes an unreachable learner whose vote would be needed", async () => {
     const cluster = new ScriptedCluster([1n], () => strict);
     await cluster.begin();
     const lone = cluster.member(1n);
@@ -80,19 +80,19 @@ describe("changes of members that would cost the quorum", () => {
   });
 });
 
-describe("a leader that was removed", () => {
-  it("answers no read without the one voter that is left", async () => {
+describe("A removed leader", () => {
+  it("serves no stale read while it is cut off from the only remaining voter", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const left = cluster.leader;
     const [removed] = cluster.followers as [ScriptedMember];
-    // One operator removes the other member, and another one hands leadership to it.
+    // Remove the follower and concurrently transfer leadership to it.
     left.node.memberRemove(removed.id).catch(() => {});
     left.node.moveLeader(removed.id).catch(() => {});
     await cluster.until(() => removed.isLeader && removed.node.members().length === 1);
     await cluster.until(() => left.node.members().length === 1);
     await cluster.pass(5);
-    // A wall between them refuses connections from now on.
+    // From now on, a firewall between the members refuses connections.
     cluster.passes = () => false;
     left.handler?.gone(removed.id);
     await cluster.until(() => left.isLeader);
@@ -105,7 +105,7 @@ describe("a leader that was removed", () => {
     const seen = await cluster.settle(read);
     assert.ok(
       seen === undefined || seen >= revision,
-      `a write at revision ${revision} was answered; the read saw ${seen}`,
+      `a write at revision ${revision} was acknowledged, but the read saw revision ${seen}`,
     );
   });
 });
@@ -114,8 +114,8 @@ async function read(member: ScriptedMember): Promise<string[]> {
   return (await keyValues(member)).map(({ key, value, version }) => `${key}=${value} v${version}`);
 }
 
-describe("a write of a member that was removed since", () => {
-  it("is applied once, where the old leader comes back with it in its sockets", async () => {
+describe("A write from a member that has since been removed", () => {
+  it("is applied once if the old leader resumes with the write still queued in its socket", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n, 4n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -135,7 +135,7 @@ describe("a write of a member that was removed since", () => {
     await cluster.pass(2_000);
     const before = await read(next);
     const heartbeat = { type: messageType.heartbeat, to: old.id, from: next.id, term: next.node.term };
-    // What comes on the stream for small messages may come before what waits on the one for the log.
+    // Heartbeats use a separate stream, so they can overtake messages queued on the log stream.
     old.resume(() => old.handler?.receive([makeMessage(heartbeat)]));
     await cluster.pass(2_000);
     assert.deepEqual(before, ["a=new v2"]);

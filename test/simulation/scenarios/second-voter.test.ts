@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { keyValues, put, ScriptedCluster, type ScriptedMember, urlOf } from "../members/scripted-cluster.ts";
 
-describe("a voter that is added to a single one", () => {
-  it("costs nothing while nobody is there, over a restart too, and votes once it has come", async () => {
+describe("A voter added to a single-voter cluster", () => {
+  it("stays a learner until it has started, so the cluster remains available, even across a restart", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);
@@ -25,7 +25,7 @@ describe("a voter that is added to a single one", () => {
     assert.equal((await keyValues(second)).length, 2);
   });
 
-  it("comes as a learner too when a member is asked that has not heard yet that the voter is the only one", async () => {
+  it("joins as a learner even if the request goes to a member that does not yet know that only one voter is left", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);

@@ -15,12 +15,12 @@ async function run(seed: number, rest: Partial<WorldRun> = {}) {
 describe("A simulated cluster", function () {
   this.timeout(120_000);
 
-  it(`keeps every promise through its misfortunes, and comes to rest (seeds ${SEED} to ${SEED + SEEDS - 1})`, async () => {
+  it(`violates no invariant under random faults and converges after healing (seeds ${SEED} to ${SEED + SEEDS - 1})`, async () => {
     let checked = 0;
     for (let seed = SEED; seed < SEED + SEEDS; seed++) {
       checked += (await run(seed)).counts.of("operations checked");
     }
-    assert.ok(checked > 0, "clients did something");
+    assert.ok(checked > 0, "expected the clients to perform operations");
   });
 
   for (const members of [1, 3, 5]) {
@@ -31,7 +31,7 @@ describe("A simulated cluster", function () {
   }
 
   for (const storage of ["rocksdb", "mixed"] as const) {
-    it(`keeps every promise with members whose storage is ${storage}`, async () => {
+    it(`violates no invariant with ${storage} storage`, async () => {
       const { counts } = await run(SEED, { members: 3, safetyMs: 3_000, storage });
       assert.ok(counts.of("operations checked") > 0);
     });

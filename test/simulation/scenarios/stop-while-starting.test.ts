@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { ScriptedCluster } from "../members/scripted-cluster.ts";
 
-describe("A member that is alone and told to end", () => {
-  it("does so before it has become the leader too", async () => {
+describe("The only member of a cluster", () => {
+  it("can be stopped before it has become the leader", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const member = cluster.member(1n);

@@ -1,3 +1,8 @@
+/**
+ * Models the file descriptors that client connections consume, to test the production connection limiter and
+ * the lazy loading of HTTP.
+ */
+
 import { EventEmitter } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
@@ -11,10 +16,10 @@ import {
 import type { SimFs } from "../environment/disk.ts";
 
 const DESCRIPTORS_MAX = 256;
-/** What files and other members need at most. */
+/** Maximum number of file descriptors needed for files and peer connections. */
 const OWN_DESCRIPTORS = 64;
 
-/** A connection that says nothing, as a socket looks to who counts them. */
+/** An idle connection, with just the parts of a socket that the connection limiter uses. */
 export class SilentSocket extends EventEmitter {
   readonly bytesRead = 0;
   isOpen = true;
@@ -26,7 +31,10 @@ export class SilentSocket extends EventEmitter {
   }
 }
 
-/** The connections of clients to one process, which share its descriptors with its files, and the HTTP that is asked by them. */
+/**
+ * The client connections of one process, which compete with its files for descriptors, and its lazily loaded
+ * HTTP listener.
+ */
 export class ClientConnections {
   readonly #server = new EventEmitter();
   readonly #http: ReturnType<typeof lazyListener>;
@@ -37,7 +45,7 @@ export class ClientConnections {
     const room = new ConnectionLimiter(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
     room.attach(this.#server as Server);
     fs.areDescriptorsTaken = () => this.#open > DESCRIPTORS_MAX - OWN_DESCRIPTORS;
-    // What serves HTTP is read from disk when it is first needed.
+    // The HTTP code is loaded from disk on first use, which needs a file descriptor.
     this.#http = lazyListener(async () => {
       await fs.readDirectory("/");
       return (_request, response) => response.end();
@@ -52,7 +60,7 @@ export class ClientConnections {
     return socket;
   }
 
-  /** False: the request was cut off. */
+  /** Sends an HTTP request. Resolves to false if the request was aborted. */
   askHttp(): Promise<boolean> {
     return new Promise((resolve) => {
       const response = { end: () => resolve(true), destroy: () => resolve(false) };

@@ -1,30 +1,34 @@
+/**
+ * Carries the calls of simulated clients to members, and classifies each outcome as the client would see it.
+ */
+
 import { RequestError } from "../../../src/lib/errors.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
 import type { WorldMember } from "../members/full-member.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
 
-/** What became of a call as its client knows it. */
+/** The outcome of a call from the client's point of view. */
 export type CallOutcome<T> =
   | { readonly kind: "answered"; readonly value: T }
-  /** The state refused it, as all members would. */
+  /** The state machine rejected the request, as it would on every member. */
   | { readonly kind: "refused"; readonly error: RequestError }
-  /** It surely had no effect. */
+  /** The call definitely had no effect. */
   | { readonly kind: "failed" }
   | { readonly kind: "unknown" };
 
-/** Errors of a member that took nothing in. */
+/** Error codes that guarantee that the member did not accept the request. */
 const harmless = new Set(["tooManyRequests", "notLeader", "learner"]);
 const CLIENT_LATENCY_MS = 0.3;
-/** From the end of a member until its clients see the connection break. */
+/** Delay from a member's crash until its clients see the connection break. */
 const BROKEN_CONNECTION_MS = 5;
 
-/** The way of clients to members: a connection that may break, an answer that may not come. */
+/** The transport from clients to members. Connections can break, and responses can be lost or late. */
 export class ClientDoor {
   readonly #time: VirtualTime;
   readonly #random: Random;
   readonly #members: () => readonly WorldMember[];
-  /** What is worked on: the run may end only when nothing is. */
+  /** Number of calls in flight. The run can end only when it is zero. */
   open = 0;
 
   constructor(time: VirtualTime, random: Random, members: () => readonly WorldMember[]) {
@@ -37,7 +41,7 @@ export class ClientDoor {
     return new Promise((resolve) => this.#time.after(durationMs, "sleep", resolve));
   }
 
-  /** A member that serves, paused ones too: clients cannot tell. */
+  /** Picks a random serving member. Paused members are included, because clients cannot detect a pause. */
   pick(random: Random): WorldMember | undefined {
     const serving = this.#members().filter((member) => member.client !== undefined);
     return serving.length === 0 ? undefined : random.pick(serving);
@@ -76,9 +80,9 @@ export class ClientDoor {
           }
           isSent = true;
           const answered = (outcome: CallOutcome<T>): void => {
-            // Nothing leaves a process that is gone, and nothing one that stands still.
+            // A killed process never responds, and a paused one responds only after it resumes.
             member.process.run(() => {
-              this.#time.after(this.#latencyMs(), "client answer", () => end(outcome));
+              this.#time.after(this.#latencyMs(), "client response", () => end(outcome));
             });
           };
           work(node).then(

@@ -3,7 +3,10 @@ import { type ByteString, EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { Prng } from "../../../src/lib/prng.ts";
 import type { Command } from "../../../src/server/state/index.ts";
 
-/** A workload that touches everything a log can hold: the same seed gives the same commands. */
+/**
+ * Returns a random mix of key-value, transaction, lease and compaction commands. The same seed gives the same
+ * commands.
+ */
 export function randomCommands(prng: Prng, count: number): Command[] {
   let revision = 1;
   let leaseTimeMs = 0;
