@@ -1,27 +1,32 @@
+/** Global setup that Mocha loads before every test file. */
+
 import assert from "node:assert/strict";
 import fc from "fast-check";
 
 // Property tests use a fixed seed so that a run is repeatable. `npm run test:extended` sets a new one each time.
 fc.configureGlobal({ seed: Number(process.env["METASTORE_SEED"] ?? 1) });
 
-// Texts are read as by those who have `metastore` on their path, whether npm runs the tests or not.
+// Hints then show commands as `metastore ...`, whether or not the tests were started through npm.
 delete process.env["npm_command"];
 
 const reasons: unknown[] = [];
-const note = (reason: unknown): number => reasons.push(reason);
+const recordRejection = (reason: unknown): number => reasons.push(reason);
 
-/** A promise that is rejected where nobody hears of it ends a server. Mocha says nothing of it: here the test fails. */
+/**
+ * Fails a test that leaves an unhandled promise rejection. Such a rejection would crash a real server, but
+ * Mocha does not report it.
+ */
 export const mochaHooks = {
   beforeAll(): void {
-    process.on("unhandledRejection", note);
+    process.on("unhandledRejection", recordRejection);
   },
   afterAll(): void {
-    process.off("unhandledRejection", note);
+    process.off("unhandledRejection", recordRejection);
   },
   async afterEach(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     const [first] = reasons.splice(0);
-    assert.equal(first, undefined, `a promise was rejected unheard: ${describe(first)}`);
+    assert.equal(first, undefined, `unhandled promise rejection: ${describe(first)}`);
   },
 };
 

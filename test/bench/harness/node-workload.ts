@@ -1,6 +1,6 @@
 /** The workloads of the Node fallback load generator (node-loadgen.ts). */
 
-import { decodeWatchAnswer, Message, putMessage, RawClient } from "../../support/harness/index.ts";
+import { decodeWatchResponse, Message, putMessage, RawClient } from "../../support/harness/index.ts";
 import { fieldsOf } from "../../support/harness/wire.ts";
 
 const CLIENTS_PER_CONNECTION = 20;
@@ -171,7 +171,7 @@ export async function runWatchers(settings: Settings & { watchers: number }): Pr
       stream.on("error", fail);
       stream.on("data", (message: Buffer) => {
         const now = Date.now() * 1_000;
-        for (const { kv } of decodeWatchAnswer(message).events) {
+        for (const { kv } of decodeWatchResponse(message).events) {
           delivered += 1;
           if (isMeasuring && !isStopped) latenciesUs.push(Math.max(0, now - Number(kv.value.slice(0, 16))));
         }

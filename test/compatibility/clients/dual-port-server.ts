@@ -1,18 +1,23 @@
+/** Starts a server with one plaintext and one TLS client port, for the h2spec and gRPC library tests. */
+
 import { join } from "node:path";
 import { freePorts, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
 
-/** The authority that signed the certificate of the TLS door. */
-export const authorityFile = join(repositoryRoot, "test/compatibility/clients/stacks/tls/authority.cert.pem");
+/** Path of the CA certificate that signed the TLS port's certificate. */
+export const caFile = join(repositoryRoot, "test/compatibility/clients/stacks/tls/authority.cert.pem");
 
-export interface TwoDoors {
+export interface DualPortServer {
   readonly server: ServerProcess;
-  /** HOST:PORT, without and with TLS. */
+  /** Addresses (host:port) of the plaintext port and the TLS port. */
   readonly plain: string;
   readonly tls: string;
 }
 
-/** One MetaStore that serves clients on a plain port and on a TLS port; data and log are in `folder`. */
-export async function startTwoDoors(folder: string): Promise<TwoDoors> {
+/**
+ * Starts a single member that serves clients on a plaintext port and a TLS port. Its data and output go to
+ * `folder`.
+ */
+export async function startDualPortServer(folder: string): Promise<DualPortServer> {
   const [peer, tls] = (await freePorts(2)) as [number, number];
   const peerUrl = `http://127.0.0.1:${peer}`;
   const pem = (name: string): string => join(repositoryRoot, "test/compatibility/clients/stacks/tls", name);

@@ -1,9 +1,11 @@
 /**
- * h2spec against the client port, without and with TLS: npm run test:h2spec
- * [-- --only generic|http2|hpack|http2/5.1|http2/5.1/8,...] [--path /health] [--timeout SECONDS] [--strict]
- * [--endpoint HOST:PORT [--tls]] for a server that runs already. Prints what h2spec says of the cases that failed
- * and ends with "N passed, N failed, N skipped". An h2spec on the PATH is used; else Go builds the one that
- * h2spec/go.mod pins, into a folder that later runs find again.
+ * Runs h2spec, an HTTP/2 conformance tester, against the client port with and without TLS. Prints h2spec's
+ * report of the failed cases, followed by "N passed, N failed, N skipped".
+ *
+ * Usage: `npm run test:h2spec`. README.md in this folder lists the options.
+ *
+ * Uses the h2spec on the PATH if there is one. Otherwise it builds and caches the version pinned in
+ * h2spec/go.mod.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -12,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { findProgram, repositoryRoot, type ServerProcess } from "../../support/harness/index.ts";
-import { startTwoDoors } from "./dual-port-server.ts";
+import { startDualPortServer } from "./dual-port-server.ts";
 
 const { values: flags } = parseArgs({
   options: {
@@ -31,7 +33,10 @@ interface Counts {
   skipped: number;
 }
 
-/** The program, or why there is none. */
+/**
+ * Returns the path of h2spec, building it if necessary. Otherwise returns a reason to skip the run, or the
+ * build failure.
+ */
 function findH2spec(): { program: string } | { reason: string } | { failure: string } {
   const onPath = findProgram("h2spec");
   if (onPath !== undefined) return { program: onPath };
@@ -60,12 +65,13 @@ async function check(program: string, endpoint: string, isTls: boolean): Promise
     ...(flags.strict ? ["--strict"] : []),
     ...(isTls ? ["--tls", "--insecure"] : []),
   ]);
-  // A line is written twice over, first as what is being tried: what follows the last carriage return stays.
+  // h2spec overwrites each progress line with the result, so keep only the text after the last carriage
+  // return.
   const lines = output.split("\n").map((line) => line.slice(line.lastIndexOf("\r") + 1));
-  const closing = /^(\d+) tests, (\d+) passed, (\d+) skipped, (\d+) failed$/m.exec(lines.join("\n"));
-  const [tests, passed, skipped, failed] = closing?.slice(1).map(Number) ?? [];
+  const summary = /^(\d+) tests, (\d+) passed, (\d+) skipped, (\d+) failed$/m.exec(lines.join("\n"));
+  const [tests, passed, skipped, failed] = summary?.slice(1).map(Number) ?? [];
   if (!tests || passed === undefined || skipped === undefined || failed === undefined) {
-    console.log(`${lines.slice(-20).join("\n")}\nh2spec came to no end, or knew no such section`);
+    console.log(`${lines.slice(-20).join("\n")}\nh2spec did not finish, or --only matched no section`);
     return { passed: 0, failed: 1, skipped: 0 };
   }
   const failures = lines.findIndex((line) => line.startsWith("Failures:"));
@@ -103,9 +109,9 @@ async function checkOwnServer(program: string): Promise<Counts[]> {
   const folder = mkdtempSync(join(tmpdir(), "metastore-h2spec-"));
   let server: ServerProcess | undefined;
   try {
-    const doors = await startTwoDoors(folder);
-    server = doors.server;
-    return [await check(program, doors.plain, false), await check(program, doors.tls, true)];
+    const ports = await startDualPortServer(folder);
+    server = ports.server;
+    return [await check(program, ports.plain, false), await check(program, ports.tls, true)];
   } catch (error) {
     console.log(error instanceof Error ? error.message : error);
     return [{ passed: 0, failed: 1, skipped: 0 }];

@@ -1,7 +1,10 @@
 /**
- * PostgreSQL under Patroni, which keeps its leader in the store: npm run test:patroni. Needs Debian's patroni and postgresql, and a user
- * postgres. Two database servers on three members: the store's leader killed changes nothing, PostgreSQL's leader killed brings the
- * other one within the time that its lease has.
+ * Tests MetaStore as the store for Patroni, which manages PostgreSQL failover with a leader key. Two database
+ * servers use a three-member cluster. Killing MetaStore's leader must not cause a failover. Killing the
+ * PostgreSQL primary must promote the replica within the key's TTL plus two Patroni loops.
+ *
+ * Usage: `npm run test:patroni`. Requires Debian's patroni and postgresql packages, and a user named
+ * postgres.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import {
@@ -22,10 +25,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Cluster } from "../../e2e/cluster/harness/index.ts";
 import { checkBuild, findProgram, freePorts } from "../../support/harness/index.ts";
 
-/** What Patroni's leader key lives without renewal. */
+/** TTL of Patroni's leader key, in seconds. */
 const TTL_SECONDS = 20;
-/** Patroni looks every so often. */
-const LOOK_SECONDS = 5;
+/** Interval of Patroni's main loop (`loop_wait`), in seconds. */
+const LOOP_WAIT_SECONDS = 5;
 const PAUSE_MS = 500;
 
 interface Node {
@@ -44,7 +47,7 @@ interface MemberState {
 
 const binaries = "/usr/lib/postgresql";
 
-function settingsOf(
+function patroniConfig(
   name: string,
   folder: string,
   [restPort, port]: readonly number[],
@@ -58,7 +61,7 @@ name: ${name}
 restapi: { listen: "${connect(restPort)}", connect_address: "${connect(restPort)}" }
 etcd3: { hosts: [${hosts.map((host) => `"${host}"`).join(", ")}] }
 bootstrap:
-  dcs: { ttl: ${TTL_SECONDS}, loop_wait: ${LOOK_SECONDS}, retry_timeout: ${LOOK_SECONDS}, postgresql: { use_pg_rewind: true } }
+  dcs: { ttl: ${TTL_SECONDS}, loop_wait: ${LOOP_WAIT_SECONDS}, retry_timeout: ${LOOP_WAIT_SECONDS}, postgresql: { use_pg_rewind: true } }
   initdb: [{ encoding: UTF8 }, data-checksums]
 postgresql:
   listen: "${connect(port)}"
@@ -81,7 +84,7 @@ async function startNode(
   mkdirSync(folder);
   const ports = await freePorts(2);
   const file = join(folder, "patroni.yml");
-  writeFileSync(file, settingsOf(name, folder, ports, hosts, version));
+  writeFileSync(file, patroniConfig(name, folder, ports, hosts, version));
   const [uid, gid] = ["-u", "-g"].map((flag) =>
     Number(execFileSync("id", [flag, "postgres"], { encoding: "utf8" })),
   );
@@ -108,10 +111,13 @@ async function statesSeenBy(node: Node): Promise<readonly MemberState[]> {
   return ((await response.json()) as { readonly members: readonly MemberState[] }).members;
 }
 
-/** The member that leads while `isWhole` holds. Throws after `msMax`. */
-async function leaderWhen(
+/**
+ * Polls Patroni until it reports a running leader and `isExpected` holds, and returns that leader. Throws
+ * after `msMax`.
+ */
+async function waitForPrimary(
   node: Node,
-  isWhole: (states: readonly MemberState[]) => boolean,
+  isExpected: (states: readonly MemberState[]) => boolean,
   msMax: number,
 ): Promise<MemberState> {
   const endMs = performance.now() + msMax;
@@ -121,10 +127,12 @@ async function leaderWhen(
       return [];
     });
     const leader = states.find(({ role, state }) => role === "leader" && state === "running");
-    if (leader !== undefined && isWhole(states)) return leader;
+    if (leader !== undefined && isExpected(states)) return leader;
     if (states.length > 0) last = JSON.stringify(states);
     if (performance.now() > endMs)
-      throw new Error(`not within ${msMax} ms; ${node.name} sees ${String(last)}`);
+      throw new Error(
+        `Patroni did not reach the expected state within ${msMax} ms; ${node.name} reports ${String(last)}`,
+      );
     await sleep(PAUSE_MS);
   }
 }
@@ -145,63 +153,63 @@ async function run(version: string): Promise<void> {
     isProxied: false,
   });
   const nodes: Node[] = [];
-  let isSound = false;
+  let hasPassed = false;
   try {
     const hosts = cluster.members.map(({ endpoint }) => endpoint);
     for (const name of ["one", "two"]) nodes.push(await startNode(name, root, hosts, version));
     const [one, two] = nodes as [Node, Node];
-    const isWhole = (states: readonly MemberState[]): boolean =>
+    const areBothRunning = (states: readonly MemberState[]): boolean =>
       states.length === 2 && states.every(({ state }) => state === "running" || state === "streaming");
-    const first = await leaderWhen(one, isWhole, 120_000);
-    const leading = first.name === one.name ? one : two;
-    const other = leading === one ? two : one;
-    console.log(`ok   two database servers follow each other, ${first.name} leads`);
+    const first = await waitForPrimary(one, areBothRunning, 120_000);
+    const primary = first.name === one.name ? one : two;
+    const replica = primary === one ? two : one;
+    console.log(`ok   both database servers are running, and ${first.name} is the primary`);
 
     const killed = await cluster.waitForLeader();
     await killed.kill();
     const endMs = performance.now() + 2 * TTL_SECONDS * 1_000;
     for (let value = 0; performance.now() < endMs; value++) {
-      insert(leading, value);
+      insert(primary, value);
       await sleep(PAUSE_MS);
     }
-    const still = await leaderWhen(other, isWhole, 5_000);
+    const still = await waitForPrimary(replica, areBothRunning, 5_000);
     if (still.name !== first.name || still.timeline !== first.timeline)
-      throw new Error(`${still.name} leads in timeline ${still.timeline}: there was a fail-over`);
+      throw new Error(`unexpected failover: ${still.name} is the primary in timeline ${still.timeline}`);
     console.log(
-      `ok   the store's leader killed: ${first.name} took every write for ${2 * TTL_SECONDS} s, no fail-over`,
+      `ok   killed MetaStore's leader: ${first.name} accepted every write for ${2 * TTL_SECONDS} s without a failover`,
     );
 
     const startMs = performance.now();
-    process.kill(-(leading.process.pid as number), "SIGKILL");
-    execFileSync("pkill", ["-9", "-f", join(root, leading.name, "data")]);
-    const next = await leaderWhen(
-      other,
-      (states) => states.some(({ name, role }) => name === other.name && role === "leader"),
+    process.kill(-(primary.process.pid as number), "SIGKILL");
+    execFileSync("pkill", ["-9", "-f", join(root, primary.name, "data")]);
+    const next = await waitForPrimary(
+      replica,
+      (states) => states.some(({ name, role }) => name === replica.name && role === "leader"),
       2 * TTL_SECONDS * 1_000,
     );
-    insert(other, -1);
+    insert(replica, -1);
     const tookMs = performance.now() - startMs;
-    if (tookMs > (TTL_SECONDS + 2 * LOOK_SECONDS) * 1_000)
-      throw new Error(`the fail-over took ${tookMs.toFixed(0)} ms`);
+    if (tookMs > (TTL_SECONDS + 2 * LOOP_WAIT_SECONDS) * 1_000)
+      throw new Error(`the failover was too slow: ${tookMs.toFixed(0)} ms`);
     console.log(
-      `ok   PostgreSQL's leader killed: ${next.name} takes writes after ${(tookMs / 1_000).toFixed(1)} s (ttl ${TTL_SECONDS} s)`,
+      `ok   killed the PostgreSQL primary: ${next.name} accepted a write after ${(tookMs / 1_000).toFixed(1)} s (TTL ${TTL_SECONDS} s)`,
     );
-    isSound = true;
+    hasPassed = true;
   } finally {
     for (const { process: child } of nodes) {
       try {
         process.kill(-(child.pid as number), "SIGKILL");
       } catch {
-        // It has ended already.
+        // The process group has already exited.
       }
     }
     try {
       execFileSync("pkill", ["-9", "-f", root]);
     } catch {
-      // Nothing is left.
+      // pkill fails if no process matches.
     }
     await cluster.close();
-    if (isSound) rmSync(root, { recursive: true, force: true });
+    if (hasPassed) rmSync(root, { recursive: true, force: true });
     else console.log(`logs are kept in ${root}`);
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Real clients against MetaStore, and the same cases against real etcd where it is installed: npm run test:conformance
- * [-- --only go,go-etcd,etcdctl,etcd3] [--run <pattern of Go cases>] [--storage memory|rocksdb|mixed]. --storage is for the Go
- * cases; one member alone is on disk when the cluster is mixed. Ends with the line "N passed, N failed, N skipped".
- * A tool that is missing counts as skipped, with the reason. ETCD_PROGRAM names another etcd than the one on the PATH.
+ * Runs the conformance tests, which use real etcd clients against MetaStore. If etcd is installed, the Go
+ * tests and the etcdctl commands also run against it, as a reference.
+ *
+ * Usage: `npm run test:conformance`. README.md in this folder lists the options. The output ends with "N
+ * passed, N failed, N skipped". A part that needs a missing tool is reported as skipped.
  */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -23,7 +24,7 @@ interface Counts {
   passed: number;
   failed: number;
   skipped: number;
-  /** Why what was skipped was skipped. */
+  /** Reasons for the skipped tests. */
   readonly reasons: string[];
 }
 
@@ -46,7 +47,7 @@ const etcd = process.env["ETCD_PROGRAM"] ?? findProgram("etcd");
 
 const parts: readonly Part[] = [
   { name: "go", title: "Go clientv3 against MetaStore", run: (folder) => goCases(folder, "metastore") },
-  { name: "go-cluster", title: "Go clientv3 against each of three members, and all", run: goClusterCases },
+  { name: "go-cluster", title: "Go clientv3 against a three-member cluster", run: goClusterCases },
   { name: "go-etcd", title: "Go clientv3 against etcd", run: (folder) => goCases(folder, "etcd") },
   { name: "etcdctl", title: "etcdctl against MetaStore and etcd side by side", run: etcdctlCommands },
   { name: "etcd3", title: "npm etcd3 against MetaStore", run: etcd3Cases },
@@ -75,7 +76,10 @@ async function goCases(folder: string, kind: ServerKind): Promise<Counts> {
   }
 }
 
-/** The same cases by way of each member alone, then with all three as endpoints. */
+/**
+ * Runs the Go tests against each member of a three-member cluster separately, and then with all three as
+ * endpoints.
+ */
 async function goClusterCases(folder: string): Promise<Counts> {
   const binary = await buildGoCases(folder);
   if (typeof binary !== "string") return binary;
@@ -102,7 +106,10 @@ async function goClusterCases(folder: string): Promise<Counts> {
   }
 }
 
-/** The path of the built cases, or why there is none. */
+/**
+ * Compiles the Go tests and returns the path of the binary. Returns the counts to report if Go is missing or
+ * the build fails.
+ */
 async function buildGoCases(folder: string): Promise<string | Counts> {
   const go = findProgram("go");
   if (go === undefined) return skipped("go is not on the PATH");
@@ -116,12 +123,12 @@ async function runGoCases(binary: string, environment: Record<string, string>): 
   const { code, output } = await command(binary, args, join(here, "go"), environment, hidePasses);
   const count = (outcome: string): number => output.match(new RegExp(`^--- ${outcome}: `, "gm"))?.length ?? 0;
   const counts = { passed: count("PASS"), failed: count("FAIL"), skipped: count("SKIP") };
-  // A panic or a time-out ends the run without a line for the case it struck.
+  // A panic or timeout stops the binary without a result line for the test that was running.
   if (code !== 0 && counts.failed === 0) counts.failed = 1;
   return { ...counts, reasons: goSkipReasons(output) };
 }
 
-/** Go prints the reason of a skip in the lines before its "--- SKIP". */
+/** Extracts the reasons for skipped tests. Go prints each reason on the line before "--- SKIP". */
 function goSkipReasons(output: string): string[] {
   return [...output.matchAll(/^ {4}\S+\.go:\d+: (.*)\n--- SKIP: (\S+)/gm)].map(
     ([, why, name]) => `${name}: ${why}`,
@@ -160,7 +167,9 @@ function script(path: string, ...args: string[]) {
   return command(process.execPath, ["--import", "tsx", path, ...args], repositoryRoot, {});
 }
 
-/** Runs a program, shows the lines that `show` lets through and keeps them all. */
+/**
+ * Runs a program and returns its exit code and full output. Prints the lines for which `show` returns true.
+ */
 function command(
   program: string,
   args: readonly string[],
@@ -176,14 +185,14 @@ function command(
     });
     let output = "";
     let rest = "";
-    const take = (chunk: Buffer): void => {
+    const onData = (chunk: Buffer): void => {
       output += chunk.toString();
       const lines = (rest + chunk.toString()).split("\n");
       rest = lines.pop() ?? "";
       for (const line of lines) if (show(line)) console.log(`  ${line}`);
     };
-    child.stdout.on("data", take);
-    child.stderr.on("data", take);
+    child.stdout.on("data", onData);
+    child.stderr.on("data", onData);
     child.once("error", reject);
     child.once("close", (code) => resolve({ code, output }));
   });
@@ -192,8 +201,11 @@ function command(
 async function main(): Promise<number> {
   const wanted = flags.only?.split(",");
   const unknown = wanted?.filter((name) => !parts.some((part) => part.name === name)) ?? [];
-  if (unknown.length > 0) throw new Error(`--only knows ${parts.map((part) => part.name)}, not ${unknown}`);
-  if (etcd !== undefined) console.log(`etcd here: ${versionOf(etcd, "--version")}`);
+  if (unknown.length > 0)
+    throw new Error(
+      `unknown value for --only: ${unknown}; expected any of ${parts.map((part) => part.name)}`,
+    );
+  if (etcd !== undefined) console.log(`reference etcd: ${versionOf(etcd, "--version")}`);
   const total = { passed: 0, failed: 0, skipped: 0 };
   const summary: string[] = [];
   for (const part of parts.filter(({ name }) => wanted?.includes(name) ?? true)) {

@@ -1,6 +1,8 @@
 /**
- * PATH="$(npm run -s build:etcd):$PATH": the etcd that tests and benchmarks compare with, and its etcdctl and etcdutl, at the version in
- * go.mod. Go builds them the first time. Prints their folder.
+ * Builds the reference etcd, etcdctl and etcdutl at the version pinned in go.mod, unless they are cached, and
+ * prints their folder. Tests and benchmarks compare MetaStore with this etcd.
+ *
+ * Usage: `PATH="$(npm run -s build:etcd):$PATH"`
  */
 import { buildEtcd } from "./programs.ts";
 

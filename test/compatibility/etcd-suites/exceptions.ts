@@ -1,3 +1,5 @@
+/** Known differences from etcd, as seen by etcd's own test suites. */
+
 import type { Exception } from "./outcome.ts";
 
 const bolt =

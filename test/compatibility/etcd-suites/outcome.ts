@@ -1,14 +1,16 @@
-/** How one test, or one case of a test, ended: Go names a case "TestName/case". */
+/** Parses the output of etcd's Go tests and classifies the results. */
+
+/** The result of one Go test or subtest. A subtest is named "TestName/subtest". */
 export interface Outcome {
   readonly name: string;
   readonly result: "passed" | "failed" | "skipped";
-  /** 0 for one that did not end. */
+  /** Duration in seconds, or 0 if the test did not finish. */
   readonly seconds: number;
 }
 
-/** A test that does not pass, and why. */
+/** An expected failure, with the reason. */
 export interface Exception {
-  /** The test, a case of it, or a pattern of several. */
+  /** The name of a test or subtest, or a pattern that matches several. */
   readonly name: string | RegExp;
   readonly reason: string;
 }
@@ -16,8 +18,10 @@ export interface Exception {
 const results = { PASS: "passed", FAIL: "failed", SKIP: "skipped" } as const;
 
 /**
- * The tests and cases that have none below them, from what a Go test program prints with -test.v. Where the program broke off, all
- * that it had begun has failed: it tells of cases when the test is over that they belong to.
+ * Returns the results of the leaf tests (those without subtests) in the `-test.v` output of a Go test binary.
+ *
+ * A test that started but has no result line counts as failed. Go reports subtests only when their parent
+ * finishes, so after a crash this applies to all subtests of the interrupted test.
  */
 export function outcomesOf(output: string): Outcome[] {
   const found = new Map<string, Omit<Outcome, "name">>();
@@ -30,15 +34,15 @@ export function outcomesOf(output: string): Outcome[] {
   }
   const names = [...found.keys()];
   const hasFailed = (name: string): boolean => found.get(name)?.result === "failed";
-  // A test whose cases all pass may have failed by itself, after them: it is told then.
-  const isTold = (name: string): boolean => {
+  // A parent test is reported too if it failed although none of its subtests did.
+  const isReported = (name: string): boolean => {
     const cases = names.filter((other) => other.startsWith(`${name}/`));
     return cases.length === 0 || (hasFailed(name) && !cases.some(hasFailed));
   };
-  return names.filter(isTold).map((name) => ({ name, ...found.get(name)! }));
+  return names.filter(isReported).map((name) => ({ name, ...found.get(name)! }));
 }
 
-/** The exception that covers a test: its own, or one for the test that it is a case of. */
+/** Returns the expected failure that covers a test or one of its parents, or undefined if there is none. */
 export function exceptionFor(name: string, exceptions: readonly Exception[]): Exception | undefined {
   return exceptions.find((exception) =>
     typeof exception.name === "string"
@@ -47,22 +51,37 @@ export function exceptionFor(name: string, exceptions: readonly Exception[]): Ex
   );
 }
 
-const standings = ["passed whole", "passed in part", "excepted", "skipped by themselves", "failed"] as const;
+const categories = [
+  "fully passed",
+  "partly passed",
+  "failed as expected",
+  "skipped by etcd",
+  "failed",
+] as const;
 
-/** Of one test function, by its cases. In part: others of them are excepted, or have skipped themselves. */
-function standingOf(cases: readonly Outcome[], exceptions: readonly Exception[]): (typeof standings)[number] {
+/**
+ * Classifies a test function by its subtests. "Partly passed" means that some passed, and the others were
+ * expected failures or skipped.
+ */
+function categoryOf(
+  cases: readonly Outcome[],
+  exceptions: readonly Exception[],
+): (typeof categories)[number] {
   const failed = cases.filter(({ result }) => result === "failed");
   if (failed.some(({ name }) => exceptionFor(name, exceptions) === undefined)) return "failed";
   const passed = cases.filter(({ result }) => result === "passed");
-  if (passed.length > 0) return passed.length === cases.length ? "passed whole" : "passed in part";
-  return failed.length > 0 ? "excepted" : "skipped by themselves";
+  if (passed.length > 0) return passed.length === cases.length ? "fully passed" : "partly passed";
+  return failed.length > 0 ? "failed as expected" : "skipped by etcd";
 }
 
-/** How the test functions of a suite stand, each given by its cases: "passed" and "skipped" alone would hide the exceptions. */
+/**
+ * Returns a line that counts a suite's test functions by category. Counting only "passed" and "skipped" would
+ * hide the expected failures.
+ */
 export function tallyOf(tests: readonly (readonly Outcome[])[], exceptions: readonly Exception[]): string {
-  const found = tests.map((cases) => standingOf(cases, exceptions));
-  const counts = standings.map(
-    (standing) => `${standing} ${found.filter((each) => each === standing).length}`,
+  const found = tests.map((cases) => categoryOf(cases, exceptions));
+  const counts = categories.map(
+    (category) => `${category} ${found.filter((each) => each === category).length}`,
   );
   return `functions ${tests.length}, ${counts.join(", ")}`;
 }

@@ -1,3 +1,5 @@
+/** Builds etcd and its test suites with Go, and prepares the directory layout that the suites expect. */
+
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
@@ -7,22 +9,28 @@ import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 
 const suiteNames = ["common", "e2e"] as const;
 
-/** A package of etcd's black-box tests, compiled. */
+/** A compiled package of etcd's black-box tests. */
 export interface Suite {
   readonly name: (typeof suiteNames)[number];
-  /** The program that runs its tests. */
+  /** Path of the test binary. */
   readonly program: string;
 }
 
-/** All that the tests need. */
+/** The binaries and folders for one run of the suites. */
 export interface Programs {
   readonly suites: readonly Suite[];
-  /** Holds links: etcd to the server under test, etcdctl and etcdutl to etcd's own. */
+  /**
+   * Folder of symbolic links. `etcd` points to the server under test, and `etcdctl` and `etcdutl` to etcd's
+   * own tools.
+   */
   readonly binFolder: string;
-  /** Where the tests run: they look for certificates in ../fixtures, and for a configuration two folders up. */
+  /**
+   * Working directory of the tests. They expect certificates in ../fixtures and a sample config file two
+   * levels up.
+   */
   readonly workFolder: string;
   readonly certFolder: string;
-  /** Removes what is of this run. */
+  /** Deletes the temporary folders of this run. */
   remove(): void;
 }
 
@@ -30,7 +38,10 @@ const module = join(repositoryRoot, "test/compatibility/etcd-suites");
 const configSample = "etcd.conf.yml.sample";
 const tools = ["etcdctl", "etcdutl"] as const;
 
-/** Compiles what is not yet there, which takes minutes the first time. Throws with what Go said. */
+/**
+ * Compiles the suites unless they are cached, and creates the folders for one run. The first build takes
+ * minutes. Throws if Go fails.
+ */
 export function openPrograms(server = join(repositoryRoot, "bin", "run.js")): Programs {
   const cache = compile();
   const folder = mkdtempSync(join(tmpdir(), "metastore-etcd-suites-run-"));
@@ -49,7 +60,10 @@ export function openPrograms(server = join(repositoryRoot, "bin", "run.js")): Pr
   };
 }
 
-/** The folder of etcd, etcdctl and etcdutl at the version in go.mod. Builds what is not yet there; throws with what Go said. */
+/**
+ * Builds etcd, etcdctl and etcdutl at the version in go.mod unless they are cached, and returns their folder.
+ * Throws if Go fails.
+ */
 export function buildEtcd(): string {
   const folder = buildFolder();
   for (const [name, source] of [["etcd", "server"], ...tools.map((tool) => [tool, tool] as const)] as const) {
@@ -68,7 +82,10 @@ function compile(): string {
   return folder;
 }
 
-/** The folder of what Go has built, which later runs find again. */
+/**
+ * Returns the folder in which the Go binaries are cached. Its name depends on go.sum, so a new etcd version
+ * gets a new folder.
+ */
 export function buildFolder(): string {
   const pins = createHash("sha256")
     .update(readFileSync(join(module, "go.sum")))

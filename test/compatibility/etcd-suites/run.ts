@@ -1,9 +1,8 @@
 /**
- * etcd's own black-box tests against MetaStore: npm run test:etcd-suites [-- --only REGEX] [--minutes N] [--server PROGRAM]
- * [--output FOLDER] [--timeout 5m]. Prints a line for each test, and ends with "N passed, N failed, N skipped". What test/compatibility/etcd-suites/exceptions.ts names
- * may fail, and is told when it passes. --minutes runs as many tests as fit in that time, in an
- * order chosen by --seed, and retries a failed test once.
- * --server names another etcd, such as the real one, to see whether a test is sound here. --output keeps what each test printed.
+ * Runs etcd's own black-box tests against MetaStore. Prints one line for each test, followed by "N passed, N
+ * failed, N skipped". The tests in exceptions.ts are allowed to fail, and are reported if they pass.
+ *
+ * Usage: `npm run test:etcd-suites`. README.md in this folder lists the options.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -33,7 +32,7 @@ interface Test {
 }
 
 const counts = { passed: 0, failed: 0, skipped: 0 };
-/** The cases of each test that ran, by the name of its suite. */
+/** Results of the tests that have run, by suite name. Each test is a list of its subtests' results. */
 const ran = new Map<string, Outcome[][]>();
 const failures: string[] = [];
 
@@ -43,16 +42,16 @@ function testsOf(suite: Suite, programs: Programs): Test[] {
   return stdout.split("\n").flatMap((name) => (/^Test/.test(name) ? [{ suite, name }] : []));
 }
 
-/** Returns the tests that have no exception, shuffled by the seed. */
+/** Returns the tests that are not expected to fail, shuffled by the seed. */
 function sampleOf(tests: readonly Test[]): Test[] {
-  const place = ({ name }: Test): string =>
+  const sortKey = ({ name }: Test): string =>
     createHash("sha256").update(`${flags.seed} ${name}`).digest("hex");
   return tests
     .filter(({ name }) => exceptionFor(name, exceptions) === undefined)
-    .sort((one, other) => (place(one) < place(other) ? -1 : 1));
+    .sort((one, other) => (sortKey(one) < sortKey(other) ? -1 : 1));
 }
 
-/** What the test printed. */
+/** Runs one test and returns its output. */
 function run({ suite, name }: Test, { binFolder, certFolder, workFolder }: Programs) {
   const args = ["-test.v", `-test.run=^${name}$`, `-test.timeout=${flags.timeout}`];
   const child = spawn(suite.program, [...args, `-bin-dir=${binFolder}`, `-cert-dir=${certFolder}`], {
@@ -75,37 +74,37 @@ function run({ suite, name }: Test, { binFolder, certFolder, workFolder }: Progr
   });
 }
 
-function surprisesIn(cases: readonly Outcome[]): Outcome[] {
+function unexpectedFailuresIn(cases: readonly Outcome[]): Outcome[] {
   return cases.filter(
     ({ name, result }) => result === "failed" && exceptionFor(name, exceptions) === undefined,
   );
 }
 
-/** One line, and one more for each case that failed. */
-function tell({ suite, name }: Test, cases: readonly Outcome[]): void {
+/** Counts a test's result and prints it, with an extra line for each failed subtest. */
+function report({ suite, name }: Test, cases: readonly Outcome[]): void {
   const failed = cases.filter(({ result }) => result === "failed");
-  const surprises = surprisesIn(cases);
+  const unexpectedFailures = unexpectedFailuresIn(cases);
   const hasPassed = cases.some(({ result }) => result === "passed");
-  const result = surprises.length > 0 ? "failed" : hasPassed ? "passed" : "skipped";
+  const result = unexpectedFailures.length > 0 ? "failed" : hasPassed ? "passed" : "skipped";
   counts[result] += 1;
   const seconds = cases.reduce((sum, each) => sum + each.seconds, 0).toFixed(1);
-  const ofCases = cases.length > 1 ? `, ${cases.length} cases` : "";
-  console.log(`${result.padEnd(8)}${seconds.padStart(6)} s  ${suite.name} ${name}${ofCases}`);
+  const caseCount = cases.length > 1 ? `, ${cases.length} cases` : "";
+  console.log(`${result.padEnd(8)}${seconds.padStart(6)} s  ${suite.name} ${name}${caseCount}`);
   for (const each of failed) {
     console.log(`    ${each.name}: ${exceptionFor(each.name, exceptions)?.reason ?? "FAILED"}`);
   }
-  failures.push(...surprises.map((each) => `failed: ${suite.name} ${each.name}`));
+  failures.push(...unexpectedFailures.map((each) => `failed: ${suite.name} ${each.name}`));
 }
 
-/** The exceptions that nothing of this run needed, though it was there and passed. */
-function needless(): string[] {
+/** Returns a message for each expected failure whose tests ran and all passed. */
+function obsoleteExceptions(): string[] {
   const outcomes = [...ran.values()].flat(2);
   return exceptions
     .filter((exception) => {
       const covered = outcomes.filter(({ name }) => exceptionFor(name, [exception]) !== undefined);
       return covered.length > 0 && covered.every(({ result }) => result === "passed");
     })
-    .map(({ name }) => `passes, and exceptions.ts need not name it: ${name}`);
+    .map(({ name }) => `passed unexpectedly; remove it from exceptions.ts: ${name}`);
 }
 
 async function runAll(programs: Programs): Promise<void> {
@@ -116,9 +115,10 @@ async function runAll(programs: Programs): Promise<void> {
   for (const test of isSample ? sampleOf(wanted) : wanted) {
     if (Date.now() > endMs) return;
     let output = await run(test, programs);
-    // Most of them have ten seconds for all that they do, and a sample is to tell of this revision, not of the moment.
-    if (isSample && surprisesIn(outcomesOf(output)).length > 0) {
-      console.log(`${test.name} failed, and is run again`);
+    // Most tests have a ten-second timeout. Retry once, so that a load spike on the host does not fail a
+    // sample.
+    if (isSample && unexpectedFailuresIn(outcomesOf(output)).length > 0) {
+      console.log(`${test.name} failed; retrying once`);
       output = await run(test, programs);
     }
     if (flags.output !== undefined) {
@@ -128,7 +128,7 @@ async function runAll(programs: Programs): Promise<void> {
     const cases = outcomesOf(output);
     if (cases.length === 0) throw new Error(`${test.name} did not run:\n${output}`);
     ran.set(test.suite.name, [...(ran.get(test.suite.name) ?? []), cases]);
-    tell(test, cases);
+    report(test, cases);
   }
 }
 
@@ -144,7 +144,7 @@ async function main(): Promise<number> {
   } finally {
     programs.remove();
   }
-  for (const line of [...needless(), ...failures]) console.log(line);
+  for (const line of [...obsoleteExceptions(), ...failures]) console.log(line);
   for (const [suite, tests] of ran) console.log(`${suite}: ${tallyOf(tests, exceptions)}`);
   console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
   return counts.failed === 0 && counts.passed > 0 ? 0 : 1;

@@ -1,3 +1,8 @@
+/**
+ * Positive controls for etcd's robustness suite. Each one builds MetaStore with an injected bug that a
+ * validator must detect.
+ */
+
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build, repositoryRoot } from "../../support/harness/index.ts";

@@ -1,3 +1,5 @@
+/** Builds and starts the Go driver, which executes one run of etcd's robustness suite. */
+
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { once } from "node:events";

@@ -1,9 +1,11 @@
+/** Chooses the engine, traffic, fault and cluster settings for each run of the robustness suite. */
+
 import { createPrng } from "../../../src/lib/prng.ts";
 
 export const engines = ["memory", "rocksdb"] as const;
 export const traffics = ["etcd-put", "etcd-lease", "kubernetes-high", "kubernetes-low"] as const;
 
-/** Faults that need no other member. */
+/** Faults that also apply to a single-member cluster. */
 const localFaults = [
   "kill",
   "crash-before-save",
@@ -71,7 +73,7 @@ export function planRuns(count: number, firstSeed: number, fixed: Fixed = {}): R
 /** A cluster with the default election timeout, which keeps its leader on a loaded machine. */
 export const steadyCluster = { members: 3, electionMs: 1_000 } as const;
 
-/** The runs of CI. */
+/** The fixed runs that `--sample` selects. CI uses them. */
 export const sample: readonly Run[] = [
   { ...steadyCluster, seed: 1, engine: "memory", traffic: "etcd-lease", fault: "isolate-leader" },
   {

@@ -1,3 +1,5 @@
+/** Decides from the Go driver's result whether a robustness run passed. */
+
 export const validators = ["linearizable", "watch", "serializable"] as const;
 export type Validator = (typeof validators)[number];
 

@@ -100,7 +100,7 @@ async function injectFaults(
 ) {
   for (let i = 0; i < reconnects; i++) {
     const recreated = once(observer.watcher, "created");
-    for (const network of networks) network.cut();
+    for (const network of networks) network.resetAll();
     await recreated;
     await sleep(10 * (i % 10));
     if (i === reconnects / 2) await direct.kv.compact(observer.lastRevision);

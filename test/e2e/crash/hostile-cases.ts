@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { HostileConnection } from "../../protocol/hostile/hostile-connection.ts";
 import { data, grpcMessage, headers, requestBlock } from "../../protocol/http2-frames.ts";
 import {
-  decodeWatchAnswer,
+  decodeWatchResponse,
   Message,
   prefixEnd,
   putMessage,
@@ -168,7 +168,7 @@ export const hostileCases: readonly HostileCase[] = [
         const stream = client.stream(WATCH);
         stream.on("error", noop);
         stream.on("data", (message: Buffer) => {
-          const answer = decodeWatchAnswer(message);
+          const answer = decodeWatchResponse(message);
           if (answer.created) created += 1;
           events += answer.events.length;
         });

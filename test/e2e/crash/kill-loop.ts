@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import {
-  decodeWatchAnswer,
+  decodeWatchResponse,
   prefixEnd,
   RawClient,
   ServerProcess,
@@ -203,7 +203,7 @@ function history(client: RawClient, first: number, last: number): Promise<WireEv
       60_000,
     );
     stream.on("data", (message: Buffer) => {
-      const response = decodeWatchAnswer(message);
+      const response = decodeWatchResponse(message);
       if (response.canceled)
         stream.destroy(
           new Error(`the history from revision ${first} was compacted at ${response.compactRevision}`),

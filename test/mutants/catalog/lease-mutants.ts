@@ -76,7 +76,7 @@ export const leaseMutants: readonly Mutant[] = [
     number: 311,
     rule: "a snapshot holds a lease that is revoked before it was read",
     file: "lessor.ts",
-    from: "    this.#keep(lease);\n    this.#leases.delete(id);",
+    from: "    this.#record(lease);\n    this.#leases.delete(id);",
     to: "    this.#leases.delete(id);",
   },
   {

@@ -1,22 +1,28 @@
+/** Builds MetaStore, and checks that a build exists before a test or benchmark starts the program. */
+
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "./programs.ts";
 
-/** Throws when there is no build; warns when sources are newer, because then something else is measured than is read. */
+/**
+ * Throws if MetaStore has not been built. Warns if src/ is newer than the build, because the run would then
+ * test outdated code.
+ */
 export function checkBuild(): void {
   const built = join(repositoryRoot, "dist", "program.cjs");
-  if (!existsSync(built)) throw new Error("MetaStore is not built yet: npm run build");
+  if (!existsSync(built)) throw new Error("MetaStore has not been built; run npm run build");
   if (newestMs(join(repositoryRoot, "src")) > statSync(built).mtimeMs) {
-    console.log("dist/ is older than src/: npm run build would change what is measured");
+    console.log("warning: dist/ is older than src/; run npm run build to test the current source");
   }
 }
 
-/** Builds what is in a folder with the sources of this project. */
+/** Runs `npm run build` in a folder that holds a copy of this project. */
 export function build(folder: string): void {
   execFileSync("npm", ["run", "build"], { cwd: folder, stdio: ["ignore", "ignore", "inherit"] });
 }
 
+/** Returns the latest modification time of any file under the folder, in milliseconds since the epoch. */
 function newestMs(folder: string): number {
   return Math.max(
     0,

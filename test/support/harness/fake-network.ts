@@ -1,24 +1,39 @@
+/**
+ * Simulates network faults between a client and a server, for tests of the client's timeouts and
+ * reconnection.
+ */
+
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { Worker } from "node:worker_threads";
 
+/** A TCP proxy in front of one server that can drop traffic or reset connections. */
 export interface FakeNetwork {
-  /** Where clients reach the server through it. */
+  /** Address (host:port) of the proxy. Clients connect here instead of to the server. */
   readonly endpoint: string;
-  /** Connections made so far carry no byte more, and nobody is told: a firewall forgot them, or a cable was pulled. */
-  forget(): void;
-  /** Neither do those to come; they are accepted, as by a member that is paused. */
-  freeze(): void;
-  /** Connections to come are accepted, and carry nothing; the others go on. */
-  hold(): void;
-  /** Resets every connection. */
-  cut(): void;
-  /** Connections that clients hold open. */
+  /**
+   * Silently drops all traffic on existing connections, as a firewall that lost its state would. New
+   * connections still work.
+   */
+  dropExisting(): void;
+  /**
+   * Silently drops all traffic on existing and new connections. New connections are still accepted, as by a
+   * paused member.
+   */
+  dropAll(): void;
+  /** Accepts new connections but silently drops their traffic. Existing connections keep working. */
+  dropNew(): void;
+  /** Resets every open connection. */
+  resetAll(): void;
+  /** Number of open client connections. */
   readonly connections: number;
 }
 
-/** Listens, and lets nobody in: its event loop stands still. */
-const deafListener = `
+/**
+ * Source of a worker that listens on a port and then blocks its event loop, so that it never accepts a
+ * connection.
+ */
+const blockedListener = `
   const { createServer } = require("node:net");
   const { parentPort } = require("node:worker_threads");
   const server = createServer().listen({ port: 0, host: "127.0.0.1", backlog: 1 }, () => {
@@ -26,17 +41,25 @@ const deafListener = `
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
   });`;
 
-/** A host that drops packets: nobody who dials it is connected, or refused. Answers where it is, and what ends it. */
-export async function startDeafHost(): Promise<{ readonly endpoint: string; end(): Promise<unknown> }> {
-  const worker = new Worker(deafListener, { eval: true });
+/**
+ * Simulates a host that drops packets: connection attempts neither succeed nor fail. Returns its address and
+ * a function that stops it.
+ */
+export async function startUnreachableHost(): Promise<{
+  readonly endpoint: string;
+  end(): Promise<unknown>;
+}> {
+  const worker = new Worker(blockedListener, { eval: true });
   const [port] = (await once(worker, "message")) as [number];
-  // The system takes a few in advance.
-  const callers = Array.from({ length: 4 }, () => connect(port, "127.0.0.1").on("error", () => undefined));
-  await once(callers[0]!, "connect");
+  // The kernel completes a few connections without an accept call. These connections fill that backlog.
+  const backlogSockets = Array.from({ length: 4 }, () =>
+    connect(port, "127.0.0.1").on("error", () => undefined),
+  );
+  await once(backlogSockets[0]!, "connect");
   return {
     endpoint: `127.0.0.1:${port}`,
     end: () => {
-      for (const caller of callers) caller.destroy();
+      for (const socket of backlogSockets) socket.destroy();
       return worker.terminate();
     },
   };
@@ -44,17 +67,17 @@ export async function startDeafHost(): Promise<{ readonly endpoint: string; end(
 
 const running: { readonly server: Server; readonly sockets: Set<Socket> }[] = [];
 
-/** A network between clients and the server at `port`. */
+/** Starts a proxy in front of the server that listens on `port`. */
 export async function startFakeNetwork(port: number): Promise<FakeNetwork> {
   const sockets = new Set<Socket>();
-  const forgotten = new Set<Socket>();
-  let isFrozen = false;
-  let isHeld = false;
+  const dropped = new Set<Socket>();
+  let isDroppingAll = false;
+  let isDroppingNew = false;
   const server = createServer((client) => {
     const upstream = connect(port, "127.0.0.1");
     sockets.add(client);
-    if (isHeld) forgotten.add(client);
-    const isDead = (): boolean => isFrozen || forgotten.has(client);
+    if (isDroppingNew) dropped.add(client);
+    const isDead = (): boolean => isDroppingAll || dropped.has(client);
     for (const [from, to] of [
       [client, upstream],
       [upstream, client],
@@ -79,16 +102,16 @@ export async function startFakeNetwork(port: number): Promise<FakeNetwork> {
   const address = server.address() as { readonly port: number };
   return {
     endpoint: `127.0.0.1:${address.port}`,
-    forget: () => {
-      for (const socket of sockets) forgotten.add(socket);
+    dropExisting: () => {
+      for (const socket of sockets) dropped.add(socket);
     },
-    freeze: () => {
-      isFrozen = true;
+    dropAll: () => {
+      isDroppingAll = true;
     },
-    hold: () => {
-      isHeld = true;
+    dropNew: () => {
+      isDroppingNew = true;
     },
-    cut: () => {
+    resetAll: () => {
       for (const socket of sockets) socket.resetAndDestroy();
     },
     get connections() {
@@ -97,6 +120,7 @@ export async function startFakeNetwork(port: number): Promise<FakeNetwork> {
   };
 }
 
+/** Closes all proxies that `startFakeNetwork` started, and their connections. */
 export function stopFakeNetworks(): void {
   for (const { server, sockets } of running.splice(0)) {
     server.close();

@@ -1,15 +1,18 @@
-/** What conformance, crash and bench share: servers as child processes, a bare client. */
+/**
+ * Helpers shared by the compatibility tests, the crash tests and the benchmarks: servers as child processes,
+ * and a minimal gRPC client.
+ */
 export { build, checkBuild } from "./build.ts";
 export { buildNextVersion, nextVersionText } from "./next-version.ts";
 export { freePorts } from "./ports.ts";
 export { findProgram, repositoryRoot, versionOf } from "./programs.ts";
 export {
-  decodeWatchAnswer,
+  decodeWatchResponse,
   prefixEnd,
   putMessage,
-  type RangeAnswer,
+  type RangeResponse,
   RawClient,
-  type WatchAnswer,
+  type WatchResponse,
   type WireEvent,
   watchCreate,
 } from "./raw-client.ts";

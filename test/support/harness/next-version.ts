@@ -1,3 +1,5 @@
+/** Builds a simulated future release of MetaStore, for tests of rolling upgrades. */
+
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "./build.ts";

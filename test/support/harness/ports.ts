@@ -1,22 +1,31 @@
+/** Finds unused TCP ports for the servers that tests start. */
+
 import { createServer } from "node:net";
 
 /**
- * Below the range that the system takes the ports of outgoing connections from (32768 on Linux). A server that is
- * restarted on its port must find it free; in that range a client that keeps trying to connect may, by chance, be
- * given the very port it asks for, connect to itself, and hold it.
+ * First port of the range, which lies below the ephemeral ports (32768 and up on Linux).
+ *
+ * A restarted server must find its port free. If that port were ephemeral, the kernel could assign it as the
+ * source port of a reconnecting client. The client would then connect to itself and occupy the port.
  */
-const FIRST = 20_000;
-const COUNT = 12_000;
+const FIRST_PORT = 20_000;
+const PORT_COUNT = 12_000;
 
-/** Where the next search begins: this process gives a port out again only after all the others. */
-let next = Math.floor(Math.random() * COUNT);
+/**
+ * Offset at which the next search starts. It only advances, so this process reuses a port only after trying
+ * all the others.
+ */
+let next = Math.floor(Math.random() * PORT_COUNT);
 
-/** Ports that nobody listens on, and that no earlier call was given: its server may not have started yet. */
+/**
+ * Returns `count` unused ports. Ports from earlier calls are skipped, because their servers may not have
+ * started yet.
+ */
 export async function freePorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   for (let tries = 0; ports.length < count; tries++) {
-    if (tries === COUNT) throw new Error("no free port between 20000 and 31999");
-    const port = FIRST + (next++ % COUNT);
+    if (tries === PORT_COUNT) throw new Error("no free port between 20000 and 31999");
+    const port = FIRST_PORT + (next++ % PORT_COUNT);
     if (await isFree(port)) ports.push(port);
   }
   return ports;

@@ -1,12 +1,14 @@
+/** Locates the repository and the external programs that tests run. */
+
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** The root of the repository. */
+/** Absolute path of the repository's root directory. */
 export const repositoryRoot = fileURLToPath(new URL("../../..", import.meta.url));
 
-/** The full path of a program on the PATH, or undefined. */
+/** Returns the full path of a program on the PATH, or undefined if it is not installed. */
 export function findProgram(name: string): string | undefined {
   for (const folder of (process.env["PATH"] ?? "").split(delimiter)) {
     const path = join(folder, name);
@@ -15,7 +17,7 @@ export function findProgram(name: string): string | undefined {
   return undefined;
 }
 
-/** The first line a program prints about its version. */
+/** Runs a program with `args`, such as `--version`, and returns the first line of its output. */
 export function versionOf(program: string, ...args: string[]): string {
   const { stdout } = spawnSync(program, args, { encoding: "utf8" });
   return (stdout ?? "").split("\n")[0]?.trim() ?? "";

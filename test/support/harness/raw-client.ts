@@ -1,9 +1,14 @@
+/**
+ * A minimal etcd v3 client for tests and benchmarks. It is built on grpc-js and shares no code with
+ * MetaStore's client library or codecs.
+ */
+
 import { Client, type ClientDuplexStream, credentials, Metadata } from "@grpc/grpc-js";
 import { decodeKeyValue, fieldsOf, Message, revisionOf, type WireKeyValue } from "./wire.ts";
 
 const identity = (message: Buffer): Buffer => message;
 
-export interface RangeAnswer {
+export interface RangeResponse {
   readonly revision: number;
   readonly kvs: readonly WireKeyValue[];
   readonly count: number;
@@ -15,7 +20,7 @@ export interface WireEvent {
   readonly kv: WireKeyValue;
 }
 
-export interface WatchAnswer {
+export interface WatchResponse {
   readonly watchId: number;
   readonly revision: number;
   readonly created: boolean;
@@ -24,7 +29,7 @@ export interface WatchAnswer {
   readonly events: readonly WireEvent[];
 }
 
-/** Calls without any cleverness: no retry, no failover; an error is an error. */
+/** A gRPC client for one endpoint. It never retries or fails over, so the caller sees every error. */
 export class RawClient {
   readonly #client: Client;
 
@@ -32,7 +37,7 @@ export class RawClient {
     this.#client = new Client(endpoint, credentials.createInsecure(), {
       "grpc.max_receive_message_length": -1,
       "grpc.max_send_message_length": -1,
-      // Clients of one process would share a connection otherwise.
+      // Without this option, all clients in the process would share one connection.
       "grpc.use_local_subchannel_pool": 1,
       ...options,
     });
@@ -52,10 +57,11 @@ export class RawClient {
         body,
         new Metadata(),
         { deadline: Date.now() + timeoutMs },
-        (error, answer) => {
+        (error, response) => {
           if (error !== null) reject(error);
-          else if (answer === undefined) reject(new Error("no answer and no error"));
-          else resolve(answer);
+          else if (response === undefined)
+            reject(new Error("the call returned neither a response nor an error"));
+          else resolve(response);
         },
       );
     });
@@ -65,7 +71,7 @@ export class RawClient {
     return this.#client.makeBidiStreamRequest(path, identity, identity);
   }
 
-  /** Answers the revision of the write. */
+  /** Puts a key and returns the revision of the write. */
   async put(key: string, value: string | Buffer, lease = 0): Promise<number> {
     return headerRevision(await this.call("/etcdserverpb.KV/Put", putMessage(key, value, lease)));
   }
@@ -75,7 +81,7 @@ export class RawClient {
     return headerRevision(await this.call("/etcdserverpb.KV/DeleteRange", message));
   }
 
-  /** One txn without compares that puts all of `pairs`; answers its revision. */
+  /** Puts all `pairs` in one unconditional transaction and returns its revision. */
   async putAll(pairs: readonly (readonly [key: string, value: string])[]): Promise<number> {
     const txn = new Message();
     for (const [key, value] of pairs) txn.nested(2, new Message().nested(2, putMessage(key, value, 0)));
@@ -85,13 +91,13 @@ export class RawClient {
   async range(
     key: string,
     options: { rangeEnd?: string; limit?: number; revision?: number; timeoutMs?: number } = {},
-  ): Promise<RangeAnswer> {
+  ): Promise<RangeResponse> {
     const request = new Message().bytes(1, key).bytes(2, options.rangeEnd ?? "");
     request.integer(3, options.limit ?? 0).integer(4, options.revision ?? 0);
-    const answer = await this.call("/etcdserverpb.KV/Range", request, options.timeoutMs);
+    const response = await this.call("/etcdserverpb.KV/Range", request, options.timeoutMs);
     let [revision, count, more] = [0, 0, false];
     const kvs: WireKeyValue[] = [];
-    for (const { field, integer, bytes } of fieldsOf(answer)) {
+    for (const { field, integer, bytes } of fieldsOf(response)) {
       if (field === 1) revision = revisionOf(bytes);
       else if (field === 2) kvs.push(decodeKeyValue(bytes));
       else if (field === 3) more = integer !== 0;
@@ -100,15 +106,15 @@ export class RawClient {
     return { revision, kvs, count, more };
   }
 
-  /** How many keys there are in [key, rangeEnd). */
+  /** Returns the number of keys in [key, rangeEnd). */
   async count(key: string, rangeEnd: string): Promise<number> {
     const request = new Message().bytes(1, key).bytes(2, rangeEnd).integer(9, 1);
-    const answer = await this.call("/etcdserverpb.KV/Range", request);
-    for (const { field, integer } of fieldsOf(answer)) if (field === 4) return integer;
+    const response = await this.call("/etcdserverpb.KV/Range", request);
+    for (const { field, integer } of fieldsOf(response)) if (field === 4) return integer;
     return 0;
   }
 
-  /** Every key that starts with `prefix`, page by page at one revision. */
+  /** Returns every key that starts with `prefix`. All pages are read at the same revision. */
   async rangeAll(prefix: string, pageSize = 5_000): Promise<{ revision: number; kvs: WireKeyValue[] }> {
     const rangeEnd = prefixEnd(prefix);
     const first = await this.range(prefix, { rangeEnd, limit: pageSize });
@@ -144,7 +150,10 @@ export class RawClient {
     return ids;
   }
 
-  /** A Watch call with one watch on it; the caller reads answers with decodeWatchAnswer and cancels the stream. */
+  /**
+   * Opens a Watch stream with one watcher. The caller must decode the messages with `decodeWatchResponse` and
+   * cancel the stream.
+   */
   watch(key: string, options: { rangeEnd?: string; startRevision?: number } = {}) {
     const stream = this.stream("/etcdserverpb.Watch/Watch");
     stream.write(watchCreate(key, options).encode());
@@ -160,7 +169,7 @@ export function watchCreate(
   return new Message().nested(1, create.integer(3, options.startRevision ?? 0));
 }
 
-export function decodeWatchAnswer(message: Buffer): WatchAnswer {
+export function decodeWatchResponse(message: Buffer): WatchResponse {
   let [watchId, revision, created, canceled, compactRevision] = [0, 0, false, false, 0];
   const events: WireEvent[] = [];
   for (const { field, integer, bytes } of fieldsOf(message)) {
@@ -188,12 +197,12 @@ export function putMessage(key: string, value: string | Buffer, lease: number): 
   return new Message().bytes(1, key).bytes(2, value).integer(3, lease);
 }
 
-/** The end of the range of all keys that start with a prefix of ASCII characters. */
+/** Returns the range end that selects all keys with the given ASCII prefix. */
 export function prefixEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 }
 
-function headerRevision(answer: Buffer): number {
-  for (const { field, bytes } of fieldsOf(answer)) if (field === 1) return revisionOf(bytes);
-  throw new Error("the answer has no header");
+function headerRevision(response: Buffer): number {
+  for (const { field, bytes } of fieldsOf(response)) if (field === 1) return revisionOf(bytes);
+  throw new Error("the response has no header");
 }

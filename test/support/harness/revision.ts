@@ -1,14 +1,19 @@
+/**
+ * Builds another Git revision of MetaStore, so that tests and benchmarks can run it alongside the current
+ * code.
+ */
+
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "./build.ts";
 import { repositoryRoot } from "./programs.ts";
 
-/** A revision of this repository that is built in a worktree of its own. */
+/** A Git revision of this repository, built in a separate worktree. */
 export interface Revision {
-  /** Its short hash. */
+  /** Abbreviated commit hash. */
   readonly name: string;
-  /** Its bin/run.js. */
+  /** Path of the revision's bin/run.js. */
   readonly program: string;
   remove(): void;
 }
@@ -16,13 +21,16 @@ export interface Revision {
 const git = (...args: string[]): string =>
   execFileSync("git", args, { cwd: repositoryRoot, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
 
-/** Whether the repository has the revision: a shallow clone lacks what is older. */
+/** Returns whether the repository contains the revision. A shallow clone lacks older commits. */
 export function hasRevision(revision: string): boolean {
   const args = ["cat-file", "-e", `${revision}^{commit}`];
   return spawnSync("git", args, { cwd: repositoryRoot, stdio: "ignore" }).status === 0;
 }
 
-/** `folder` takes the worktree. Packages are ours where the revision locks the same ones. */
+/**
+ * Checks out a revision into a worktree under `folder` and builds it. Reuses this repository's node_modules
+ * if the lockfiles are identical.
+ */
 export function buildRevision(revision: string, folder: string): Revision {
   const name = git("rev-parse", "--short", `${revision}^{commit}`).trim();
   const worktree = join(folder, `revision-${name}`);

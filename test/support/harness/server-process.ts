@@ -1,3 +1,5 @@
+/** Runs a single MetaStore or etcd server as a child process, for tests and benchmarks. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { createWriteStream, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -7,42 +9,45 @@ import { freePorts } from "./ports.ts";
 import { findProgram, repositoryRoot } from "./programs.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** `bare`: a server given by its command line, that answers reads at least. */
+/** The program to run. A `bare` server has a custom command line and must serve at least Range requests. */
 export type ServerKind = "metastore" | "etcd" | "bare";
 
 export interface ServerOptions {
   readonly kind: ServerKind;
-  /** Folder for data and log; made when missing. */
+  /** Folder for the data directory and the server's output. It is created if it does not exist. */
   readonly folder: string;
-  /** Further command-line flags. */
+  /** Additional command-line flags. */
   readonly flags?: readonly string[];
-  /** Another etcd than the one on the PATH. */
+  /** Path of the etcd binary. Defaults to the etcd on the PATH. */
   readonly program?: string;
-  /** Flags of Node itself, for MetaStore. */
+  /** Flags for the Node runtime. Used only for MetaStore. */
   readonly nodeFlags?: readonly string[];
-  /** The command line of a `bare` server that is to listen on `port`. */
+  /** Returns the command line of a `bare` server that listens for clients on `port`. */
   readonly bareCommand?: (port: number) => readonly string[];
 }
 
-/** CPU time of a process in clock ticks of 10 ms, and its memory in bytes, from /proc. */
+/** CPU time and resident memory of a process, read from /proc. The CPU time has a resolution of 10 ms. */
 export interface ProcessUsage {
   readonly cpuMs: number;
   readonly residentBytes: number;
 }
 
-/** How often a starting server is asked whether it is ready, in ms. */
+/** Interval between readiness checks of a starting server, in milliseconds. */
 const POLL_MS = 5;
 const CLOCK_TICK_MS = 10;
 
 /**
- * One server as a child process, MetaStore or etcd, on loopback ports of its own that stay the same over restarts.
- * Its output goes to `server.log` in its folder.
+ * A MetaStore or etcd server that runs as a child process. It keeps the same loopback ports across restarts,
+ * and its output is appended to `server.log` in its folder.
  */
 export class ServerProcess {
   readonly kind: ServerKind;
   readonly folder: string;
   readonly clientPort: number;
-  /** Words that precede the command line from the next spawn on. They must `exec` it. */
+  /**
+   * Command and arguments to put in front of the server's command line at the next spawn. The wrapper must
+   * `exec` the server.
+   */
   wrapper: readonly string[] = [];
   #command: readonly string[];
   #child: ChildProcess | undefined;
@@ -56,7 +61,7 @@ export class ServerProcess {
     this.#command = command;
   }
 
-  /** Starts the process and waits until it answers a linearizable read. */
+  /** Starts a server and waits until it serves a linearizable read. */
   static async start(options: ServerOptions): Promise<ServerProcess> {
     const server = await ServerProcess.prepare(options);
     server.spawn();
@@ -69,7 +74,7 @@ export class ServerProcess {
     return server;
   }
 
-  /** Chooses ports and the command line; starts nothing. */
+  /** Chooses the ports and builds the command line without starting the process. */
   static async prepare(options: ServerOptions): Promise<ServerProcess> {
     mkdirSync(options.folder, { recursive: true });
     const [client, peer] = (await freePorts(2)) as [number, number];
@@ -86,7 +91,7 @@ export class ServerProcess {
     return pid;
   }
 
-  /** Takes the place of the command line from the next spawn on; it is to listen on the same port. */
+  /** Replaces the command line for later spawns. The new command must listen on the same client port. */
   setCommand(command: readonly string[]): void {
     this.#command = command;
   }
@@ -108,26 +113,31 @@ export class ServerProcess {
     });
   }
 
-  /** Milliseconds from spawn to the first linearizable read that is answered, or refused for want of a user. Throws after `limitMs`, or when it exits. */
+  /**
+   * Waits until the server is ready and returns the time since the spawn, in milliseconds. The server is
+   * ready once it serves a linearizable read, or rejects the read as unauthenticated.
+   *
+   * @throws Error if the process exits, or is not ready within `limitMs` of the spawn.
+   */
   async ready(limitMs: number): Promise<number> {
     const deadline = this.#startedAt + limitMs;
-    let reason: unknown = "nothing listens";
+    let reason: unknown = "the client port is not accepting connections";
     while (performance.now() < deadline) {
       const child = this.#child;
       if (child === undefined || child.exitCode !== null || child.signalCode !== null) {
-        // The last lines are still on their way into the log when the process ends.
+        // The last lines of output may not have reached the log file yet.
         await this.#exited;
         throw new Error(
-          `${this.kind} ended before it was ready (exit code ${child?.exitCode}, ${child?.signalCode}):\n${this.logTail()}`,
+          `${this.kind} exited before it was ready (exit code ${child?.exitCode}, signal ${child?.signalCode}):\n${this.logTail()}`,
         );
       }
-      if (await accepts(this.clientPort)) {
+      if (await acceptsConnections(this.clientPort)) {
         const client = new RawClient(this.endpoint);
         try {
           await client.range("ready", { timeoutMs: 1_000 });
           return performance.now() - this.#startedAt;
         } catch (error) {
-          // With authentication on, whoever can refuse a stranger serves.
+          // If authentication is enabled, rejecting an anonymous request shows that the server is ready.
           if (String(error).includes("user name is empty")) return performance.now() - this.#startedAt;
           reason = error;
         } finally {
@@ -139,13 +149,16 @@ export class ServerProcess {
     throw new Error(`${this.kind} was not ready within ${limitMs} ms (${reason}):\n${this.logTail()}`);
   }
 
-  /** SIGKILL, and waits for the end. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
     this.#child?.kill("SIGKILL");
     await this.#exited;
   }
 
-  /** SIGTERM, and SIGKILL after ten seconds. Answers the exit code. */
+  /**
+   * Sends SIGTERM, followed by SIGKILL if the process is still running after ten seconds. Returns the exit
+   * code.
+   */
   async stop(): Promise<number | null> {
     const child = this.#child;
     if (child === undefined) return null;
@@ -162,7 +175,7 @@ export class ServerProcess {
 
   usage(): ProcessUsage {
     const stat = readFileSync(`/proc/${this.pid}/stat`, "utf8");
-    // The name in parentheses may hold spaces; utime and stime are fields 14 and 15 of the line.
+    // The process name in parentheses may contain spaces. utime and stime are fields 14 and 15 of the line.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${this.pid}/status`, "utf8"));
     return {
@@ -171,10 +184,10 @@ export class ServerProcess {
     };
   }
 
-  /** The text of /metrics. */
+  /** Returns the body of the server's /metrics page. */
   async metrics(): Promise<string> {
     const response = await fetch(`http://${this.endpoint}/metrics`);
-    if (!response.ok) throw new Error(`/metrics answered ${response.status}`);
+    if (!response.ok) throw new Error(`GET /metrics returned status ${response.status}`);
     return await response.text();
   }
 
@@ -186,7 +199,8 @@ export class ServerProcess {
 
 function commandLine(options: ServerOptions, client: number, peer: number): string[] {
   if (options.kind === "bare") {
-    if (options.bareCommand === undefined) throw new Error("a bare server needs its command line");
+    if (options.bareCommand === undefined)
+      throw new Error('a server of kind "bare" requires the bareCommand option');
     return [...options.bareCommand(client)];
   }
   const url = `http://127.0.0.1:${client}`;
@@ -206,11 +220,11 @@ function commandLine(options: ServerOptions, client: number, peer: number): stri
     return [process.execPath, ...(options.nodeFlags ?? []), program, "serve", ...flags];
   }
   const program = options.program ?? findProgram("etcd");
-  if (program === undefined) throw new Error("there is no etcd on the PATH");
+  if (program === undefined) throw new Error("etcd is not on the PATH");
   return [program, ...flags];
 }
 
-function accepts(port: number): Promise<boolean> {
+function acceptsConnections(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1");
     socket.once("connect", () => {

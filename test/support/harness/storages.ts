@@ -1,10 +1,16 @@
-/** The engines of a cluster's members: all alike, or every other one's on disk. */
+/** Parses the `--storage` option of the test tools. */
+
+/**
+ * Choices of storage engine for a test cluster. With `mixed`, members alternate between the memory and
+ * RocksDB engines.
+ */
 export const storages = ["memory", "rocksdb", "mixed"] as const;
 export type Storage = (typeof storages)[number];
 
-/** Throws Error for what is none. */
+/** Parses a value of `--storage`. Throws if the value is unknown. */
 export function storageOf(text: string): Storage {
   const storage = storages.find((each) => each === text);
-  if (storage === undefined) throw new Error(`--storage is ${storages.join(", ")}, not ${text}`);
+  if (storage === undefined)
+    throw new Error(`--storage must be one of ${storages.join(", ")}, got "${text}"`);
   return storage;
 }

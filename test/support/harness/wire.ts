@@ -1,6 +1,11 @@
 /**
- * A protobuf reader and writer of the tests' own, so that a fault in the server's codec cannot hide itself.
- * Integers are numbers; the tests use none beyond 2^53, and lease ids of their own choice.
+ * A minimal protobuf reader and writer for tests. It is independent of the server's codec, so that a bug in
+ * that codec cannot cancel itself out.
+ */
+
+/**
+ * Builds a protobuf message field by field. Integers are JavaScript numbers, so they must not exceed 2^53.
+ * Tests choose their own lease ids to stay within that limit.
  */
 export class Message {
   readonly #parts: Buffer[] = [];
@@ -16,7 +21,7 @@ export class Message {
     return this;
   }
 
-  /** A nested message; written even when it is empty. */
+  /** Appends a nested message, even if it is empty. */
   nested(field: number, value: Message): this {
     const data = value.encode();
     this.#parts.push(varint(field * 8 + 2), varint(data.length), data);
@@ -39,7 +44,10 @@ function varint(value: number): Buffer {
   return Buffer.from(out);
 }
 
-/** The fields of a message, in order: integers as numbers, everything with a length as bytes. */
+/**
+ * Yields the fields of a message in order. Varints are returned in `integer`, and length-delimited fields in
+ * `bytes`.
+ */
 export function* fieldsOf(message: Buffer): Generator<{ field: number; integer: number; bytes: Buffer }> {
   const none = Buffer.alloc(0);
   let at = 0;
@@ -48,7 +56,7 @@ export function* fieldsOf(message: Buffer): Generator<{ field: number; integer: 
     let scale = 1;
     for (;;) {
       const byte = message[at++];
-      if (byte === undefined) throw new Error("the message ends inside an integer");
+      if (byte === undefined) throw new Error("the message is truncated inside a varint");
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
       scale *= 0x80;
@@ -90,7 +98,7 @@ export function decodeKeyValue(message: Buffer): WireKeyValue {
   return { key, value, createRevision, modRevision, lease };
 }
 
-/** Field 3 of ResponseHeader. */
+/** Returns the revision (field 3) of an encoded ResponseHeader. */
 export function revisionOf(header: Buffer): number {
   for (const { field, integer } of fieldsOf(header)) if (field === 3) return integer;
   return 0;

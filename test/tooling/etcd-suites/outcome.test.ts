@@ -20,8 +20,8 @@ const output = `=== RUN   TestA
 panic: test timed out after 5m0s
 `;
 
-describe("What etcd's suites print", () => {
-  it("tells of each case, of a test that fails outside of its cases, and of those that never ended", () => {
+describe("Results of etcd's test suites", () => {
+  it("reports each subtest, a parent that fails although its subtests pass, and a subtest that never finished", () => {
     assert.deepEqual(
       outcomesOf(output).map(({ name, result, seconds }) => `${name} ${result} ${seconds}`),
       [
@@ -35,24 +35,24 @@ describe("What etcd's suites print", () => {
     );
   });
 
-  it("is counted so that what is excepted passes neither for passed nor for skipped", () => {
+  it("counts expected failures separately from passed and skipped tests", () => {
     const test = (name: string, ...results: Outcome["result"][]): Outcome[] =>
       results.map((result, i) => ({ name: `${name}/${i}`, result, seconds: 0 }));
     const tally = (...tests: Outcome[][]): string => tallyOf(tests, [{ name: "Known", reason: "why" }]);
-    const standingOf = (cases: Outcome[]) => /, (\D+) 1/.exec(tally(cases))?.[1];
-    assert.equal(standingOf(test("Known", "passed", "passed")), "passed whole");
-    assert.equal(standingOf(test("Known", "passed", "failed")), "passed in part");
-    assert.equal(standingOf(test("Other", "passed", "skipped")), "passed in part");
-    assert.equal(standingOf(test("Known", "failed", "skipped")), "excepted");
-    assert.equal(standingOf(test("Known", "skipped")), "skipped by themselves");
-    assert.equal(standingOf(test("Other", "passed", "failed")), "failed");
+    const categoryOf = (cases: Outcome[]) => /, (\D+) 1/.exec(tally(cases))?.[1];
+    assert.equal(categoryOf(test("Known", "passed", "passed")), "fully passed");
+    assert.equal(categoryOf(test("Known", "passed", "failed")), "partly passed");
+    assert.equal(categoryOf(test("Other", "passed", "skipped")), "partly passed");
+    assert.equal(categoryOf(test("Known", "failed", "skipped")), "failed as expected");
+    assert.equal(categoryOf(test("Known", "skipped")), "skipped by etcd");
+    assert.equal(categoryOf(test("Other", "passed", "failed")), "failed");
     assert.equal(
       tally(test("A", "passed"), test("B", "passed"), test("Known", "failed")),
-      "functions 3, passed whole 2, passed in part 0, excepted 1, skipped by themselves 0, failed 0",
+      "functions 3, fully passed 2, partly passed 0, failed as expected 1, skipped by etcd 0, failed 0",
     );
   });
 
-  it("is excused by the name of a test for all its cases, and by a pattern", () => {
+  it("matches an expected failure by test name, including the test's subtests, or by pattern", () => {
     const exceptions = [
       { name: "TestA", reason: "1" },
       { name: /auto_tls/, reason: "2" },

@@ -47,7 +47,7 @@ describe("The robustness runner", () => {
     }
   });
 
-  it("has one control for each validator, and its patch still applies", () => {
+  it("has one injected bug for each validator, and each patch applies to the current source", () => {
     assert.deepEqual(
       controls.map(({ validator }) => validator),
       validators,

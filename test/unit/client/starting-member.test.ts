@@ -41,7 +41,7 @@ describe("Failover from a starting member that accepts connections but does not 
     const network = await startFakeNetwork(Number(endpoints[1]!.split(":")[1]));
     const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 1_500 });
     await client.maintenance.status({ endpointIndex: 1 }).catch(() => undefined);
-    network.forget();
+    network.dropExisting();
     await assert.rejects(client.kv.put("a", "b"), { outcome: "not-applied" });
   });
 

@@ -14,10 +14,10 @@ import {
 } from "etcd3";
 import { ServerProcess } from "../../../support/harness/index.ts";
 
-// METASTORE_TEST_SERVER=etcd runs the same cases against the etcd on the PATH.
+// Set METASTORE_TEST_SERVER=etcd to run these tests against the etcd on the PATH.
 const kind = process.env["METASTORE_TEST_SERVER"] === "etcd" ? "etcd" : "metastore";
 
-/** The events of a watcher, each as "put key=value" or "delete key". */
+/** Records a watcher's events as "put key=value" or "delete key". */
 class Recorder {
   readonly seen: string[] = [];
 
@@ -35,7 +35,7 @@ class Recorder {
 async function eventually(what: string, condition: () => boolean | Promise<boolean>, limitMs = 15_000) {
   const deadline = Date.now() + limitMs;
   while (!(await condition())) {
-    if (Date.now() > deadline) assert.fail(`not within ${limitMs} ms: ${what}`);
+    if (Date.now() > deadline) assert.fail(`timed out after ${limitMs} ms waiting for: ${what}`);
     await sleep(20);
   }
 }
@@ -73,25 +73,25 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.deepEqual(await client.get("json").json(), { a: [1] });
   });
 
-  it("answers null for a missing key", async () => {
+  it("returns null for a missing key", async () => {
     assert.equal(await fresh().get("nothing").string(), null);
   });
 
-  it("tells whether a key exists", async () => {
+  it("reports whether a key exists", async () => {
     const client = fresh();
     await client.put("a").value("1");
     assert.equal(await client.get("a").exists(), true);
     assert.equal(await client.get("b").exists(), false);
   });
 
-  it("returns what a put replaced", async () => {
+  it("returns the previous value from a put", async () => {
     const client = fresh();
     await client.put("a").value("old");
     const previous = await client.put("a").value("new").getPrevious();
     assert.equal(previous?.value.toString(), "old");
   });
 
-  it("touches a key: a new revision, the same value", async () => {
+  it("increments a key's version and keeps its value on touch()", async () => {
     const client = fresh();
     await client.put("a").value("kept");
     await client.put("a").touch();
@@ -100,7 +100,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.equal(kvs[0]?.version, "2");
   });
 
-  it("deletes one key, a prefix and everything in a range, with counts", async () => {
+  it("deletes a key, a prefix and a range, and reports what was deleted", async () => {
     const client = fresh();
     for (const key of ["a", "b/1", "b/2", "c", "d"]) await client.put(key).value(key);
     assert.equal((await client.delete().key("a").exec()).deleted, "1");
@@ -114,7 +114,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.deepEqual(await client.getAll().keys(), ["d"]);
   });
 
-  it("reads ranges with prefix, limit, sort, count and keys", async () => {
+  it("reads ranges with the prefix, limit, sort, count and keys-only options", async () => {
     const client = fresh();
     for (const [key, value] of [
       ["a", "3"],
@@ -131,7 +131,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.deepEqual(await client.getAll().inRange({ start: "b", end: "c" }).keys(), ["b"]);
   });
 
-  it("reads the past by revision", async () => {
+  it("reads a key at an earlier revision", async () => {
     const client = fresh();
     const { header } = await client.put("a").value("1");
     await client.put("a").value("2");
@@ -139,7 +139,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.equal(await client.get("a").string(), "2");
   });
 
-  it("runs the branch of a transaction that its compares choose", async () => {
+  it("runs the transaction branch that the comparisons select", async () => {
     const client = fresh();
     await client.put("a").value("1");
     const yes = await client
@@ -156,7 +156,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.equal(await client.get("b").string(), "then");
   });
 
-  it("loses no increment of racing software transactions", async () => {
+  it("loses no increments when STM transactions run concurrently", async () => {
     const client = fresh();
     await client.put("n").value(0);
     const increment = () =>
@@ -185,7 +185,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     await all.cancel();
   });
 
-  it("watches from a past revision", async () => {
+  it("replays events when a watch starts at an earlier revision", async () => {
     const client = fresh();
     const { header } = await client.put("a").value("1");
     await client.put("a").value("2");
@@ -195,7 +195,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     await watcher.cancel();
   });
 
-  it("keeps a key while its lease is kept alive and drops it with the lease", async () => {
+  it("keeps a key while its lease is renewed, and deletes it when the lease is revoked", async () => {
     const client = fresh();
     const lease = client.lease(2);
     await lease.put("a").value("1");
@@ -205,15 +205,15 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.equal(await client.get("a").string(), null);
   });
 
-  it("lets a lease expire when nobody keeps it alive", async () => {
+  it("expires a lease that is not renewed", async () => {
     const client = fresh();
     const lease: Lease = client.lease(2, { autoKeepAlive: false });
     await lease.put("a").value("1");
-    await eventually("the key is gone", async () => (await client.get("a").string()) === null);
+    await eventually("the key to be deleted", async () => (await client.get("a").string()) === null);
     await assert.rejects(lease.keepaliveOnce(), EtcdLeaseInvalidError);
   });
 
-  it("locks for one holder at a time", async () => {
+  it("grants a lock to one holder at a time", async () => {
     const client = fresh();
     const lock = client.lock("mutex").ttl(10);
     await lock.acquire();
@@ -222,7 +222,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     assert.equal(await client.lock("mutex").do(() => "done"), "done");
   });
 
-  it("elects one leader and passes on when it resigns", async () => {
+  it("elects one leader, and elects the next candidate when the leader resigns", async () => {
     const client = fresh();
     const campaign = (name: string) => {
       const running = client.election("seat", 5).campaign(name);
@@ -246,7 +246,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     await running.resign();
   });
 
-  it("goes on watching over a restart of the server and misses nothing", async () => {
+  it("resumes a watch after a server restart without missing events", async () => {
     const client = fresh();
     const watcher = await client.watch().prefix("").create();
     const recorder = new Recorder(watcher);
@@ -269,7 +269,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     await watcher.cancel();
   });
 
-  it("finds its keys again after a kill -9", async () => {
+  it("still reads a key after the server is killed with SIGKILL and restarted", async () => {
     const client = fresh();
     await client.put("a").value("kept");
     await server.kill();
@@ -286,7 +286,7 @@ describe(`the npm etcd3 client against ${kind}`, function () {
     other.close();
   });
 
-  it("reads member list and status", async () => {
+  it("reads the member list and the member's status", async () => {
     const { members } = await root.cluster.memberList({});
     assert.equal(members.length, 1);
     const status = await root.maintenance.status();

@@ -1,8 +1,13 @@
 /**
- * Runs one list of etcdctl commands against a fresh MetaStore and a fresh etcd side by side and compares stdout, the
- * last line of stderr and exit codes: npm run test:conformance -- --only etcdctl. METASTORE_TEST_SELF=1 puts a second
- * etcd in the place of MetaStore, to try the list itself; ETCD_PROGRAM names another etcd than the one on the PATH;
- * --print shows every outcome.
+ * Differential test of etcdctl. Runs the same commands against a new MetaStore and a new etcd, and compares
+ * stdout, the last line of stderr and the exit code.
+ *
+ * Usage: `npm run test:conformance -- --only etcdctl`
+ *
+ * - METASTORE_TEST_SELF=1 replaces MetaStore with a second etcd, to validate the commands and the
+ *   normalization rules.
+ * - ETCD_PROGRAM selects an etcd binary other than the one on the PATH.
+ * - `--print` shows the result of every command.
  */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -14,10 +19,10 @@ import { differences } from "./differences.ts";
 import { normalise, rules } from "./rules.ts";
 import { type Step, steps } from "./steps.ts";
 
-/** How long a watch gets to be registered before the commands meant for it, in ms. */
+/** Time allowed for a watch to register before the commands that it should observe run, in milliseconds. */
 const WATCH_SETTLE_MS = 500;
-const LINES_LIMIT_MS = 8_000;
-const COMMAND_LIMIT_MS = 120_000;
+const LINES_TIMEOUT_MS = 8_000;
+const COMMAND_TIMEOUT_MS = 120_000;
 
 interface Outcome {
   readonly stdout: string;
@@ -25,8 +30,8 @@ interface Outcome {
   readonly exit: string;
 }
 
-/** One server with what was captured from its outputs. */
-class Side {
+/** Runs etcdctl against one of the two servers, and keeps the values captured from its output. */
+class EtcdctlRunner {
   readonly server: ServerProcess;
   readonly captured = new Map<string, string>();
   readonly #program: string;
@@ -42,7 +47,9 @@ class Side {
       word.replace(/\{(\w+)\}/g, (_, name: string) => this.captured.get(name) ?? ""),
     );
     const outcome =
-      step.lines === undefined ? await this.#plain(args, step.stdin ?? "") : await this.#stream(args, step);
+      step.lines === undefined
+        ? await this.#runToCompletion(args, step.stdin ?? "")
+        : await this.#runUntilLines(args, step);
     if (step.capture !== undefined) {
       const value = step.capture.pattern.exec(outcome.stdout)?.[1];
       if (value !== undefined) this.captured.set(step.capture.name, value);
@@ -62,34 +69,34 @@ class Side {
     const output = { stdout: "", stderr: "" };
     child.stdout.on("data", (chunk: Buffer) => (output.stdout += chunk.toString("latin1")));
     child.stderr.on("data", (chunk: Buffer) => (output.stderr += chunk.toString("latin1")));
-    child.stdin.on("error", () => {}); // etcdctl may end before it has read its input
+    child.stdin.on("error", () => {}); // etcdctl may exit before it has read its input.
     const ended = new Promise<string>((resolve) => {
       child.once("close", (code, signal) => resolve(code === null ? String(signal) : String(code)));
     });
     return { child, output, ended };
   }
 
-  async #plain(args: readonly string[], stdin: string): Promise<Outcome> {
+  async #runToCompletion(args: readonly string[], stdin: string): Promise<Outcome> {
     const { child, output, ended } = this.#spawn(args);
     child.stdin.end(stdin);
-    const timer = setTimeout(() => child.kill("SIGKILL"), COMMAND_LIMIT_MS);
+    const timer = setTimeout(() => child.kill("SIGKILL"), COMMAND_TIMEOUT_MS);
     const exit = await ended;
     clearTimeout(timer);
     return { ...output, exit };
   }
 
-  async #stream(args: readonly string[], step: Step): Promise<Outcome> {
+  async #runUntilLines(args: readonly string[], step: Step): Promise<Outcome> {
     const { child, output, ended } = this.#spawn(args);
     let exit: string | undefined;
     void ended.then((code) => {
       exit = code;
     });
     await sleep(WATCH_SETTLE_MS);
-    for (const command of step.meanwhile ?? []) await this.#plain(command, "");
-    const deadline = Date.now() + LINES_LIMIT_MS;
+    for (const command of step.concurrentCommands ?? []) await this.#runToCompletion(command, "");
+    const deadline = Date.now() + LINES_TIMEOUT_MS;
     const lines = (): number => output.stdout.split("\n").length - 1;
     while (exit === undefined && lines() < (step.lines ?? 0) && Date.now() < deadline) await sleep(20);
-    await sleep(100); // what comes on top of the expected lines is a difference too
+    await sleep(100); // Wait for extra lines, which also count as a difference.
     const stopped = exit === undefined;
     if (stopped) child.kill("SIGINT");
     const code = await ended;
@@ -97,7 +104,10 @@ class Side {
   }
 }
 
-/** etcdctl logs retries before its error; the error itself is the last line, or the JSON log line's "error". */
+/**
+ * Returns the last line of stderr, which holds the final error. etcdctl logs its retries on the lines before
+ * it.
+ */
 function lastError(stderr: string): string {
   return stderr.trim().split("\n").at(-1) ?? "";
 }
@@ -127,7 +137,10 @@ async function main(): Promise<number> {
   try {
     servers.push(await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd"), program: etcd }));
     servers.push(await ServerProcess.start({ kind, folder: join(folder, "metastore") }));
-    const [left, right] = servers.map((server) => new Side(server, etcdctl)) as [Side, Side];
+    const [left, right] = servers.map((server) => new EtcdctlRunner(server, etcdctl)) as [
+      EtcdctlRunner,
+      EtcdctlRunner,
+    ];
     for (const step of steps) {
       const [ours, theirs] = await Promise.all([right.run(step), left.run(step)]);
       if (process.argv.includes("--print")) console.log(step.name, JSON.stringify(ours));
@@ -136,11 +149,11 @@ async function main(): Promise<number> {
       if (found === "" && known === undefined) passed += 1;
       else if (found === "" && known !== undefined) {
         failed += 1;
-        console.log(`NO LONGER DIFFERENT: ${step.name} (${known.reason}); take it off the list`);
+        console.log(`NO LONGER DIFFERENT: ${step.name} (${known.reason}); remove it from differences.ts`);
       } else if (known !== undefined) {
         passed += 1;
         explained.push(step.name);
-        console.log(`different, explained: ${step.name}: ${known.reason}\n${found}`);
+        console.log(`known difference: ${step.name}: ${known.reason}\n${found}`);
       } else {
         failed += 1;
         console.log(`DIFFERENT: ${step.name}\n${found}`);
@@ -151,7 +164,7 @@ async function main(): Promise<number> {
     rmSync(folder, { recursive: true, force: true });
   }
   console.log(
-    `${steps.length} commands, ${explained.length} differ as explained, ${rules.length} rules hide what must differ`,
+    `${steps.length} commands, ${explained.length} known differences, ${rules.length} normalization rules`,
   );
   console.log(`${passed} passed, ${failed} failed, 0 skipped`);
   return failed === 0 ? 0 : 1;

@@ -1,4 +1,7 @@
-/** A step whose output differs between MetaStore and etcd on purpose. One that stops to differ fails the run. */
+/**
+ * An etcdctl step whose output intentionally differs between MetaStore and etcd. The run fails if a listed
+ * step no longer differs.
+ */
 export interface Difference {
   readonly step: string;
   readonly reason: string;

@@ -1,4 +1,12 @@
-/** What must differ between two servers, and nothing more: each rule names what it hides and why. */
+/**
+ * Normalizes etcdctl's output before the comparison, by masking values that necessarily differ between any
+ * two servers.
+ */
+
+/**
+ * A replacement that masks one kind of value, with the reason why that value differs. A rule must mask
+ * nothing else.
+ */
 export interface Rule {
   readonly name: string;
   readonly reason: string;
@@ -9,7 +17,7 @@ export interface Rule {
 export const rules: readonly Rule[] = [
   {
     name: "address",
-    reason: "each server listens on ports of its own",
+    reason: "each server listens on different ports",
     pattern: /(https?:\/\/)?127\.0\.0\.1:\d+/g,
     replacement: "$1<address>",
   },
@@ -21,86 +29,88 @@ export const rules: readonly Rule[] = [
   },
   {
     name: "ids in fields",
-    reason: "as in json",
+    reason: "cluster and member ids are hashes of names and addresses",
     pattern: /"(ClusterID|MemberID|ID|Leader)" : \d+/g,
     replacement: '"$1" : <id>',
   },
   {
     name: "ids in hex",
-    reason: "as in json; simple and table output print 11 to 16 hex digits",
+    reason: "ids are hashes; the simple and table formats print them as 11 to 16 hex digits",
     pattern: /\b[0-9a-f]{11,16}\b/g,
     replacement: "<id>",
   },
   {
     name: "raft position",
-    reason: "terms and indexes count internal entries as well",
+    reason: "Raft terms and indexes also count internal entries",
     pattern: /"(raft_?[Tt]erm|raftIndex|raftAppliedIndex)":\d+/g,
     replacement: '"$1":<position>',
   },
   {
     name: "raft position in fields",
-    reason: "as in json",
+    reason: "Raft terms and indexes also count internal entries",
     pattern: /"(Raft\w+)" : \d+/g,
     replacement: '"$1" : <position>',
   },
   {
     name: "version and sizes",
     reason:
-      "MetaStore has a version of its own (that of a key is a number and stays), and the size of a store is its engine's affair",
+      "the server version differs, and the database size depends on the engine; a key's version is a number and is not masked",
     pattern: /"(version|dbSize|dbSizeInUse)":("[^"]*"|(?<=Size.*)\d+)/g,
     replacement: '"$1":<own>',
   },
   {
     name: "version and sizes in fields",
-    reason: "as in json",
+    reason: "the server version differs, and the database size depends on the engine",
     pattern: /"(Version|DBSize\w*)" : ("[^"]*"|(?<=Size.*)\d+)/g,
     replacement: '"$1" : <own>',
   },
   {
     name: "table width",
     reason:
-      "columns are as wide as the values that other rules hide; the lines are the bytes of box-drawing characters",
+      "column widths depend on values that other rules mask; the pattern matches the UTF-8 bytes of box-drawing characters",
     pattern: /(?:\xe2\x94\x80)+| *\xe2\x94\x82 */g,
     replacement: "|",
   },
   {
     name: "status line",
-    reason: "sizes, term and indexes as above, in the table and the simple line of endpoint status",
+    reason:
+      "the table and simple formats of endpoint status also contain the database size, the Raft term and the indexes",
     pattern: /(?:[\d.]+ [kM]?B[,|] ?){2}\d+%(.*?(?:(?:true|false)[,|] ?){2})\d+[,|] ?\d+[,|] ?\d+/g,
     replacement: "<own>$1<position>",
   },
   {
     name: "durations",
-    reason: "time passes",
+    reason: "durations depend on timing",
     pattern: /(took (?:= )?|remaining\(|"took":")[\d.]+\S{0,2}s/g,
     replacement: "$1<time>",
   },
   {
     name: "remaining ttl in json",
-    reason: "time passes; the granted ttl stays as it is",
+    reason: "the remaining TTL depends on timing; the granted TTL is not masked",
     pattern: /"ttl":\d+,"granted/g,
     replacement: '"ttl":<time>,"granted',
   },
   {
     name: "remaining ttl in fields",
-    reason: "as in json",
+    reason: "the remaining TTL depends on timing",
     pattern: /"TTL" : \d+\n/g,
     replacement: '"TTL" : <time>\n',
   },
   {
     name: "attached keys",
-    reason: "etcd lists the keys of a lease in the order of a Go map",
+    reason: "etcd lists the keys of a lease in Go's map iteration order",
     pattern: /attached keys\(\[([^\]]*)\]\)/g,
     replacement: "attached keys($1)",
   },
   {
     name: "timestamps",
-    reason: "etcdctl logs errors with the time of day and its own source line",
+    reason: "etcdctl logs errors with a timestamp and a source location",
     pattern: /"ts":"[^"]*"|"caller":"[^"]*"/g,
     replacement: "<log>",
   },
 ];
 
+/** Replaces captured values with their names, and applies all rules. */
 export function normalise(text: string, captured: ReadonlyMap<string, string>): string {
   let out = text;
   for (const [name, value] of captured) {

@@ -1,27 +1,42 @@
-/** One etcdctl command that both servers get. `{name}` in arguments stands for a value captured before. */
+/** The etcdctl commands that compare.ts runs against both servers. */
+
+/**
+ * One etcdctl command. `{name}` in an argument is replaced with the value that an earlier step captured under
+ * that name.
+ */
 export interface Step {
   readonly name: string;
   readonly args: readonly string[];
   readonly stdin?: string;
-  /** Captures group 1 of the pattern from stdout, for later arguments; it is shown as <name>. */
+  /**
+   * Captures group 1 of the pattern from stdout for use in later steps. The compared output shows the value
+   * as `<name>`.
+   */
   readonly capture?: { readonly name: string; readonly pattern: RegExp };
   /** Milliseconds to wait before the command. */
   readonly waitMs?: number;
-  /** For commands that go on until stopped: run these meanwhile, then stop at so many lines of stdout. */
-  readonly meanwhile?: readonly (readonly string[])[];
+  /**
+   * For a command that runs until it is interrupted: the commands to run concurrently. It is interrupted once
+   * stdout has `lines` lines.
+   */
+  readonly concurrentCommands?: readonly (readonly string[])[];
   readonly lines?: number;
 }
 
-const step = (line: string, more: Partial<Step> = {}): Step => ({ name: line, args: words(line), ...more });
+const step = (line: string, more: Partial<Step> = {}): Step => ({
+  name: line,
+  args: splitArguments(line),
+  ...more,
+});
 
-/** Splits at spaces; 'single quotes' hold a word together, and '' is the empty word. */
-export function words(line: string): string[] {
+/** Splits a command line at spaces. Single quotes group words, and '' is an empty argument. */
+export function splitArguments(line: string): string[] {
   return [...line.matchAll(/'([^']*)'|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain ?? "");
 }
 
 const txn = (name: string, stdin: string, flags = ""): Step => ({
   name,
-  args: words(`txn ${flags}`.trim()),
+  args: splitArguments(`txn ${flags}`.trim()),
   stdin,
 });
 
@@ -136,7 +151,10 @@ const deletes: readonly Step[] = [
 const txns: readonly Step[] = [
   txn("txn that succeeds", 'value("a") = "b"\n\nput a 10\nget a\n\nput a 11\n\n'),
   txn("txn that fails", 'value("a") = "nothing"\n\nput a 12\n\nget a\ndel b\n\n'),
-  txn("txn of every compare", 'version("a") > "0"\nmod("a") > "1"\ncreate("a") < "99"\n\nget a\n\nget b\n\n'),
+  txn(
+    "txn with every compare target",
+    'version("a") > "0"\nmod("a") > "1"\ncreate("a") < "99"\n\nget a\n\nget b\n\n',
+  ),
   txn("txn without compares", "\nput e 1\nget e\nget n/ --prefix --limit 2\n\n\n"),
   txn("txn as json", 'mod("e") > "0"\n\nput e 2 --prev-kv\n\n\n', "-w json"),
   txn("txn as fields", 'create("e") = "0"\n\nget e\n\ndel e --prev-kv\n\n', "-w fields"),
@@ -151,10 +169,10 @@ const txns: readonly Step[] = [
     `\n${Array.from({ length: 128 }, (_, i) => `put m/${i} v`).join("\n")}\n\n\n`,
   ),
   txn("txn with an unknown lease", "\nput e 5\nput f 1 --lease=7ead\n\n\n"),
-  txn("txn with nothing in it", "\n\n\n"),
+  txn("empty txn", "\n\n\n"),
   txn("txn with a bad compare", "nonsense\n\nget a\n\n\n"),
-  txn("txn of the past", "\nget a --rev 2\n\n\n"),
-  txn("txn of the future", "\nget a --rev 100000\n\n\n"),
+  txn("txn that reads an earlier revision", "\nget a --rev 2\n\n\n"),
+  txn("txn that reads a future revision", "\nget a --rev 100000\n\n\n"),
   step("get m/ --prefix --keys-only --limit 1 -w fields"),
   step("get e"),
   step("endpoint hashkv -w json", { name: "endpoint hashkv after deletes and txns" }),
@@ -162,7 +180,7 @@ const txns: readonly Step[] = [
 
 const watches: readonly Step[] = [
   step("watch w", {
-    meanwhile: [
+    concurrentCommands: [
       ["put", "w", "1"],
       ["put", "w", "2"],
       ["del", "w"],
@@ -170,7 +188,7 @@ const watches: readonly Step[] = [
     lines: 9,
   }),
   step("watch w/ --prefix", {
-    meanwhile: [
+    concurrentCommands: [
       ["put", "w/1", "1"],
       ["put", "w/2", "2"],
       ["del", "w/", "--prefix"],
@@ -178,7 +196,7 @@ const watches: readonly Step[] = [
     lines: 12,
   }),
   step("watch w/1 w/3", {
-    meanwhile: [
+    concurrentCommands: [
       ["put", "w/1", "1"],
       ["put", "w/3", "no"],
       ["put", "w/2", "2"],
@@ -186,19 +204,19 @@ const watches: readonly Step[] = [
     lines: 6,
   }),
   step("watch w --prev-kv", {
-    meanwhile: [
+    concurrentCommands: [
       ["put", "w", "1"],
       ["put", "w", "2"],
       ["del", "w"],
     ],
     lines: 12,
   }),
-  step("watch a --rev 2", { meanwhile: [], lines: 18 }),
-  step("watch n/ --prefix --rev 2", { meanwhile: [["put", "n/9", "new"]], lines: 21 }),
-  step("watch w -w json", { meanwhile: [["put", "w", "1"]], lines: 1 }),
-  step("watch w -w fields", { meanwhile: [["put", "w", "1"]], lines: 11 }),
+  step("watch a --rev 2", { concurrentCommands: [], lines: 18 }),
+  step("watch n/ --prefix --rev 2", { concurrentCommands: [["put", "n/9", "new"]], lines: 21 }),
+  step("watch w -w json", { concurrentCommands: [["put", "w", "1"]], lines: 1 }),
+  step("watch w -w fields", { concurrentCommands: [["put", "w", "1"]], lines: 11 }),
   step("watch w -- echo changed", {
-    meanwhile: [
+    concurrentCommands: [
       ["put", "w", "1"],
       ["put", "w", "2"],
     ],
@@ -224,7 +242,7 @@ const leases: readonly Step[] = [
   step("lease timetolive 7ead -w json"),
   step("lease keep-alive {lease} --once"),
   step("lease keep-alive 7ead --once"),
-  step("lease keep-alive {lease}", { meanwhile: [], lines: 1 }),
+  step("lease keep-alive {lease}", { concurrentCommands: [], lines: 1 }),
   step("put l/1 3", { name: "put l/1 without its lease" }),
   step("lease timetolive {lease} --keys", { name: "lease timetolive after the detach" }),
   step("put l/2 4 --ignore-lease"),
@@ -248,7 +266,7 @@ const compactions: readonly Step[] = [
   step("compaction"),
   step("get a --rev 5", { name: "get of a compacted revision" }),
   step("get a --rev 10", { name: "get at the compact revision" }),
-  step("watch a --rev 5", { name: "watch of a compacted revision", meanwhile: [], lines: 1 }),
+  step("watch a --rev 5", { name: "watch of a compacted revision", concurrentCommands: [], lines: 1 }),
   step("compaction 20 --physical"),
   step("endpoint hashkv --rev 15", { name: "endpoint hashkv of a compacted revision" }),
   step("defrag"),
@@ -261,10 +279,10 @@ const concurrency: readonly Step[] = [
   step("lock mutex echo held"),
   step("lock mutex", {
     name: "lock held until stopped",
-    meanwhile: [["get", "mutex", "--prefix", "--keys-only"]],
+    concurrentCommands: [["get", "mutex", "--prefix", "--keys-only"]],
     lines: 1,
   }),
-  step("elect seat me", { meanwhile: [], lines: 2 }),
+  step("elect seat me", { concurrentCommands: [], lines: 2 }),
   step("get seat --prefix", { name: "get seat after the election" }),
 ];
 
@@ -285,7 +303,10 @@ const cluster: readonly Step[] = [
   step("endpoint status -w json", { name: "endpoint status at the end" }),
 ];
 
-/** Every step in order. HashKV comes before the first lease: lease ids are the server's choice and are hashed. */
+/**
+ * All steps, in order. Hashes are compared before the first lease is granted, because each server chooses its
+ * own lease ids and HashKV includes them.
+ */
 export const steps: readonly Step[] = [
   ...fresh,
   ...puts,

@@ -1,3 +1,5 @@
+/** Starts kube-apiserver on top of a MetaStore cluster and sends it HTTP requests. */
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { closeSync, mkdirSync, openSync, writeFileSync } from "node:fs";
@@ -12,16 +14,16 @@ const READY_MS_MAX = 120_000;
 const REQUEST_MS_MAX = 60_000;
 const POLL_MS = 500;
 const TOKEN = "of-the-test";
-/** The store keeps no more history than of so long. */
+/** Interval at which kube-apiserver compacts the store. */
 const COMPACTION = "20s";
 
-export interface Answer {
+export interface ApiResponse {
   readonly status: number;
   readonly retryAfter: boolean;
   readonly text: string;
 }
 
-/** kube-apiserver, alone: nothing else of Kubernetes runs. */
+/** A standalone kube-apiserver process. No other Kubernetes component runs. */
 export class ApiServer {
   readonly #process: ChildProcess;
   readonly #port: number;
@@ -32,7 +34,10 @@ export class ApiServer {
     this.#port = port;
   }
 
-  /** `user`: its name in the store, by its certificate. */
+  /**
+   * Starts kube-apiserver and waits until it is ready. It authenticates to the store with the client
+   * certificate of `user`.
+   */
   static async start(program: string, folder: string, store: Store, user: string): Promise<ApiServer> {
     mkdirSync(folder, { recursive: true });
     const [port] = (await freePorts(1)) as [number];
@@ -65,8 +70,8 @@ export class ApiServer {
       },
     };
     const log = openSync(join(folder, "kube-apiserver.log"), "a");
-    const given = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
-    const child = spawn(program, given, { stdio: ["ignore", log, log] });
+    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    const child = spawn(program, args, { stdio: ["ignore", log, log] });
     closeSync(log);
     const server = new ApiServer(child, port);
     await server.#ready();
@@ -77,7 +82,7 @@ export class ApiServer {
     const endMs = performance.now() + READY_MS_MAX;
     for (let last = "nothing"; ; await sleep(POLL_MS)) {
       if (this.#process.exitCode !== null)
-        throw new Error(`kube-apiserver ended with ${this.#process.exitCode}`);
+        throw new Error(`kube-apiserver exited with code ${this.#process.exitCode}`);
       try {
         const { status, text } = await this.call("GET", "/readyz");
         if (status === 200 && (await this.call("GET", "/api/v1/namespaces/default")).status === 200) return;
@@ -89,8 +94,8 @@ export class ApiServer {
     }
   }
 
-  /** Rejects where no whole answer comes. */
-  async call(method: string, path: string, body?: object): Promise<Answer> {
+  /** Sends a request and reads the whole response. Rejects if the response is missing or incomplete. */
+  async call(method: string, path: string, body?: object): Promise<ApiResponse> {
     const response = await this.open(method, path, body);
     let text = "";
     response.setEncoding("utf8");
@@ -99,17 +104,17 @@ export class ApiServer {
     return { status: response.statusCode!, retryAfter, text };
   }
 
-  /** The answer from its headers on. */
+  /** Sends a request and resolves as soon as the response headers arrive. */
   open(method: string, path: string, body?: object, timeoutMs = REQUEST_MS_MAX): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       const headers = {
         authorization: `Bearer ${TOKEN}`,
         ...(body === undefined ? {} : { "content-type": "application/json" }),
       };
-      // Its certificate is one that it has made for itself.
+      // kube-apiserver uses a self-signed certificate.
       const tls = { rejectUnauthorized: false, agent: this.#agent };
       const call = request({ host: "127.0.0.1", port: this.#port, method, path, headers, ...tls }, resolve);
-      call.setTimeout(timeoutMs, () => call.destroy(new Error(`no answer within ${timeoutMs} ms`)));
+      call.setTimeout(timeoutMs, () => call.destroy(new Error(`no response within ${timeoutMs} ms`)));
       call.on("error", reject);
       call.end(body === undefined ? undefined : JSON.stringify(body));
     });

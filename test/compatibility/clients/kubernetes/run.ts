@@ -1,6 +1,9 @@
 /**
- * Kubernetes on three members: npm run test:kubernetes [-- --objects N]. kube-apiserver, which Go builds from its modules the first
- * time (half an hour on two cores), keeps its objects in a cluster with TLS and users, whose members are killed and restarted under it.
+ * Tests MetaStore as the storage of Kubernetes. kube-apiserver stores its objects in a three-member cluster
+ * with TLS and authentication, while the members are killed and restarted.
+ *
+ * Usage: `npm run test:kubernetes [-- --objects N]`. The first run builds kube-apiserver with Go, which takes
+ * half an hour on two cores.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -16,10 +19,10 @@ import { Store } from "./store.ts";
 const WATCHES = 3;
 const SEEN_MS_MAX = 60_000;
 const COMPACTED_MS_MAX = 90_000;
-/** So many stay, to be found in the backup. */
-const KEPT_SHARE = 0.1;
+/** Fraction of the objects that are not deleted, so that the backup has something to restore. */
+const KEPT_FRACTION = 0.1;
 const USER = "kubernetes";
-/** What kube-apiserver writes beside its objects: who compacts, and when. */
+/** Key that kube-apiserver writes to coordinate its compactions. */
 const COMPACTION_KEY = "compact_rev_key";
 
 function buildApiServer(): string {
@@ -29,12 +32,15 @@ function buildApiServer(): string {
   mkdirSync(dirname(program), { recursive: true });
   const args = ["build", "-o", program, "k8s.io/kubernetes/cmd/kube-apiserver"];
   const { status } = spawnSync(findProgram("go") as string, args, { cwd: module, stdio: "inherit" });
-  if (status !== 0) throw new Error("kube-apiserver was not built");
+  if (status !== 0) throw new Error("could not build kube-apiserver");
   return program;
 }
 
-/** kube-apiserver compacts, for which etcd, too, wants the role root. */
-async function admit(store: Store): Promise<void> {
+/**
+ * Creates the users and enables authentication. kube-apiserver gets the root role because compaction requires
+ * it, as in etcd.
+ */
+async function enableAuth(store: Store): Promise<void> {
   for (const user of ["root", USER]) {
     await store.command("user", "add", user, "--no-password");
     await store.command("user", "grant", user, "root");
@@ -42,7 +48,10 @@ async function admit(store: Store): Promise<void> {
   await store.command("auth", "enable");
 }
 
-/** What the watches have seen is what was written. */
+/**
+ * Waits until every watch has seen every acknowledged write. Throws if events are still missing at the
+ * timeout.
+ */
 async function checkWatches(watches: readonly ObjectWatch[], objects: Objects): Promise<void> {
   const endMs = performance.now() + SEEN_MS_MAX;
   for (const watch of watches) {
@@ -58,11 +67,12 @@ async function checkWatches(watches: readonly ObjectWatch[], objects: Objects): 
 async function checkCompaction(store: Store): Promise<void> {
   const endMs = performance.now() + COMPACTED_MS_MAX;
   for (;;) {
-    const answer = await store
+    const output = await store
       .command("get", COMPACTION_KEY, "--rev", "2")
       .catch((error: Error) => error.message);
-    if (/compacted/.test(answer)) return;
-    if (performance.now() > endMs) throw new Error(`nothing was compacted: ${answer}`);
+    if (/compacted/.test(output)) return;
+    if (performance.now() > endMs)
+      throw new Error(`kube-apiserver did not compact the store; a read at revision 2 returned: ${output}`);
     await sleep(1_000);
   }
 }
@@ -74,7 +84,7 @@ function assertEqual(what: string, found: readonly object[], expected: Iterable<
   const differing = left.findIndex((each, i) => each !== right[i]);
   if (left.length === right.length && differing === -1) return;
   throw new Error(
-    `${what}: ${left.length} objects of ${right.length}; first ${left[differing]}, not ${right[differing]}`,
+    `${what}: found ${left.length} objects, expected ${right.length}; first difference: found ${left[differing]}, expected ${right[differing]}`,
   );
 }
 
@@ -84,18 +94,20 @@ async function run(program: string, count: number): Promise<void> {
   const stores: Store[] = [];
   const servers: ApiServer[] = [];
   const startMs = performance.now();
-  const say = (text: string): void =>
+  const reportSuccess = (text: string): void =>
     console.log(`ok   ${text} (${((performance.now() - startMs) / 1_000).toFixed(0)} s)`);
-  let isSound = false;
+  let hasPassed = false;
   try {
     const store = await Store.prepare(join(root, "store"), 3, certificates);
     stores.push(store);
     await store.makeCertificates("root", USER);
     await store.start();
-    await admit(store);
+    await enableAuth(store);
     const server = await ApiServer.start(program, join(root, "server"), store, USER);
     servers.push(server);
-    say("kube-apiserver is ready, on three members with TLS, known to them by its certificate");
+    reportSuccess(
+      "kube-apiserver is ready and authenticates to three TLS members with its client certificate",
+    );
 
     const objects = new Objects(server);
     const { resourceVersion } = (
@@ -104,31 +116,31 @@ async function run(program: string, count: number): Promise<void> {
       }
     ).metadata;
     const watches = Array.from({ length: WATCHES }, () => new ObjectWatch(server, Number(resourceVersion)));
-    let isDisturbed = true;
-    const disturbed = store.disturb().finally(() => {
-      isDisturbed = false;
+    let isRestarting = true;
+    const restarts = store.restartMembers().finally(() => {
+      isRestarting = false;
     });
-    disturbed.catch(() => undefined);
+    restarts.catch(() => undefined);
     await objects.create(count);
     assertEqual("pages", await objects.list(), objects.stored.values());
-    say(`${count} objects made, and listed in pages`);
-    let turns = 0;
-    do await objects.update(++turns);
-    while (isDisturbed);
-    await disturbed;
-    await objects.delete(Math.floor(count * (1 - KEPT_SHARE)));
+    reportSuccess(`created ${count} objects and listed them with pagination`);
+    let rounds = 0;
+    do await objects.update(++rounds);
+    while (isRestarting);
+    await restarts;
+    await objects.delete(Math.floor(count * (1 - KEPT_FRACTION)));
     assertEqual("after the deletes", await objects.list(), objects.stored.values());
-    say(
-      `each changed ${turns} times, ${objects.deleted.size} deleted; meanwhile the leader killed and each member restarted`,
+    reportSuccess(
+      `updated each object ${rounds} times while the leader was killed and every member restarted, then deleted ${objects.deleted.size}`,
     );
     await checkWatches(watches, objects);
     const reopened = watches.reduce((sum, watch) => sum + watch.reopened, 0);
-    say(
-      `${WATCHES} watches have seen each of ${objects.revisions.size + objects.deleted.size} changes, in order and once; reopened ${reopened} times`,
+    reportSuccess(
+      `${WATCHES} watches saw all ${objects.revisions.size + objects.deleted.size} changes exactly once and in order, with ${reopened} reconnections`,
     );
-    for (const [reason, times] of objects.retries) console.log(`     tried again ${times} times: ${reason}`);
+    for (const [reason, times] of objects.retries) console.log(`     retried ${times} times: ${reason}`);
     await checkCompaction(store);
-    say("its compaction runs");
+    reportSuccess("kube-apiserver compacted the store");
 
     const backup = join(root, "backup.db");
     await store.command("snapshot", "save", backup);
@@ -139,12 +151,12 @@ async function run(program: string, count: number): Promise<void> {
     const restored = await ApiServer.start(program, join(root, "second-server"), second, USER);
     servers.push(restored);
     assertEqual("restored", await new Objects(restored).list(), objects.stored.values());
-    say(`a backup restored into a new cluster serves the same ${objects.stored.size} objects`);
-    isSound = true;
+    reportSuccess(`a backup restored into a new cluster serves the same ${objects.stored.size} objects`);
+    hasPassed = true;
   } finally {
     for (const server of servers) await server.stop();
     for (const store of stores) await store.close();
-    if (isSound) rmSync(root, { recursive: true, force: true });
+    if (hasPassed) rmSync(root, { recursive: true, force: true });
     else console.log(`logs are kept in ${root}`);
   }
 }

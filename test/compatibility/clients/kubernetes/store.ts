@@ -1,3 +1,5 @@
+/** Runs the MetaStore cluster of the Kubernetes test, using only the commands that an operator would use. */
+
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { closeSync, mkdirSync, openSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +19,7 @@ interface Member {
   process: ChildProcess | undefined;
 }
 
-/** Members with TLS between each other and to clients, who are known by their certificates; run as an operator runs them. */
+/** A cluster that uses mutual TLS for both peer and client connections. */
 export class Store {
   readonly #folder: string;
   readonly #certificates: string;
@@ -29,7 +31,10 @@ export class Store {
     this.#members = members;
   }
 
-  /** `certificates`: the folder of those that makeCertificates() makes; a second cluster may share them. */
+  /**
+   * Chooses the members' names and ports. `certificates` is the folder that `makeCertificates()` writes to;
+   * two clusters may share it.
+   */
   static async prepare(folder: string, size: number, certificates: string): Promise<Store> {
     mkdirSync(folder, { recursive: true });
     const ports = await freePorts(2 * size);
@@ -46,7 +51,7 @@ export class Store {
     return this.#members.map(({ clientUrl }) => clientUrl);
   }
 
-  /** --ca-file and the like of a user, as kube-apiserver and our own commands want them. */
+  /** Returns the paths of the CA certificate and of a user's certificate and key. */
   filesOf(user: string): { readonly ca: string; readonly cert: string; readonly key: string } {
     const file = (name: string): string => join(this.#certificates, name);
     return { ca: file("ca.pem"), cert: file(`${user}.pem`), key: file(`${user}.key`) };
@@ -59,7 +64,7 @@ export class Store {
 
   async start(): Promise<void> {
     for (const member of this.#members) this.#spawn(member);
-    await this.healthy();
+    await this.waitUntilHealthy();
   }
 
   #spawn(member: Member): void {
@@ -79,9 +84,9 @@ export class Store {
         "peer-client-cert-auth": true,
       },
     };
-    const given = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
+    const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     const log = openSync(join(this.#folder, `${name}.log`), "a");
-    member.process = spawn(process.execPath, [program, "serve", ...given], { stdio: ["ignore", log, log] });
+    member.process = spawn(process.execPath, [program, "serve", ...args], { stdio: ["ignore", log, log] });
     closeSync(log);
   }
 
@@ -93,13 +98,13 @@ export class Store {
     return join(this.#folder, name);
   }
 
-  /** One of our own commands, as the user that may do all. */
+  /** Runs a `metastore` command against this cluster as the root user, and returns its output. */
   command(...args: readonly string[]): Promise<string> {
     const { ca, cert, key } = this.filesOf("root");
     return run([...args, "--endpoints", this.endpoints.join(), "--cacert", ca, "--cert", cert, "--key", key]);
   }
 
-  async healthy(): Promise<void> {
+  async waitUntilHealthy(): Promise<void> {
     const endMs = performance.now() + HEALTHY_MS_MAX;
     for (;;) {
       try {
@@ -112,8 +117,11 @@ export class Store {
     }
   }
 
-  /** Whoever leads is killed and comes back, then each member is restarted; all are healthy in between. */
-  async disturb(): Promise<void> {
+  /**
+   * Kills and restarts the leader, then restarts each member gracefully. Waits for the cluster to be healthy
+   * after every restart.
+   */
+  async restartMembers(): Promise<void> {
     const status = JSON.parse(await this.command("cluster", "status", "--once", "-o", "json")) as {
       readonly members: readonly { readonly name: string; readonly role: string }[];
     };
@@ -123,13 +131,13 @@ export class Store {
   }
 
   async #restart(member: Member, signal: NodeJS.Signals): Promise<void> {
-    await end(member, signal);
+    await stopMember(member, signal);
     await sleep(1_000);
     this.#spawn(member);
-    await this.healthy();
+    await this.waitUntilHealthy();
   }
 
-  /** The directories of a cluster of its own that begins with the backup. */
+  /** Restores the backup into each member's data directory, creating a new cluster. */
   async restore(backup: string): Promise<void> {
     for (const member of this.#members) {
       const { name, peerUrl } = member;
@@ -141,11 +149,11 @@ export class Store {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#members.map((member) => end(member, "SIGKILL")));
+    await Promise.all(this.#members.map((member) => stopMember(member, "SIGKILL")));
   }
 }
 
-async function end(member: Member, signal: NodeJS.Signals): Promise<void> {
+async function stopMember(member: Member, signal: NodeJS.Signals): Promise<void> {
   const { process: child } = member;
   member.process = undefined;
   if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;

@@ -1,8 +1,8 @@
 /**
- * gRPC clients of five stacks against MetaStore, plain and with TLS: npm run test:grpc-clients
- * [-- --only go,java,js,python,rust] [--verbose]
- * [--plain HOST:PORT --tls HOST:PORT --authority FILE] for servers that run already. A stack whose tools the machine
- * lacks is a skip with its reason. Ends with "N passed, N failed, N skipped".
+ * Tests MetaStore's gRPC server with clients built on five gRPC libraries, with and without TLS.
+ *
+ * Usage: `npm run test:grpc-clients`. README.md in this folder lists the options. The output ends with "N
+ * passed, N failed, N skipped". A library whose toolchain is missing is reported as skipped.
  */
 import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { repositoryRoot } from "../../../support/harness/index.ts";
-import { authorityFile, startTwoDoors } from "../dual-port-server.ts";
+import { caFile, startDualPortServer } from "../dual-port-server.ts";
 import { type Stack, stacks } from "./stacks.ts";
 
 const { values: flags } = parseArgs({
@@ -19,11 +19,11 @@ const { values: flags } = parseArgs({
     verbose: { type: "boolean", default: false },
     plain: { type: "string" },
     tls: { type: "string" },
-    authority: { type: "string", default: authorityFile },
+    authority: { type: "string", default: caFile },
   },
 });
 
-/** The promises every stack holds the server to, on each door: README.md tells what they are. */
+/** Names of the cases that every client must run on each port. README.md describes them. */
 const CASES = [
   "unary",
   "errors",
@@ -45,7 +45,7 @@ const CASES = [
   "calls-1000",
   "same-connection",
 ];
-const LIMIT_MS = 15 * 60_000;
+const COMMAND_TIMEOUT_MS = 15 * 60_000;
 
 interface Counts {
   passed: number;
@@ -64,32 +64,32 @@ async function runStack(stack: Stack, cache: string): Promise<Counts> {
       return { passed: 0, failed: 1, skipped: 0, note: "could not be built" };
     }
   }
-  const doors = await openDoors();
+  const server = await openServer();
   try {
     const client = stack.client(cache);
     const environment = {
-      METASTORE_PLAIN: doors.plain,
-      METASTORE_TLS: doors.tls,
+      METASTORE_PLAIN: server.plain,
+      METASTORE_TLS: server.tls,
       METASTORE_AUTHORITY: flags.authority,
     };
     const { code, output } = await command(client.program, client.args, client.cwd, environment, true);
-    return judge(
+    return countResults(
       output,
       code,
-      [doors.plain && "plain", doors.tls && "tls"].filter((door) => door !== ""),
+      [server.plain && "plain", server.tls && "tls"].filter((portName) => portName !== ""),
     );
   } finally {
-    await doors.close();
+    await server.close();
   }
 }
 
-/** A server for one stack alone, or the ones that run already. */
-async function openDoors(): Promise<{ plain: string; tls: string; close(): Promise<void> }> {
+/** Starts a dedicated server for one client, or returns the addresses given by `--plain` and `--tls`. */
+async function openServer(): Promise<{ plain: string; tls: string; close(): Promise<void> }> {
   if (flags.plain !== undefined || flags.tls !== undefined) {
     return { plain: flags.plain ?? "", tls: flags.tls ?? "", close: async () => {} };
   }
   const folder = mkdtempSync(join(tmpdir(), "metastore-stacks-"));
-  const { server, plain, tls } = await startTwoDoors(folder);
+  const { server, plain, tls } = await startDualPortServer(folder);
   const close = async (): Promise<void> => {
     await server.kill();
     rmSync(folder, { recursive: true, force: true });
@@ -97,16 +97,19 @@ async function openDoors(): Promise<{ plain: string; tls: string; close(): Promi
   return { plain, tls, close };
 }
 
-/** A case that is not told of has failed, and so has a client that ends badly. */
-function judge(output: string, code: number | null, doors: readonly string[]): Counts {
-  const expected = doors.flatMap((door) => CASES.map((name) => `${door}: ${name}`));
+/**
+ * Counts the results in a client's output. A case that the client did not report counts as failed, and so
+ * does a nonzero exit code.
+ */
+function countResults(output: string, code: number | null, portNames: readonly string[]): Counts {
+  const expected = portNames.flatMap((portName) => CASES.map((name) => `${portName}: ${name}`));
   const lines = output.split("\n");
-  const silent = expected.filter(
+  const unreported = expected.filter(
     (name) => !lines.some((line) => line === `ok ${name}` || line.startsWith(`not ok ${name}: `)),
   );
-  for (const name of silent) console.log(`  not told of: ${name}`);
+  for (const name of unreported) console.log(`  no result reported: ${name}`);
   const passed = expected.filter((name) => lines.includes(`ok ${name}`)).length;
-  let failed = lines.filter((line) => line.startsWith("not ok ")).length + silent.length;
+  let failed = lines.filter((line) => line.startsWith("not ok ")).length + unreported.length;
   if (code !== 0 && failed === 0) failed = 1;
   return { passed, failed, skipped: 0, note: lines.find((line) => line.startsWith("grpc-stack: ")) ?? "" };
 }
@@ -124,18 +127,18 @@ function command(
       env: { ...process.env, ...environment },
       stdio: ["ignore", "pipe", "pipe"],
     });
-    const timer = setTimeout(() => child.kill("SIGKILL"), LIMIT_MS);
+    const timer = setTimeout(() => child.kill("SIGKILL"), COMMAND_TIMEOUT_MS);
     let output = "";
     let rest = "";
-    const take = (chunk: Buffer): void => {
+    const onData = (chunk: Buffer): void => {
       output += chunk.toString();
       const lines = (rest + chunk.toString()).split("\n");
       rest = lines.pop() ?? "";
-      const isWorth = (line: string): boolean => flags.verbose || !line.startsWith("ok ");
-      if (isShown || flags.verbose) for (const line of lines.filter(isWorth)) console.log(`  ${line}`);
+      const shouldPrint = (line: string): boolean => flags.verbose || !line.startsWith("ok ");
+      if (isShown || flags.verbose) for (const line of lines.filter(shouldPrint)) console.log(`  ${line}`);
     };
-    child.stdout.on("data", take);
-    child.stderr.on("data", take);
+    child.stdout.on("data", onData);
+    child.stderr.on("data", onData);
     child.once("error", reject);
     child.once("close", (code) => {
       clearTimeout(timer);
@@ -148,8 +151,8 @@ async function main(): Promise<number> {
   const wanted = flags.only?.split(",");
   const names = stacks.map(({ name }) => name);
   const unknown = wanted?.filter((name) => !names.includes(name)) ?? [];
-  if (unknown.length > 0) throw new Error(`--only knows ${names}, not ${unknown}`);
-  // What was fetched and built stays for later runs.
+  if (unknown.length > 0) throw new Error(`unknown value for --only: ${unknown}; expected any of ${names}`);
+  // Downloads and builds are cached for later runs.
   const cache = join(tmpdir(), "metastore-stacks-cache");
   const total = { passed: 0, failed: 0, skipped: 0 };
   const summary: string[] = [];

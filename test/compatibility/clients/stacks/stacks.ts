@@ -1,3 +1,5 @@
+/** Describes how to build and start the test client for each of the five gRPC libraries ("stacks"). */
+
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { findProgram, repositoryRoot } from "../../../support/harness/index.ts";
@@ -12,9 +14,12 @@ export interface Step {
 export interface Stack {
   readonly name: string;
   readonly title: string;
-  /** What the machine lacks, if anything. */
+  /** Returns a message that names a missing tool, or undefined if the client can be built. */
   missing(): string | undefined;
-  /** What makes the client, in this folder, which may hold what an earlier run made. */
+  /**
+   * Returns the commands that build the client in the folder `cache`, which may contain the results of an
+   * earlier build.
+   */
   build(cache: string): readonly Step[];
   client(cache: string): Step;
 }
@@ -26,7 +31,7 @@ export const stacks: readonly Stack[] = [
   {
     name: "go",
     title: "grpc-go",
-    missing: () => lacking("go"),
+    missing: () => missingProgram("go"),
     build: (cache) => [
       { program: "go", args: ["build", "-o", join(cache, "client"), "."], cwd: join(here, "go") },
     ],
@@ -46,7 +51,7 @@ export const stacks: readonly Stack[] = [
   {
     name: "python",
     title: "Python grpcio",
-    missing: () => lacking("python3") ?? venvLacking(),
+    missing: () => missingProgram("python3") ?? missingVenv(),
     build: (cache) => {
       const python = join(cache, "venv", "bin", "python");
       const generate = ["-m", "grpc_tools.protoc", `-I${protos}`, `--python_out=${cache}`];
@@ -81,7 +86,7 @@ export const stacks: readonly Stack[] = [
   {
     name: "java",
     title: "grpc-java",
-    missing: () => lacking("java") ?? lacking("javac") ?? lacking("mvn"),
+    missing: () => missingProgram("java") ?? missingProgram("javac") ?? missingProgram("mvn"),
     build: (cache) => [
       {
         program: "mvn",
@@ -98,7 +103,7 @@ export const stacks: readonly Stack[] = [
   {
     name: "rust",
     title: "Rust tonic",
-    missing: () => lacking("cargo"),
+    missing: () => missingProgram("cargo"),
     build: (cache) => [
       {
         program: "cargo",
@@ -110,11 +115,11 @@ export const stacks: readonly Stack[] = [
   },
 ];
 
-function lacking(program: string): string | undefined {
+function missingProgram(program: string): string | undefined {
   return findProgram(program) === undefined ? `${program} is not on the PATH` : undefined;
 }
 
-function venvLacking(): string | undefined {
+function missingVenv(): string | undefined {
   const { status } = spawnSync("python3", ["-c", "import venv, ensurepip"]);
-  return status === 0 ? undefined : "python3 has no venv";
+  return status === 0 ? undefined : "python3 lacks the venv or ensurepip module";
 }

@@ -8,7 +8,11 @@ import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/
 import { promisify } from "node:util";
 import { connect } from "../../../../src/client/index.ts";
 import { encodePutResponse, encodeRangeResponse } from "../../../../src/codec/index.ts";
-import { startDeafHost, startFakeNetwork, stopFakeNetworks } from "../../../support/harness/fake-network.ts";
+import {
+  startFakeNetwork,
+  startUnreachableHost,
+  stopFakeNetworks,
+} from "../../../support/harness/fake-network.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 import {
   type FakeServer,
@@ -63,7 +67,7 @@ describe("Connection", () => {
     const client = open({ endpoints: network.endpoint });
     const watcher = client.watch("a");
     await watcher.created;
-    network.forget();
+    network.dropExisting();
     const startedMs = performance.now();
     const [error] = await once(watcher, "disconnected");
     const tookMs = performance.now() - startedMs;
@@ -77,7 +81,7 @@ describe("Connection", () => {
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint });
     await client.kv.get("a");
-    network.forget();
+    network.dropExisting();
     await client.kv.get("a");
   });
 
@@ -86,7 +90,7 @@ describe("Connection", () => {
     const network = await startFakeNetwork((await startServer()).port);
     const client = open({ endpoints: network.endpoint, timeoutMs: 700 });
     await client.kv.get("a");
-    network.forget();
+    network.dropExisting();
     let failures = 0;
     while (
       !(await client.kv.get("a").then(
@@ -104,7 +108,7 @@ describe("Connection", () => {
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
     const first = assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
     while (network.connections === 0) await nextIteration();
-    network.forget();
+    network.dropExisting();
     await first;
     await kv.get("a", { timeoutMs: 5_000 });
   });
@@ -116,7 +120,7 @@ describe("Connection", () => {
     const { kv } = open({ endpoints: network.endpoint, timeoutMs: 300 });
     await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
     while (network.connections === 0) await nextIteration();
-    network.forget();
+    network.dropExisting();
     await startFakeServer({ unary: { "KV/Range": emptyRange } }, port);
     await kv.get("a", { timeoutMs: 5_000 });
   });
@@ -163,7 +167,7 @@ describe("Connection", () => {
     await kv.get("a");
     const write = assert.rejects(kv.put("a", "1", { timeoutMs: 5_000 }), { outcome: "unknown" });
     await sleep(50);
-    network.hold();
+    network.dropNew();
     server.drain();
     await sleep(50);
     await assert.rejects(kv.get("a"), { code: "UNAVAILABLE" });
@@ -172,7 +176,7 @@ describe("Connection", () => {
 
   it("does not keep a process with an unclosed client alive by connecting to unreachable hosts", async function () {
     this.timeout(20_000);
-    const hosts = [await startDeafHost(), await startDeafHost()];
+    const hosts = [await startUnreachableHost(), await startUnreachableHost()];
     const endpoints = [...hosts, await startServer()].map(({ endpoint }) => endpoint);
     const library = new URL("../../../../src/client/index.ts", import.meta.url);
     const program = `
@@ -282,7 +286,7 @@ describe("close()", () => {
     const client = connect(network.endpoint);
     const read = client.kv.get("a");
     await sleep(100);
-    network.freeze();
+    network.dropAll();
     const write = client.kv.put("a", "1");
     const absent = connect(`127.0.0.1:${await unusedPort()}`);
     const waiting = absent.kv.put("a", "1");
@@ -320,7 +324,7 @@ describe("close()", () => {
   it("closes a socket that is still connecting to a host that drops packets", async () => {
     const sockets = (): number =>
       process.getActiveResourcesInfo().filter((name) => name === "TCPSocketWrap").length;
-    const host = await startDeafHost();
+    const host = await startUnreachableHost();
     const before = sockets();
     const client = connect({ endpoints: host.endpoint, timeoutMs: 200 });
     await assert.rejects(client.kv.get("a"), { code: "UNAVAILABLE" });
@@ -352,7 +356,7 @@ describe("close()", () => {
     const args = ["--import", "tsx", "--input-type=module", "--eval", program];
     const running = promisify(execFile)(process.execPath, args, { timeout: 15_000 });
     await once(running.child.stdout!, "data");
-    network.freeze();
+    network.dropAll();
     running.child.stdin!.write("go\n");
     await once(running.child.stdout!, "data");
     const closedMs = performance.now();

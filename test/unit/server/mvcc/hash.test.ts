@@ -6,7 +6,7 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { hashRecords } from "../../../../src/server/mvcc/hash.ts";
 import { encodedBytesMax, encodeRecord } from "../../../../src/server/mvcc/storage-encoding.ts";
 import { MemoryEngine, type VersionedRecord } from "../../../../src/server/storage/index.ts";
-import type { HashKvAnswer, HashKvChange, HashKvStep } from "../../../support/fixtures/hash-kv/record.ts";
+import type { HashKvChange, HashKvResult, HashKvStep } from "../../../support/fixtures/hash-kv/record.ts";
 import { createLoadingEngine } from "./loading-engine.ts";
 import {
   bytes,
@@ -22,7 +22,7 @@ import {
 const vectorsFile = new URL("../../../support/fixtures/hash-kv/vectors.jsonl", import.meta.url);
 const fromBase64 = (text: string): string => Buffer.from(text, "base64").toString("latin1");
 
-async function hashOf({ store }: StoreDriver, revision: number): Promise<HashKvAnswer> {
+async function hashOf({ store }: StoreDriver, revision: number): Promise<HashKvResult> {
   try {
     const { hash, compactRevision } = await store.hashKv(revision);
     return { hash, compactRevision };

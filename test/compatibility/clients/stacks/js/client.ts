@@ -1,4 +1,6 @@
-/** The cases of the stacks, by @grpc/grpc-js. See ../README.md for what each case promises. */
+/**
+ * Runs the gRPC interoperability cases with `@grpc/grpc-js`. ../README.md describes what each case checks.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -11,7 +13,7 @@ import { repositoryRoot } from "../../../../support/harness/index.ts";
 
 const MEBIBYTE = 1_048_576;
 const BIG_VALUES = 24;
-/** Of one call. */
+/** Default deadline of a call, in milliseconds. */
 const LIMIT_MS = 90_000;
 
 interface KeyValue {
@@ -49,7 +51,7 @@ const protos = loadSync("rpc.proto", {
 
 type CallOptions = { deadlineMs?: number; metadata?: grpc.Metadata };
 
-/** The services on one connection. */
+/** Calls etcd's gRPC services over one connection. */
 class Clients {
   readonly #client: grpc.Client;
 
@@ -57,9 +59,9 @@ class Clients {
     this.#client = new grpc.Client(door.endpoint, door.credentials, {
       "grpc.max_receive_message_length": -1,
       "grpc.max_send_message_length": -1,
-      // Channels to the same address share a connection otherwise.
+      // Without this option, channels to the same address would share one connection.
       "grpc.use_local_subchannel_pool": 1,
-      // A name for TLS to ask for: the address is none.
+      // TLS needs a host name for SNI, and the endpoint is an IP address.
       "grpc.ssl_target_name_override": "localhost",
       ...options,
     });
@@ -69,7 +71,7 @@ class Clients {
     this.#client.close();
   }
 
-  /** A unary call, with what cancels it. */
+  /** Starts a unary call. Returns the call, so that it can be canceled, and a promise of the response. */
   start<Answer>(name: string, request: object, options: CallOptions = {}) {
     const method = methodOf(name);
     const { promise, resolve, reject } = withResolvers<Answer>();
@@ -110,20 +112,23 @@ class Clients {
     );
   }
 
-  /** A stream with one watcher that is created. Answers are taken from the iterator, one at a time. */
+  /**
+   * Opens a Watch stream and waits until its watcher is created. Later responses are read from the returned
+   * iterator.
+   */
   async startWatch(prefix: Buffer, deadlineMs = LIMIT_MS) {
     const stream = this.both<WatchAnswer>("Watch.Watch", deadlineMs);
     const answers = stream[Symbol.asyncIterator]() as AsyncIterator<WatchAnswer, undefined>;
     stream.write({ create_request: { key: prefix, range_end: prefixEnd(prefix) } });
     const created = (await answers.next()).value;
-    assert.ok(created?.created, "the first answer says that the watch is created");
+    assert.ok(created?.created, "the first watch response must have created set");
     return { stream, answers, id: created.watch_id };
   }
 }
 
 function methodOf(name: string): grpc.MethodDefinition<object, unknown> {
   const [service, method] = name.split(".") as [string, string];
-  // A method that is not in the files, to see what the server says of it.
+  // This method does not exist. It tests the server's UNIMPLEMENTED status.
   if (method === "Nope") {
     const range = methodOf("KV.Range");
     return { ...range, path: range.path.replace("Range", method) };
@@ -143,7 +148,7 @@ function withResolvers<T>() {
   return { promise, resolve, reject };
 }
 
-/** One way to the server, with the connection that the cases share. */
+/** One port of the server (plaintext or TLS), with the connection that all cases share. */
 class Door {
   readonly name: string;
   readonly endpoint: string;
@@ -189,12 +194,14 @@ class Door {
     await this.readBig(BIG_VALUES);
   }
 
-  /** A connection whose streams have a window of 16 KiB. */
+  /** Opens a connection whose streams have a flow-control window of 16 KiB. */
   narrow(): Clients {
     return new Clients(this, { "grpc-node.flow_control_window": 16_384 });
   }
 
-  /** Local ports of all established connections to the server (Linux alone tells). */
+  /**
+   * Returns the local ports of all established connections to the server. Reads /proc, so it requires Linux.
+   */
   connectedPorts(): number[] {
     const server = Number(this.endpoint.slice(this.endpoint.lastIndexOf(":") + 1));
     const portOf = (address = ""): number => Number.parseInt(address.slice(address.lastIndexOf(":") + 1), 16);
@@ -207,7 +214,7 @@ class Door {
   }
 }
 
-/** A value that differs all over and with every seed. */
+/** Returns `size` pseudorandom bytes that are determined by `seed`. */
 function filled(size: number, seed: number): Buffer {
   if (size === 0) return Buffer.alloc(0);
   return Buffer.alloc(
@@ -225,15 +232,15 @@ function prefixEnd(prefix: Buffer): Buffer {
 }
 
 function checkBig(kvs: readonly KeyValue[], values: number): void {
-  assert.equal(kvs.length, values, "values in the range");
+  assert.equal(kvs.length, values, "number of values in the range");
   for (const [i, { value }] of kvs.entries()) {
-    assert.ok(value.equals(filled(MEBIBYTE, i)), `value ${i} came back changed`);
+    assert.ok(value.equals(filled(MEBIBYTE, i)), `value ${i} differs from what was written`);
   }
 }
 
-/** The call must end with this code and a text that holds this one. */
+/** Asserts that the call fails with this status code and a message that contains `text`. */
 async function expectStatus(code: grpc.status, text: string, call: Promise<unknown>): Promise<void> {
-  const wanted = `wanted ${grpc.status[code]} ${text}`;
+  const wanted = `expected ${grpc.status[code]} ${text}`;
   const error = await call.then(
     () => assert.fail(`${wanted}, got OK`),
     (reason: grpc.ServiceError) => reason,
@@ -241,7 +248,7 @@ async function expectStatus(code: grpc.status, text: string, call: Promise<unkno
   if (error.code !== code || !error.details?.includes(text)) assert.fail(`${wanted}, got ${error.message}`);
 }
 
-/** Takes events until there are so many: all different keys, in the order of their revisions. */
+/** Reads `count` events, and asserts that their keys are distinct and their revisions increase. */
 async function readEvents(
   answers: AsyncIterator<WatchAnswer, undefined>,
   count: number,
@@ -337,7 +344,7 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
         ["x-bytes-bin", filled(i, i)],
       ]);
     }
-    // More than one frame holds: HEADERS and CONTINUATION.
+    // This header is too large for one frame, so it needs HEADERS and CONTINUATION.
     await read([["x-long", "long".repeat(5_000)]]);
     await read([]);
   },
@@ -345,7 +352,10 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
   async "value-1mib"(door) {
     const value = filled(MEBIBYTE, 1);
     await door.put("value", value);
-    assert.ok((await door.get("value")).kvs[0]?.value.equals(value), "the value came back changed");
+    assert.ok(
+      (await door.get("value")).kvs[0]?.value.equals(value),
+      "the value differs from what was written",
+    );
   },
 
   async "request-too-large"(door) {
@@ -387,7 +397,10 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
     assert.ok(whole.length > BIG_VALUES * MEBIBYTE, `${whole.length} bytes`);
     assert.equal(remaining, 0);
     const digest = createHash("sha256").update(whole.subarray(0, -32)).digest();
-    assert.ok(digest.equals(whole.subarray(-32)), "the digest at its end is not that of the bytes before it");
+    assert.ok(
+      digest.equals(whole.subarray(-32)),
+      "the snapshot's trailing SHA-256 digest does not match its content",
+    );
   },
 
   async "range-stream"(door) {
@@ -430,7 +443,7 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
   },
 
   async "lease-keep-alive"(door) {
-    // An id of the server's choice is larger than a JavaScript number.
+    // An id chosen by the server might not fit in a JavaScript number.
     const ID = 1 + Math.floor(Math.random() * 1_000_000);
     await door.shared.call("Lease.LeaseGrant", { TTL: 60, ID });
     const stream = door.shared.both<{ ID: number; TTL: number }>("Lease.LeaseKeepAlive");
@@ -458,7 +471,7 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
         for (; running > 0; beside++) await door.put("beside", "", {}, narrow);
       };
       await Promise.all([...reads, puts()]);
-      assert.ok(beside >= 2, `only ${beside} small calls came through beside the large ones`);
+      assert.ok(beside >= 2, `only ${beside} small calls completed during the large calls`);
     } finally {
       narrow.close();
     }
@@ -470,11 +483,11 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
     try {
       const { stream, answers } = await narrow.startWatch(door.key("slow/"));
       for (let i = 0; i < 256; i++) await door.put(name(i), filled(65_536, i));
-      // The connection has a watch on it that nobody reads, and serves others all the same.
+      // The connection must still serve other calls while its watch is not being read.
       await door.put("beside", "", {}, narrow);
       await readEvents(answers, 256, (i, kv) => {
         const isRight = kv.key.equals(door.key(name(i))) && kv.value.equals(filled(65_536, i));
-        assert.ok(isRight, `event ${i} is of ${kv.key}, or its value changed`);
+        assert.ok(isRight, `event ${i} has the wrong key (${kv.key}) or value`);
       });
       stream.cancel();
       await expectStatus(grpc.status.CANCELLED, "", drain(answers));
@@ -496,7 +509,7 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
       }
       clearTimeout(timer);
     }
-    assert.ok(canceled >= 20, `only ${canceled} of 40 were canceled before they were answered`);
+    assert.ok(canceled >= 20, `only ${canceled} of 40 calls were canceled before they completed`);
     await door.stillServes();
   },
 
@@ -540,13 +553,15 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
 
   async "same-connection"(door) {
     let now: number[] = [];
-    // The connections of other cases need a moment to go.
+    // Connections opened by other cases may take a moment to close.
     for (let i = 0; i < 50; i++) {
       now = door.connectedPorts();
       if (door.ports.length === 1 && String(now) === String(door.ports)) return;
       await sleep(100);
     }
-    assert.fail(`connected from ${door.ports} at first, from ${now} at last`);
+    assert.fail(
+      `the connection changed: local ports were ${door.ports} after the first call and are ${now} now`,
+    );
   },
 };
 
@@ -579,5 +594,5 @@ async function main(): Promise<number> {
   return failed === 0 && passed > 0 ? 0 : 1;
 }
 
-// Calls of a failed case must not keep the process.
+// Exit explicitly, because pending calls of a failed case would keep the process alive.
 process.exit(await main());
