@@ -17,7 +17,7 @@ import (
 	"go.etcd.io/etcd/tests/v3/robustness/traffic"
 )
 
-// proxyKind says what stands between the members.
+// proxyKind selects the proxy that carries peer traffic.
 type proxyKind int
 
 const (
@@ -26,14 +26,14 @@ const (
 	isolatingProxy
 )
 
-// fault is either one of etcd's failpoints or a function of ours, with what it requires of the scenario.
+// fault is either one of etcd's failpoints or a function in this file, with the cluster and traffic settings that it needs.
 type fault struct {
 	etcd   failpoint.Failpoint
 	inject func(ctx context.Context, t *testing.T, c *cluster) error
 	proxy  proxyKind
 	// forcesSnapshot makes the run fail unless a member has received a snapshot.
 	forcesSnapshot bool
-	// compactsItself removes compactions from the traffic.
+	// compactsItself means that the fault triggers its own compactions, so the traffic must not send any.
 	compactsItself bool
 }
 
@@ -61,8 +61,8 @@ var faults = map[string]fault{
 	"drop-peer":           {etcd: failpoint.DropPeerNetwork, proxy: etcdProxy},
 }
 
-// outageRevisions is how many revisions the majority writes while a member is away. It exceeds the twice catchUpEntriesFew
-// entries that a leader may retain.
+// outageRevisions is how many revisions the majority writes while a member is unreachable. It exceeds the
+// 2 * catchUpEntriesFew entries that a leader may retain.
 const outageRevisions = 6 * catchUpEntriesFew
 
 // isolateLeader cuts the leader off from its peers, but not from its clients, until the others have taken writes without it.

@@ -197,7 +197,7 @@ func judge(t *testing.T, lg *zap.Logger, c *cluster, reports []report.ClientRepo
 	require.NoError(t, os.WriteFile(filepath.Join(*dirFlag, "result.json"), text, 0o600))
 }
 
-// count returns how much the validators had to check.
+// count returns the numbers of operations, watch events and historical reads in the reports.
 func count(reports []report.ClientReport) (counts result) {
 	for _, each := range reports {
 		counts.Operations += len(each.KeyValue)

@@ -15,13 +15,13 @@ import (
 	"go.etcd.io/etcd/tests/v3/framework/e2e"
 )
 
-// healing says what happens to the connections of an isolated member when the isolation ends.
+// healing selects what happens to the connections of an isolated member when the isolation ends.
 type healing int
 
 const (
 	// deliverLate delivers everything that was sent during the isolation, as TCP does after a short outage.
 	deliverLate healing = iota
-	// resetConnections discards it and closes the connections.
+	// resetConnections discards that data and closes the connections.
 	resetConnections
 )
 
@@ -151,7 +151,7 @@ func (n *network) heal(how healing) {
 	n.changed.Broadcast()
 }
 
-// connectionsOf returns the local and remote port of each TCP connection of a process. Asking Linux who dialed a connection
+// connectionsOf returns the local and remote port of each TCP connection of a process. Identifying the dialer through /proc
 // keeps the proxy independent of the peer protocol, which is encrypted.
 func connectionsOf(pid int) map[[2]int]bool {
 	sockets := map[string]bool{}

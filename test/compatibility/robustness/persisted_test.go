@@ -83,7 +83,7 @@ func merge(t *testing.T, merged map[uint64]dumpedEntry, entry dumpedEntry) {
 		content := func(e dumpedEntry) string { return fmt.Sprintf("%s %s %s", e.Kind, e.ID, e.Request) }
 		require.Equalf(t, content(other), content(entry), "members differ in entry %d of term %d", entry.Index, entry.Term)
 		entry.Committed = entry.Committed || other.Committed
-		// A member whose log has a gap can miss a skip.
+		// The dump of a log with a gap may not show that the state machine skipped this command.
 		entry.Skipped = max(entry.Skipped, other.Skipped)
 	case other.Committed && entry.Committed:
 		t.Fatalf("entry %d was committed in terms %d and %d", entry.Index, other.Term, entry.Term)

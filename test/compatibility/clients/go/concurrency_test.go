@@ -12,201 +12,201 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-func (k *kit) session(opts ...concurrency.SessionOption) *concurrency.Session {
-	k.Helper()
-	session, err := concurrency.NewSession(k.client, append([]concurrency.SessionOption{concurrency.WithTTL(10)}, opts...)...)
-	k.ok(err)
-	k.Cleanup(func() { _ = session.Close() })
+func (f *fixture) session(opts ...concurrency.SessionOption) *concurrency.Session {
+	f.Helper()
+	session, err := concurrency.NewSession(f.client, append([]concurrency.SessionOption{concurrency.WithTTL(10)}, opts...)...)
+	f.ok(err)
+	f.Cleanup(func() { _ = session.Close() })
 	return session
 }
 
-func TestMutexLetsOneHolderInAtATime(t *testing.T) {
-	k := start(t)
-	const contenders, rounds = 5, 6
+func TestMutexHasOneHolderAtATime(t *testing.T) {
+	f := start(t)
+	const clients, rounds = 5, 6
 	inside, total := 0, 0
 	var group sync.WaitGroup
-	for range contenders {
-		session := k.session()
+	for range clients {
+		session := f.session()
 		group.Add(1)
 		go func() {
 			defer group.Done()
 			for range rounds {
-				mutex := concurrency.NewMutex(session, k.key("lock"))
-				if err := mutex.Lock(k.ctx); err != nil {
-					k.Errorf("lock: %v", err)
+				mutex := concurrency.NewMutex(session, f.key("lock"))
+				if err := mutex.Lock(f.ctx); err != nil {
+					f.Errorf("lock: %v", err)
 					return
 				}
-				// Unsynchronised on purpose: only the lock keeps these from racing.
+				// These counters are deliberately unsynchronised. Only the distributed lock prevents a race.
 				inside++
 				if inside != 1 {
-					k.Errorf("%d holders", inside)
+					f.Errorf("%d holders", inside)
 				}
 				total++
 				inside--
-				if err := mutex.Unlock(k.ctx); err != nil {
-					k.Errorf("unlock: %v", err)
+				if err := mutex.Unlock(f.ctx); err != nil {
+					f.Errorf("unlock: %v", err)
 					return
 				}
 			}
 		}()
 	}
 	group.Wait()
-	k.is("total", total, contenders*rounds)
+	f.is("total", total, clients*rounds)
 }
 
-func TestTryLockOfAHeldMutexIsRefusedAtOnce(t *testing.T) {
-	k := start(t)
-	holder := concurrency.NewMutex(k.session(), k.key("lock"))
-	other := concurrency.NewMutex(k.session(), k.key("lock"))
-	k.ok(holder.TryLock(k.ctx))
-	k.fails(other.TryLock(k.ctx), concurrency.ErrLocked)
-	k.ok(holder.Unlock(k.ctx))
-	k.ok(other.TryLock(k.ctx))
-	k.ok(other.Unlock(k.ctx))
+func TestTryLockFailsIfTheMutexIsHeld(t *testing.T) {
+	f := start(t)
+	holder := concurrency.NewMutex(f.session(), f.key("lock"))
+	other := concurrency.NewMutex(f.session(), f.key("lock"))
+	f.ok(holder.TryLock(f.ctx))
+	f.fails(other.TryLock(f.ctx), concurrency.ErrLocked)
+	f.ok(holder.Unlock(f.ctx))
+	f.ok(other.TryLock(f.ctx))
+	f.ok(other.Unlock(f.ctx))
 }
 
 func TestMutexIsOwnerGuardsATxn(t *testing.T) {
-	k := start(t)
-	mutex := concurrency.NewMutex(k.session(), k.key("lock"))
-	k.ok(mutex.Lock(k.ctx))
-	resp, err := k.client.Txn(k.ctx).If(mutex.IsOwner()).Then(clientv3.OpPut(k.key("a"), "1")).Commit()
-	k.ok(err)
-	k.is("as the owner", resp.Succeeded, true)
+	f := start(t)
+	mutex := concurrency.NewMutex(f.session(), f.key("lock"))
+	f.ok(mutex.Lock(f.ctx))
+	resp, err := f.client.Txn(f.ctx).If(mutex.IsOwner()).Then(clientv3.OpPut(f.key("a"), "1")).Commit()
+	f.ok(err)
+	f.is("as the owner", resp.Succeeded, true)
 	owner := mutex.IsOwner()
-	k.ok(mutex.Unlock(k.ctx))
-	resp, err = k.client.Txn(k.ctx).If(owner).Then(clientv3.OpPut(k.key("a"), "2")).Commit()
-	k.ok(err)
-	k.is("after unlock", resp.Succeeded, false)
+	f.ok(mutex.Unlock(f.ctx))
+	resp, err = f.client.Txn(f.ctx).If(owner).Then(clientv3.OpPut(f.key("a"), "2")).Commit()
+	f.ok(err)
+	f.is("after unlock", resp.Succeeded, false)
 }
 
-func TestAWaitingLockGivesUpWithItsContext(t *testing.T) {
-	k := start(t)
-	holder := concurrency.NewMutex(k.session(), k.key("lock"))
-	k.ok(holder.Lock(k.ctx))
-	ctx, cancel := context.WithTimeout(k.ctx, 300*time.Millisecond)
+func TestLockStopsWaitingWhenItsContextExpires(t *testing.T) {
+	f := start(t)
+	holder := concurrency.NewMutex(f.session(), f.key("lock"))
+	f.ok(holder.Lock(f.ctx))
+	ctx, cancel := context.WithTimeout(f.ctx, 300*time.Millisecond)
 	defer cancel()
-	waiter := concurrency.NewMutex(k.session(), k.key("lock"))
-	k.fails(waiter.Lock(ctx), context.DeadlineExceeded)
-	k.is("waiting keys", k.get("lock/", clientv3.WithPrefix(), clientv3.WithCountOnly()).Count, int64(1))
-	k.ok(holder.Unlock(k.ctx))
+	waiter := concurrency.NewMutex(f.session(), f.key("lock"))
+	f.fails(waiter.Lock(ctx), context.DeadlineExceeded)
+	f.is("waiting keys", f.get("lock/", clientv3.WithPrefix(), clientv3.WithCountOnly()).Count, int64(1))
+	f.ok(holder.Unlock(f.ctx))
 }
 
-func TestAClosedSessionReleasesItsLock(t *testing.T) {
-	k := start(t)
-	session := k.session()
-	k.ok(concurrency.NewMutex(session, k.key("lock")).Lock(k.ctx))
-	waiter := concurrency.NewMutex(k.session(), k.key("lock"))
+func TestClosedSessionReleasesItsLock(t *testing.T) {
+	f := start(t)
+	session := f.session()
+	f.ok(concurrency.NewMutex(session, f.key("lock")).Lock(f.ctx))
+	waiter := concurrency.NewMutex(f.session(), f.key("lock"))
 	locked := make(chan error, 1)
-	go func() { locked <- waiter.Lock(k.ctx) }()
+	go func() { locked <- waiter.Lock(f.ctx) }()
 	time.Sleep(100 * time.Millisecond)
-	k.ok(session.Close())
-	k.ok(<-locked)
-	k.ok(waiter.Unlock(k.ctx))
+	f.ok(session.Close())
+	f.ok(<-locked)
+	f.ok(waiter.Unlock(f.ctx))
 }
 
-func TestAnOrphanedSessionLosesItsLockWhenItsLeaseExpires(t *testing.T) {
-	k := start(t)
-	session := k.session(concurrency.WithTTL(2))
-	k.ok(concurrency.NewMutex(session, k.key("lock")).Lock(k.ctx))
+func TestOrphanedSessionLosesItsLockWhenItsLeaseExpires(t *testing.T) {
+	f := start(t)
+	session := f.session(concurrency.WithTTL(2))
+	f.ok(concurrency.NewMutex(session, f.key("lock")).Lock(f.ctx))
 	session.Orphan()
-	waiter := concurrency.NewMutex(k.session(), k.key("lock"))
+	waiter := concurrency.NewMutex(f.session(), f.key("lock"))
 	begin := time.Now()
-	k.ok(waiter.Lock(k.ctx))
+	f.ok(waiter.Lock(f.ctx))
 	if waited := time.Since(begin); waited > 7*time.Second {
-		k.Fatalf("waited %s for a lease of 2 s", waited)
+		f.Fatalf("waited %s for a lease of 2 s", waited)
 	}
-	k.ok(waiter.Unlock(k.ctx))
+	f.ok(waiter.Unlock(f.ctx))
 }
 
-func TestLockerIsASyncLocker(t *testing.T) {
-	k := start(t)
-	locker := concurrency.NewLocker(k.session(), k.key("lock"))
+func TestLockerCreatesAndDeletesItsLockKey(t *testing.T) {
+	f := start(t)
+	locker := concurrency.NewLocker(f.session(), f.key("lock"))
 	locker.Lock()
-	k.is("held", k.get("lock/", clientv3.WithPrefix()).Count, int64(1))
+	f.is("held", f.get("lock/", clientv3.WithPrefix()).Count, int64(1))
 	locker.Unlock()
-	k.is("released", k.get("lock/", clientv3.WithPrefix()).Count, int64(0))
+	f.is("released", f.get("lock/", clientv3.WithPrefix()).Count, int64(0))
 }
 
-func TestElectionHasOneLeaderAndPassesOn(t *testing.T) {
-	k := start(t)
-	first := concurrency.NewElection(k.session(), k.key("seat"))
-	second := concurrency.NewElection(k.session(), k.key("seat"))
-	k.ok(first.Campaign(k.ctx, "one"))
+func TestElectionElectsTheNextCandidateWhenTheLeaderResigns(t *testing.T) {
+	f := start(t)
+	first := concurrency.NewElection(f.session(), f.key("seat"))
+	second := concurrency.NewElection(f.session(), f.key("seat"))
+	f.ok(first.Campaign(f.ctx, "one"))
 	won := make(chan error, 1)
-	go func() { won <- second.Campaign(k.ctx, "two") }()
-	leader, err := second.Leader(k.ctx)
-	k.ok(err)
-	k.is("leader", values(leader.Kvs), "one")
+	go func() { won <- second.Campaign(f.ctx, "two") }()
+	leader, err := second.Leader(f.ctx)
+	f.ok(err)
+	f.is("leader", values(leader.Kvs), "one")
 	select {
 	case err := <-won:
-		k.Fatalf("the second candidate won while the first leads: %v", err)
+		f.Fatalf("the second candidate won while the first leads: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
-	k.ok(first.Resign(k.ctx))
-	k.ok(<-won)
-	leader, err = first.Leader(k.ctx)
-	k.ok(err)
-	k.is("leader", values(leader.Kvs), "two")
-	k.ok(second.Resign(k.ctx))
-	_, err = first.Leader(k.ctx)
-	k.fails(err, concurrency.ErrElectionNoLeader)
+	f.ok(first.Resign(f.ctx))
+	f.ok(<-won)
+	leader, err = first.Leader(f.ctx)
+	f.ok(err)
+	f.is("leader", values(leader.Kvs), "two")
+	f.ok(second.Resign(f.ctx))
+	_, err = first.Leader(f.ctx)
+	f.fails(err, concurrency.ErrElectionNoLeader)
 }
 
 func TestElectionProclaimChangesTheValueOfTheLeaderOnly(t *testing.T) {
-	k := start(t)
-	leader := concurrency.NewElection(k.session(), k.key("seat"))
-	k.fails(leader.Proclaim(k.ctx, "early"), concurrency.ErrElectionNotLeader)
-	k.ok(leader.Campaign(k.ctx, "one"))
-	k.ok(leader.Proclaim(k.ctx, "uno"))
-	resp, err := leader.Leader(k.ctx)
-	k.ok(err)
-	k.is("value", values(resp.Kvs), "uno")
-	k.ok(leader.Resign(k.ctx))
+	f := start(t)
+	leader := concurrency.NewElection(f.session(), f.key("seat"))
+	f.fails(leader.Proclaim(f.ctx, "early"), concurrency.ErrElectionNotLeader)
+	f.ok(leader.Campaign(f.ctx, "one"))
+	f.ok(leader.Proclaim(f.ctx, "uno"))
+	resp, err := leader.Leader(f.ctx)
+	f.ok(err)
+	f.is("value", values(resp.Kvs), "uno")
+	f.ok(leader.Resign(f.ctx))
 }
 
 func TestElectionObserversSeeEveryLeader(t *testing.T) {
-	k := start(t)
-	observed := concurrency.NewElection(k.session(), k.key("seat")).Observe(k.ctx)
+	f := start(t)
+	observed := concurrency.NewElection(f.session(), f.key("seat")).Observe(f.ctx)
 	want := []string{"one", "uno", "two"}
-	first := concurrency.NewElection(k.session(), k.key("seat"))
-	second := concurrency.NewElection(k.session(), k.key("seat"))
+	first := concurrency.NewElection(f.session(), f.key("seat"))
+	second := concurrency.NewElection(f.session(), f.key("seat"))
 	step := func(value string) {
-		k.Helper()
+		f.Helper()
 		select {
 		case resp := <-observed:
-			k.is("observed", values(resp.Kvs), value)
+			f.is("observed", values(resp.Kvs), value)
 		case <-time.After(5 * time.Second):
-			k.Fatalf("%s was not observed", value)
+			f.Fatalf("%s was not observed", value)
 		}
 	}
-	k.ok(first.Campaign(k.ctx, want[0]))
+	f.ok(first.Campaign(f.ctx, want[0]))
 	step(want[0])
-	k.ok(first.Proclaim(k.ctx, want[1]))
+	f.ok(first.Proclaim(f.ctx, want[1]))
 	step(want[1])
-	k.ok(first.Resign(k.ctx))
-	k.ok(second.Campaign(k.ctx, want[2]))
+	f.ok(first.Resign(f.ctx))
+	f.ok(second.Campaign(f.ctx, want[2]))
 	step(want[2])
-	k.ok(second.Resign(k.ctx))
+	f.ok(second.Resign(f.ctx))
 }
 
-func TestAnElectionIsResumedByItsKeyAndRevision(t *testing.T) {
-	k := start(t)
-	session := k.session()
-	first := concurrency.NewElection(session, k.key("seat"))
-	k.ok(first.Campaign(k.ctx, "one"))
-	resumed := concurrency.ResumeElection(session, k.key("seat"), first.Key(), first.Rev())
-	k.ok(resumed.Proclaim(k.ctx, "again"))
-	resp, err := resumed.Leader(k.ctx)
-	k.ok(err)
-	k.is("value", values(resp.Kvs), "again")
-	k.ok(resumed.Resign(k.ctx))
+func TestElectionIsResumedByItsKeyAndRevision(t *testing.T) {
+	f := start(t)
+	session := f.session()
+	first := concurrency.NewElection(session, f.key("seat"))
+	f.ok(first.Campaign(f.ctx, "one"))
+	resumed := concurrency.ResumeElection(session, f.key("seat"), first.Key(), first.Rev())
+	f.ok(resumed.Proclaim(f.ctx, "again"))
+	resp, err := resumed.Leader(f.ctx)
+	f.ok(err)
+	f.is("value", values(resp.Kvs), "again")
+	f.ok(resumed.Resign(f.ctx))
 }
 
 func increment(stm concurrency.STM, key string) error {
 	value := stm.Get(key)
 	if value == "" {
-		// The weaker levels read without a quorum, maybe before the first put has come to that member: the commit, which
-		// compares what was read, then refuses and the attempt is repeated.
+		// The weaker isolation levels may read from a member that has not applied the first put yet. The commit
+		// then detects the stale read, and the transaction is retried.
 		value = "0"
 	}
 	count, err := strconv.Atoi(value)
@@ -222,8 +222,8 @@ func TestSTMLosesNoIncrementUnderContention(t *testing.T) {
 		"serializable snapshot": concurrency.SerializableSnapshot, "serializable": concurrency.Serializable, "repeatable reads": concurrency.RepeatableReads,
 	} {
 		t.Run(name, func(t *testing.T) {
-			k := start(t)
-			k.put("n", "0")
+			f := start(t)
+			f.put("n", "0")
 			const workers, rounds = 6, 10
 			var group sync.WaitGroup
 			for range workers {
@@ -231,25 +231,25 @@ func TestSTMLosesNoIncrementUnderContention(t *testing.T) {
 				go func() {
 					defer group.Done()
 					for range rounds {
-						_, err := concurrency.NewSTM(k.client, func(stm concurrency.STM) error { return increment(stm, k.key("n")) },
-							concurrency.WithIsolation(level), concurrency.WithAbortContext(k.ctx))
+						_, err := concurrency.NewSTM(f.client, func(stm concurrency.STM) error { return increment(stm, f.key("n")) },
+							concurrency.WithIsolation(level), concurrency.WithAbortContext(f.ctx))
 						if err != nil {
-							k.Errorf("stm: %v", err)
+							f.Errorf("stm: %v", err)
 						}
 					}
 				}()
 			}
 			group.Wait()
-			k.is("total", string(k.one("n").Value), fmt.Sprint(workers*rounds))
+			f.is("total", string(f.one("n").Value), fmt.Sprint(workers*rounds))
 		})
 	}
 }
 
-func TestSTMKeepsTheSumOfTransfers(t *testing.T) {
-	k := start(t)
+func TestSTMPreservesTheTotalBalanceUnderConcurrentTransfers(t *testing.T) {
+	f := start(t)
 	const accounts, each = 5, 100
 	for i := range accounts {
-		k.put(fmt.Sprintf("acc%d", i), strconv.Itoa(each))
+		f.put(fmt.Sprintf("acc%d", i), strconv.Itoa(each))
 	}
 	var group sync.WaitGroup
 	for w := range 5 {
@@ -257,55 +257,55 @@ func TestSTMKeepsTheSumOfTransfers(t *testing.T) {
 		go func() {
 			defer group.Done()
 			for i := range 10 {
-				from, to := k.key(fmt.Sprintf("acc%d", (w+i)%accounts)), k.key(fmt.Sprintf("acc%d", (w+2*i+1)%accounts))
+				from, to := f.key(fmt.Sprintf("acc%d", (w+i)%accounts)), f.key(fmt.Sprintf("acc%d", (w+2*i+1)%accounts))
 				if from == to {
 					continue
 				}
-				_, err := concurrency.NewSTM(k.client, func(stm concurrency.STM) error {
+				_, err := concurrency.NewSTM(f.client, func(stm concurrency.STM) error {
 					source, _ := strconv.Atoi(stm.Get(from))
 					target, _ := strconv.Atoi(stm.Get(to))
 					stm.Put(from, strconv.Itoa(source-i))
 					stm.Put(to, strconv.Itoa(target+i))
 					return nil
-				}, concurrency.WithAbortContext(k.ctx))
+				}, concurrency.WithAbortContext(f.ctx))
 				if err != nil {
-					k.Errorf("stm: %v", err)
+					f.Errorf("stm: %v", err)
 				}
 			}
 		}()
 	}
 	group.Wait()
 	sum := 0
-	for _, kv := range k.get("acc", clientv3.WithPrefix()).Kvs {
+	for _, kv := range f.get("acc", clientv3.WithPrefix()).Kvs {
 		value, err := strconv.Atoi(string(kv.Value))
-		k.ok(err)
+		f.ok(err)
 		sum += value
 	}
-	k.is("sum", sum, accounts*each)
+	f.is("sum", sum, accounts*each)
 }
 
 func TestSTMDeletesAndPrefetches(t *testing.T) {
-	k := start(t)
-	k.put("a", "1")
-	k.put("b", "2")
-	_, err := concurrency.NewSTM(k.client, func(stm concurrency.STM) error {
-		k.is("rev of a missing key", stm.Rev(k.key("missing")), int64(0))
-		stm.Put(k.key("c"), stm.Get(k.key("a"))+stm.Get(k.key("b")))
-		stm.Del(k.key("a"))
+	f := start(t)
+	f.put("a", "1")
+	f.put("b", "2")
+	_, err := concurrency.NewSTM(f.client, func(stm concurrency.STM) error {
+		f.is("rev of a missing key", stm.Rev(f.key("missing")), int64(0))
+		stm.Put(f.key("c"), stm.Get(f.key("a"))+stm.Get(f.key("b")))
+		stm.Del(f.key("a"))
 		return nil
-	}, concurrency.WithPrefetch(k.key("a"), k.key("b")), concurrency.WithAbortContext(k.ctx))
-	k.ok(err)
-	k.is("keys", k.names(k.get("", clientv3.WithPrefix()).Kvs), "b c")
-	k.is("value", string(k.one("c").Value), "12")
+	}, concurrency.WithPrefetch(f.key("a"), f.key("b")), concurrency.WithAbortContext(f.ctx))
+	f.ok(err)
+	f.is("keys", f.names(f.get("", clientv3.WithPrefix()).Kvs), "b c")
+	f.is("value", string(f.one("c").Value), "12")
 }
 
-func TestAnSTMThatFailsWritesNothing(t *testing.T) {
-	k := start(t)
-	refused := fmt.Errorf("refused")
-	_, err := concurrency.NewSTM(k.client, func(stm concurrency.STM) error {
-		stm.Put(k.key("a"), "1")
-		return refused
-	}, concurrency.WithAbortContext(k.ctx))
-	k.fails(err, refused)
-	k.is("count", k.get("a").Count, int64(0))
+func TestSTMThatFailsWritesNothing(t *testing.T) {
+	f := start(t)
+	aborted := fmt.Errorf("aborted")
+	_, err := concurrency.NewSTM(f.client, func(stm concurrency.STM) error {
+		stm.Put(f.key("a"), "1")
+		return aborted
+	}, concurrency.WithAbortContext(f.ctx))
+	f.fails(err, aborted)
+	f.is("count", f.get("a").Count, int64(0))
 }

@@ -1,4 +1,6 @@
-// Package conformance holds the promises that a server of the etcd v3 API makes to Go's clientv3. The same cases
-// run against MetaStore and against real etcd: METASTORE_ENDPOINT says which (host:port). Cases take keys of their
-// own and count revisions from where they start, so a store in use may serve them; two of them compact it.
+// Package conformance tests a server of the etcd v3 API through etcd's Go client, clientv3. The same tests run
+// against MetaStore and the reference etcd. METASTORE_ENDPOINT (host:port) selects the server.
+//
+// Each test uses its own key prefix and relative revisions, so the store does not have to be empty. Some tests
+// compact the store, and one temporarily raises a NOSPACE alarm.
 package conformance

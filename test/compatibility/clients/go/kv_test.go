@@ -11,253 +11,253 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func TestAFreshStoreStandsAtRevisionOne(t *testing.T) {
-	k := start(t)
+func TestNewStoreStartsAtRevisionOne(t *testing.T) {
+	f := start(t)
 	if os.Getenv("METASTORE_FRESH") == "" {
-		k.Skip("the store may be in use; METASTORE_FRESH=1 says that it is new")
+		f.Skip("needs a new store; set METASTORE_FRESH=1 if the store has never been written to")
 	}
-	k.is("revision", firstRevision, int64(1))
+	f.is("revision", firstRevision, int64(1))
 }
 
-func TestPutAnswersWithTheNextRevision(t *testing.T) {
-	k := start(t)
-	before := k.get("a").Header.Revision
-	k.is("first", k.put("a", "1"), before+1)
-	k.is("second", k.put("b", "1"), before+2)
-	k.is("same value again", k.put("b", "1"), before+3)
+func TestPutReturnsTheNextRevision(t *testing.T) {
+	f := start(t)
+	before := f.get("a").Header.Revision
+	f.is("first", f.put("a", "1"), before+1)
+	f.is("second", f.put("b", "1"), before+2)
+	f.is("same value again", f.put("b", "1"), before+3)
 }
 
-func TestPutFillsTheWholeHeader(t *testing.T) {
-	k := start(t)
-	resp, err := k.client.Put(k.ctx, k.key("a"), "1")
-	k.ok(err)
+func TestPutSetsEveryResponseHeaderField(t *testing.T) {
+	f := start(t)
+	resp, err := f.client.Put(f.ctx, f.key("a"), "1")
+	f.ok(err)
 	h := resp.Header
 	if h.ClusterId == 0 || h.MemberId == 0 || h.RaftTerm == 0 || h.Revision < 2 {
-		k.Fatalf("header has a zero field: %v", h)
+		f.Fatalf("header has a zero field: %v", h)
 	}
-	again := k.get("a").Header
-	// With several endpoints another member may answer.
+	again := f.get("a").Header
+	// With several endpoints, a different member may respond.
 	if again.ClusterId != h.ClusterId || (len(serverEndpoints()) == 1 && again.MemberId != h.MemberId) {
-		k.Fatalf("ids changed from %v to %v", h, again)
+		f.Fatalf("ids changed from %v to %v", h, again)
 	}
 }
 
 func TestPutKeepsCreateRevisionAndCountsVersions(t *testing.T) {
-	k := start(t)
-	first := k.put("a", "1")
-	k.put("a", "2")
-	third := k.put("a", "3")
-	kv := k.one("a")
-	k.is("create revision", kv.CreateRevision, first)
-	k.is("mod revision", kv.ModRevision, third)
-	k.is("version", kv.Version, int64(3))
-	k.is("value", string(kv.Value), "3")
-	k.is("lease", kv.Lease, int64(0))
+	f := start(t)
+	first := f.put("a", "1")
+	f.put("a", "2")
+	third := f.put("a", "3")
+	kv := f.one("a")
+	f.is("create revision", kv.CreateRevision, first)
+	f.is("mod revision", kv.ModRevision, third)
+	f.is("version", kv.Version, int64(3))
+	f.is("value", string(kv.Value), "3")
+	f.is("lease", kv.Lease, int64(0))
 }
 
-func TestDeleteStartsANewGeneration(t *testing.T) {
-	k := start(t)
-	k.put("a", "1")
-	k.put("a", "2")
-	k.del("a")
-	revision := k.put("a", "3")
-	kv := k.one("a")
-	k.is("create revision", kv.CreateRevision, revision)
-	k.is("version", kv.Version, int64(1))
+func TestPutAfterDeleteResetsVersionAndCreateRevision(t *testing.T) {
+	f := start(t)
+	f.put("a", "1")
+	f.put("a", "2")
+	f.del("a")
+	revision := f.put("a", "3")
+	kv := f.one("a")
+	f.is("create revision", kv.CreateRevision, revision)
+	f.is("version", kv.Version, int64(1))
 }
 
-func TestPutWithPrevKVAnswersTheValueBefore(t *testing.T) {
-	k := start(t)
-	none, err := k.client.Put(k.ctx, k.key("a"), "1", clientv3.WithPrevKV())
-	k.ok(err)
+func TestPutWithPrevKVReturnsThePreviousValue(t *testing.T) {
+	f := start(t)
+	none, err := f.client.Put(f.ctx, f.key("a"), "1", clientv3.WithPrevKV())
+	f.ok(err)
 	if none.PrevKv != nil {
-		k.Fatalf("a new key has a previous value: %v", none.PrevKv)
+		f.Fatalf("a new key has a previous value: %v", none.PrevKv)
 	}
-	resp, err := k.client.Put(k.ctx, k.key("a"), "2", clientv3.WithPrevKV())
-	k.ok(err)
-	k.is("previous value", string(resp.PrevKv.Value), "1")
-	k.is("previous mod revision", resp.PrevKv.ModRevision, none.Header.Revision)
-	plain, err := k.client.Put(k.ctx, k.key("a"), "3")
-	k.ok(err)
+	resp, err := f.client.Put(f.ctx, f.key("a"), "2", clientv3.WithPrevKV())
+	f.ok(err)
+	f.is("previous value", string(resp.PrevKv.Value), "1")
+	f.is("previous mod revision", resp.PrevKv.ModRevision, none.Header.Revision)
+	plain, err := f.client.Put(f.ctx, f.key("a"), "3")
+	f.ok(err)
 	if plain.PrevKv != nil {
-		k.Fatal("a previous value came without being asked for")
+		f.Fatal("the previous value was returned although it was not requested")
 	}
 }
 
-func TestPutIgnoreValueKeepsTheValueAndMovesTheRevision(t *testing.T) {
-	k := start(t)
-	k.put("a", "kept")
-	lease := k.lease(60)
-	revision := k.put("a", "", clientv3.WithIgnoreValue(), clientv3.WithLease(lease))
-	kv := k.one("a")
-	k.is("value", string(kv.Value), "kept")
-	k.is("lease", kv.Lease, int64(lease))
-	k.is("mod revision", kv.ModRevision, revision)
-	k.is("version", kv.Version, int64(2))
+func TestPutIgnoreValueKeepsTheValueAndAdvancesTheRevision(t *testing.T) {
+	f := start(t)
+	f.put("a", "kept")
+	lease := f.lease(60)
+	revision := f.put("a", "", clientv3.WithIgnoreValue(), clientv3.WithLease(lease))
+	kv := f.one("a")
+	f.is("value", string(kv.Value), "kept")
+	f.is("lease", kv.Lease, int64(lease))
+	f.is("mod revision", kv.ModRevision, revision)
+	f.is("version", kv.Version, int64(2))
 }
 
 func TestPutIgnoreValueOnAMissingKeyIsKeyNotFound(t *testing.T) {
-	k := start(t)
-	_, err := k.client.Put(k.ctx, k.key("missing"), "", clientv3.WithIgnoreValue())
-	k.fails(err, rpctypes.ErrKeyNotFound)
+	f := start(t)
+	_, err := f.client.Put(f.ctx, f.key("missing"), "", clientv3.WithIgnoreValue())
+	f.fails(err, rpctypes.ErrKeyNotFound)
 }
 
-func TestPutIgnoreValueWithAValueIsRefused(t *testing.T) {
-	k := start(t)
-	_, err := k.rawKV().Put(k.ctx, &pb.PutRequest{Key: []byte(k.key("a")), Value: []byte("v"), IgnoreValue: true})
-	k.fails(err, rpctypes.ErrGRPCValueProvided)
+func TestPutIgnoreValueWithAValueIsRejected(t *testing.T) {
+	f := start(t)
+	_, err := f.rawKV().Put(f.ctx, &pb.PutRequest{Key: []byte(f.key("a")), Value: []byte("v"), IgnoreValue: true})
+	f.fails(err, rpctypes.ErrGRPCValueProvided)
 }
 
 func TestPutIgnoreLeaseKeepsTheLease(t *testing.T) {
-	k := start(t)
-	lease := k.lease(60)
-	k.put("a", "1", clientv3.WithLease(lease))
-	k.put("a", "2", clientv3.WithIgnoreLease())
-	kv := k.one("a")
-	k.is("lease", kv.Lease, int64(lease))
-	k.is("value", string(kv.Value), "2")
+	f := start(t)
+	lease := f.lease(60)
+	f.put("a", "1", clientv3.WithLease(lease))
+	f.put("a", "2", clientv3.WithIgnoreLease())
+	kv := f.one("a")
+	f.is("lease", kv.Lease, int64(lease))
+	f.is("value", string(kv.Value), "2")
 }
 
 func TestPutIgnoreLeaseOnAMissingKeyIsKeyNotFound(t *testing.T) {
-	k := start(t)
-	_, err := k.client.Put(k.ctx, k.key("missing"), "v", clientv3.WithIgnoreLease())
-	k.fails(err, rpctypes.ErrKeyNotFound)
+	f := start(t)
+	_, err := f.client.Put(f.ctx, f.key("missing"), "v", clientv3.WithIgnoreLease())
+	f.fails(err, rpctypes.ErrKeyNotFound)
 }
 
-func TestPutIgnoreLeaseWithALeaseIsRefused(t *testing.T) {
-	k := start(t)
-	_, err := k.rawKV().Put(k.ctx, &pb.PutRequest{Key: []byte(k.key("a")), Lease: 7, IgnoreLease: true})
-	k.fails(err, rpctypes.ErrGRPCLeaseProvided)
+func TestPutIgnoreLeaseWithALeaseIsRejected(t *testing.T) {
+	f := start(t)
+	_, err := f.rawKV().Put(f.ctx, &pb.PutRequest{Key: []byte(f.key("a")), Lease: 7, IgnoreLease: true})
+	f.fails(err, rpctypes.ErrGRPCLeaseProvided)
 }
 
-func TestPutWithoutAKeyIsRefused(t *testing.T) {
-	k := start(t)
-	_, err := k.client.Put(k.ctx, "", "v")
-	k.fails(err, rpctypes.ErrEmptyKey)
+func TestPutWithoutAKeyIsRejected(t *testing.T) {
+	f := start(t)
+	_, err := f.client.Put(f.ctx, "", "v")
+	f.fails(err, rpctypes.ErrEmptyKey)
 }
 
 func TestPutWithAnUnknownLeaseIsLeaseNotFound(t *testing.T) {
-	k := start(t)
-	before := k.get("a").Header.Revision
-	_, err := k.client.Put(k.ctx, k.key("a"), "v", clientv3.WithLease(clientv3.LeaseID(0x7ead)))
-	k.fails(err, rpctypes.ErrLeaseNotFound)
-	after := k.get("a")
-	k.is("revision", after.Header.Revision, before)
-	k.is("count", after.Count, int64(0))
+	f := start(t)
+	before := f.get("a").Header.Revision
+	_, err := f.client.Put(f.ctx, f.key("a"), "v", clientv3.WithLease(clientv3.LeaseID(0x7ead)))
+	f.fails(err, rpctypes.ErrLeaseNotFound)
+	after := f.get("a")
+	f.is("revision", after.Header.Revision, before)
+	f.is("count", after.Count, int64(0))
 }
 
-func TestAnEmptyValueIsAValue(t *testing.T) {
-	k := start(t)
-	k.put("a", "")
-	kv := k.one("a")
-	k.is("length", len(kv.Value), 0)
-	k.is("version", kv.Version, int64(1))
+func TestPutStoresAnEmptyValue(t *testing.T) {
+	f := start(t)
+	f.put("a", "")
+	kv := f.one("a")
+	f.is("length", len(kv.Value), 0)
+	f.is("version", kv.Version, int64(1))
 }
 
-func TestKeysAndValuesAreAnyBytes(t *testing.T) {
-	k := start(t)
+func TestKeysAndValuesMayContainAnyByte(t *testing.T) {
+	f := start(t)
 	all := make([]byte, 256)
 	for i := range all {
 		all[i] = byte(i)
 	}
 	name := string(all) + "\xff\xfe\x00"
 	value := strings.Repeat(string(all), 4)
-	k.put(name, value)
-	kv := k.one(name)
-	k.is("key", string(kv.Key), k.key(name))
-	k.is("value", string(kv.Value), value)
+	f.put(name, value)
+	kv := f.one(name)
+	f.is("key", string(kv.Key), f.key(name))
+	f.is("value", string(kv.Value), value)
 }
 
 func TestKeysSortByUnsignedBytes(t *testing.T) {
-	k := start(t)
+	f := start(t)
 	for _, name := range []string{"\xff", "\x00", "a", "\x80", "\x7f", "aa", "a\x00", ""} {
-		k.put(name, "v")
+		f.put(name, "v")
 	}
-	got := k.names(k.get("", clientv3.WithPrefix()).Kvs)
-	k.is("order", got, strings.Join([]string{"", "\x00", "a", "a\x00", "aa", "\x7f", "\x80", "\xff"}, " "))
+	got := f.names(f.get("", clientv3.WithPrefix()).Kvs)
+	f.is("order", got, strings.Join([]string{"", "\x00", "a", "a\x00", "aa", "\x7f", "\x80", "\xff"}, " "))
 }
 
-func TestAValueOfOneMegabyteComesBackWhole(t *testing.T) {
-	k := start(t)
+func TestOneMebibyteValueIsReadBackUnchanged(t *testing.T) {
+	f := start(t)
 	value := strings.Repeat("0123456789abcdef", 1<<16)
-	k.put("big", value)
-	if got := string(k.one("big").Value); got != value {
-		k.Fatalf("the value changed: %d bytes of %d", len(got), len(value))
+	f.put("big", value)
+	if got := string(f.one("big").Value); got != value {
+		f.Fatalf("the value changed: %d bytes of %d", len(got), len(value))
 	}
-	k.del("big")
+	f.del("big")
 }
 
-func TestAValueOverTheRequestLimitIsRefusedByTheServer(t *testing.T) {
-	k := start(t)
-	_, err := k.client.Put(k.ctx, k.key("big"), strings.Repeat("x", 1600*1024))
-	k.fails(err, rpctypes.ErrRequestTooLarge)
-	k.is("count", k.get("big").Count, int64(0))
+func TestValueOverTheRequestLimitIsRejectedByTheServer(t *testing.T) {
+	f := start(t)
+	_, err := f.client.Put(f.ctx, f.key("big"), strings.Repeat("x", 1600*1024))
+	f.fails(err, rpctypes.ErrRequestTooLarge)
+	f.is("count", f.get("big").Count, int64(0))
 }
 
-func TestAnAnswerMayBeLargerThanARequest(t *testing.T) {
-	k := start(t)
+func TestResponseMayExceedTheRequestSizeLimit(t *testing.T) {
+	f := start(t)
 	value := strings.Repeat("x", 1<<20)
 	for i := range 6 {
-		k.put(fmt.Sprintf("big%d", i), value)
+		f.put(fmt.Sprintf("big%d", i), value)
 	}
-	kvs := k.get("", clientv3.WithPrefix()).Kvs
-	k.is("keys", len(kvs), 6)
+	kvs := f.get("", clientv3.WithPrefix()).Kvs
+	f.is("keys", len(kvs), 6)
 	for _, kv := range kvs {
-		k.is("length", len(kv.Value), 1<<20)
+		f.is("length", len(kv.Value), 1<<20)
 	}
-	k.del("", clientv3.WithPrefix())
+	f.del("", clientv3.WithPrefix())
 }
 
 func TestDeleteCountsAndReturnsWhatItDeleted(t *testing.T) {
-	k := start(t)
-	k.put("b", "2")
-	k.put("a", "1")
-	last := k.put("c", "3")
-	resp := k.del("", clientv3.WithPrefix(), clientv3.WithPrevKV())
-	k.is("deleted", resp.Deleted, int64(3))
-	k.is("previous keys", k.names(resp.PrevKvs), "a b c")
-	k.is("previous values", values(resp.PrevKvs), "1 2 3")
-	k.is("revision", resp.Header.Revision, last+1)
+	f := start(t)
+	f.put("b", "2")
+	f.put("a", "1")
+	last := f.put("c", "3")
+	resp := f.del("", clientv3.WithPrefix(), clientv3.WithPrevKV())
+	f.is("deleted", resp.Deleted, int64(3))
+	f.is("previous keys", f.names(resp.PrevKvs), "a b c")
+	f.is("previous values", values(resp.PrevKvs), "1 2 3")
+	f.is("revision", resp.Header.Revision, last+1)
 }
 
-func TestDeleteWithoutPrevKVReturnsNone(t *testing.T) {
-	k := start(t)
-	k.put("a", "1")
-	resp := k.del("a")
-	k.is("deleted", resp.Deleted, int64(1))
-	k.is("previous", len(resp.PrevKvs), 0)
+func TestDeleteWithoutPrevKVReturnsNoPreviousValues(t *testing.T) {
+	f := start(t)
+	f.put("a", "1")
+	resp := f.del("a")
+	f.is("deleted", resp.Deleted, int64(1))
+	f.is("previous", len(resp.PrevKvs), 0)
 }
 
-func TestDeleteOfNothingMovesNoRevision(t *testing.T) {
-	k := start(t)
-	before := k.put("a", "1")
-	resp := k.del("missing", clientv3.WithPrevKV())
-	k.is("deleted", resp.Deleted, int64(0))
-	k.is("revision", resp.Header.Revision, before)
-	k.is("next", k.put("b", "1"), before+1)
+func TestDeleteOfAMissingKeyDoesNotAdvanceTheRevision(t *testing.T) {
+	f := start(t)
+	before := f.put("a", "1")
+	resp := f.del("missing", clientv3.WithPrevKV())
+	f.is("deleted", resp.Deleted, int64(0))
+	f.is("revision", resp.Header.Revision, before)
+	f.is("next", f.put("b", "1"), before+1)
 }
 
-func TestDeleteOfARangeLeavesItsEnd(t *testing.T) {
-	k := start(t)
+func TestDeleteRangeExcludesTheRangeEnd(t *testing.T) {
+	f := start(t)
 	for _, name := range []string{"a", "b", "c", "d"} {
-		k.put(name, "v")
+		f.put(name, "v")
 	}
-	resp := k.del("b", clientv3.WithRange(k.key("d")))
-	k.is("deleted", resp.Deleted, int64(2))
-	k.is("left", k.names(k.get("", clientv3.WithPrefix()).Kvs), "a d")
+	resp := f.del("b", clientv3.WithRange(f.key("d")))
+	f.is("deleted", resp.Deleted, int64(2))
+	f.is("left", f.names(f.get("", clientv3.WithPrefix()).Kvs), "a d")
 }
 
-func TestDeleteWithoutAKeyIsRefused(t *testing.T) {
-	k := start(t)
-	_, err := k.rawKV().DeleteRange(k.ctx, &pb.DeleteRangeRequest{})
-	k.fails(err, rpctypes.ErrGRPCEmptyKey)
+func TestDeleteWithoutAKeyIsRejected(t *testing.T) {
+	f := start(t)
+	_, err := f.rawKV().DeleteRange(f.ctx, &pb.DeleteRangeRequest{})
+	f.fails(err, rpctypes.ErrGRPCEmptyKey)
 }
 
-func TestADeletedKeyIsGoneForEveryRead(t *testing.T) {
-	k := startAtOneMember(t)
-	k.put("a", "1")
-	k.del("a")
-	k.is("linearizable", k.get("a").Count, int64(0))
-	k.is("serializable", k.get("a", clientv3.WithSerializable()).Count, int64(0))
-	k.is("count only", k.get("a", clientv3.WithCountOnly()).Count, int64(0))
+func TestDeletedKeyIsGoneForEveryRead(t *testing.T) {
+	f := startAtOneMember(t)
+	f.put("a", "1")
+	f.del("a")
+	f.is("linearizable", f.get("a").Count, int64(0))
+	f.is("serializable", f.get("a", clientv3.WithSerializable()).Count, int64(0))
+	f.is("count only", f.get("a", clientv3.WithCountOnly()).Count, int64(0))
 }

@@ -12,188 +12,188 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 )
 
-func TestStatusTellsWhoServesAndHowFarItIs(t *testing.T) {
-	k := start(t)
-	revision := k.put("a", "1")
-	resp, err := k.client.Status(k.ctx, k.endpoint)
-	k.ok(err)
-	k.is("revision", resp.Header.Revision, revision)
-	members, err := k.client.MemberList(k.ctx)
-	k.ok(err)
-	k.is("the leader is a member", slices.ContainsFunc(members.Members, func(member *pb.Member) bool {
+func TestStatusReportsLeaderRevisionAndRaftProgress(t *testing.T) {
+	f := start(t)
+	revision := f.put("a", "1")
+	resp, err := f.client.Status(f.ctx, f.endpoint)
+	f.ok(err)
+	f.is("revision", resp.Header.Revision, revision)
+	members, err := f.client.MemberList(f.ctx)
+	f.ok(err)
+	f.is("the leader is a member", slices.ContainsFunc(members.Members, func(member *pb.Member) bool {
 		return member.ID == resp.Leader
 	}), true)
-	k.is("learner", resp.IsLearner, false)
-	k.is("errors", len(resp.Errors), 0)
+	f.is("learner", resp.IsLearner, false)
+	f.is("errors", len(resp.Errors), 0)
 	if resp.RaftIndex == 0 || resp.RaftTerm == 0 || resp.RaftAppliedIndex == 0 || resp.DbSize <= 0 || resp.DbSizeInUse <= 0 {
-		k.Fatalf("a field is zero: %v", resp)
+		f.Fatalf("a field is zero: %v", resp)
 	}
 	if resp.RaftAppliedIndex > resp.RaftIndex || resp.DbSizeInUse > resp.DbSize {
-		k.Fatalf("applied beyond the log or more in use than there is: %v", resp)
+		f.Fatalf("the applied index exceeds the Raft index, or the size in use exceeds the database size: %v", resp)
 	}
 	if strings.Count(resp.Version, ".") < 2 {
-		k.Fatalf("version is %q", resp.Version)
+		f.Fatalf("version is %q", resp.Version)
 	}
 }
 
-func TestTheRaftIndexGrowsWithWrites(t *testing.T) {
-	k := start(t)
-	before, err := k.client.Status(k.ctx, k.endpoint)
-	k.ok(err)
+func TestRaftIndexGrowsWithWrites(t *testing.T) {
+	f := start(t)
+	before, err := f.client.Status(f.ctx, f.endpoint)
+	f.ok(err)
 	for range 10 {
-		k.put("a", "1")
+		f.put("a", "1")
 	}
-	after, err := k.client.Status(k.ctx, k.endpoint)
-	k.ok(err)
+	after, err := f.client.Status(f.ctx, f.endpoint)
+	f.ok(err)
 	if after.RaftIndex < before.RaftIndex+10 {
-		k.Fatalf("index went from %d to %d over 10 writes", before.RaftIndex, after.RaftIndex)
+		f.Fatalf("index went from %d to %d over 10 writes", before.RaftIndex, after.RaftIndex)
 	}
 }
 
-func TestHashKVIsStableAndSeesEveryWrite(t *testing.T) {
-	k := start(t)
-	// Another member than the one that is asked may have answered the write.
+func TestHashKVIsRepeatableAndChangesAfterAWrite(t *testing.T) {
+	f := start(t)
+	// A different member may have served the write, so wait until this member has applied it.
 	hashSince := func(revision int64) *clientv3.HashKVResponse {
-		var answer *clientv3.HashKVResponse
-		k.eventually("the member has the write", 5*time.Second, func() bool {
-			found, err := k.client.HashKV(k.ctx, k.endpoint, 0)
-			k.ok(err)
-			answer = found
+		var response *clientv3.HashKVResponse
+		f.eventually("the member has the write", 5*time.Second, func() bool {
+			found, err := f.client.HashKV(f.ctx, f.endpoint, 0)
+			f.ok(err)
+			response = found
 			return found.Header.Revision >= revision
 		})
-		return answer
+		return response
 	}
-	first := k.put("a", "1")
+	first := f.put("a", "1")
 	one := hashSince(first)
-	again, err := k.client.HashKV(k.ctx, k.endpoint, 0)
-	k.ok(err)
-	k.is("hash", again.Hash, one.Hash)
-	k.is("header revision", one.Header.Revision, first)
-	changed := hashSince(k.put("a", "1"))
+	again, err := f.client.HashKV(f.ctx, f.endpoint, 0)
+	f.ok(err)
+	f.is("hash", again.Hash, one.Hash)
+	f.is("header revision", one.Header.Revision, first)
+	changed := hashSince(f.put("a", "1"))
 	if changed.Hash == one.Hash {
-		k.Fatal("the hash did not see a write")
+		f.Fatal("the hash did not change after a write")
 	}
-	past, err := k.client.HashKV(k.ctx, k.endpoint, first)
-	k.ok(err)
-	k.is("hash of the past revision", past.Hash, one.Hash)
+	past, err := f.client.HashKV(f.ctx, f.endpoint, first)
+	f.ok(err)
+	f.is("hash of the past revision", past.Hash, one.Hash)
 }
 
-func TestHashKVOfAFutureRevisionIsRefused(t *testing.T) {
-	k := start(t)
-	revision := k.put("a", "1")
-	_, err := k.client.HashKV(k.ctx, k.endpoint, revision+1000)
-	k.fails(err, rpctypes.ErrFutureRev)
+func TestHashKVOfAFutureRevisionIsRejected(t *testing.T) {
+	f := start(t)
+	revision := f.put("a", "1")
+	_, err := f.client.HashKV(f.ctx, f.endpoint, revision+1000)
+	f.fails(err, rpctypes.ErrFutureRev)
 }
 
-func TestHashKVOfACompactedRevisionIsRefused(t *testing.T) {
-	k := start(t)
-	k.put("a", "1")
-	last := k.put("a", "2")
-	_, err := k.client.Compact(k.ctx, last, clientv3.WithCompactPhysical())
-	k.ok(err)
-	_, err = k.client.HashKV(k.ctx, k.endpoint, last-1)
-	k.fails(err, rpctypes.ErrCompacted)
-	resp, err := k.client.HashKV(k.ctx, k.endpoint, 0)
-	k.ok(err)
-	k.is("compact revision", resp.CompactRevision, last)
+func TestHashKVOfACompactedRevisionIsRejected(t *testing.T) {
+	f := start(t)
+	f.put("a", "1")
+	last := f.put("a", "2")
+	_, err := f.client.Compact(f.ctx, last, clientv3.WithCompactPhysical())
+	f.ok(err)
+	_, err = f.client.HashKV(f.ctx, f.endpoint, last-1)
+	f.fails(err, rpctypes.ErrCompacted)
+	resp, err := f.client.HashKV(f.ctx, f.endpoint, 0)
+	f.ok(err)
+	f.is("compact revision", resp.CompactRevision, last)
 }
 
-func TestHashAnswers(t *testing.T) {
-	k := start(t)
-	k.connect()
-	resp, err := pb.NewMaintenanceClient(k.client.ActiveConnection()).Hash(k.ctx, &pb.HashRequest{})
-	k.ok(err)
+func TestHashReturnsAResponseWithTheMemberID(t *testing.T) {
+	f := start(t)
+	f.connect()
+	resp, err := pb.NewMaintenanceClient(f.client.ActiveConnection()).Hash(f.ctx, &pb.HashRequest{})
+	f.ok(err)
 	if resp.Header.MemberId == 0 {
-		k.Fatalf("header is %v", resp.Header)
+		f.Fatalf("header is %v", resp.Header)
 	}
 }
 
-func TestAHealthyServerHasNoAlarms(t *testing.T) {
-	k := start(t)
-	resp, err := k.client.AlarmList(k.ctx)
-	k.ok(err)
-	k.is("alarms", len(resp.Alarms), 0)
+func TestHealthyServerHasNoAlarms(t *testing.T) {
+	f := start(t)
+	resp, err := f.client.AlarmList(f.ctx)
+	f.ok(err)
+	f.is("alarms", len(resp.Alarms), 0)
 }
 
-func TestDisarmingWithNothingRaisedAnswersEmpty(t *testing.T) {
-	k := start(t)
-	resp, err := k.client.AlarmDisarm(k.ctx, &clientv3.AlarmMember{})
-	k.ok(err)
-	k.is("alarms", len(resp.Alarms), 0)
+func TestAlarmDisarmWithoutActiveAlarmsReturnsAnEmptyList(t *testing.T) {
+	f := start(t)
+	resp, err := f.client.AlarmDisarm(f.ctx, &clientv3.AlarmMember{})
+	f.ok(err)
+	f.is("alarms", len(resp.Alarms), 0)
 }
 
-func TestAnAlarmRaisedByHandStopsPutsUntilDisarmed(t *testing.T) {
-	k := startAtOneMember(t)
-	state, err := k.client.Status(k.ctx, k.endpoint)
-	k.ok(err)
+func TestManualNoSpaceAlarmRejectsPutsUntilDisarmed(t *testing.T) {
+	f := startAtOneMember(t)
+	state, err := f.client.Status(f.ctx, f.endpoint)
+	f.ok(err)
 	member := state.Header.MemberId
-	k.put("a", "1")
-	maintenance := pb.NewMaintenanceClient(k.client.ActiveConnection())
-	_, err = maintenance.Alarm(k.ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE})
-	k.ok(err)
-	k.Cleanup(func() { // also when a check below fails, so that the other cases can write
-		_, _ = maintenance.Alarm(k.client.Ctx(), &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE})
+	f.put("a", "1")
+	maintenance := pb.NewMaintenanceClient(f.client.ActiveConnection())
+	_, err = maintenance.Alarm(f.ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE})
+	f.ok(err)
+	f.Cleanup(func() { // Clear the alarm even if a check below fails, so that other tests can write.
+		_, _ = maintenance.Alarm(f.client.Ctx(), &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: member, Alarm: pb.AlarmType_NOSPACE})
 	})
-	listed, err := k.client.AlarmList(k.ctx)
-	k.ok(err)
-	k.is("alarms", len(listed.Alarms), 1)
-	k.is("member", listed.Alarms[0].MemberID, member)
-	_, err = k.client.Put(k.ctx, k.key("a"), "2")
-	k.fails(err, rpctypes.ErrNoSpace)
-	_, err = k.client.Grant(k.ctx, 60)
-	k.fails(err, rpctypes.ErrNoSpace)
-	_, err = k.client.Txn(k.ctx).Then(clientv3.OpPut(k.key("a"), "2")).Commit()
-	k.fails(err, rpctypes.ErrNoSpace)
-	k.is("reads go on", string(k.one("a").Value), "1")
-	k.is("deletes go on", k.del("a").Deleted, int64(1))
-	disarmed, err := k.client.AlarmDisarm(k.ctx, &clientv3.AlarmMember{})
-	k.ok(err)
-	k.is("disarmed", len(disarmed.Alarms), 1)
-	k.put("a", "3")
+	listed, err := f.client.AlarmList(f.ctx)
+	f.ok(err)
+	f.is("alarms", len(listed.Alarms), 1)
+	f.is("member", listed.Alarms[0].MemberID, member)
+	_, err = f.client.Put(f.ctx, f.key("a"), "2")
+	f.fails(err, rpctypes.ErrNoSpace)
+	_, err = f.client.Grant(f.ctx, 60)
+	f.fails(err, rpctypes.ErrNoSpace)
+	_, err = f.client.Txn(f.ctx).Then(clientv3.OpPut(f.key("a"), "2")).Commit()
+	f.fails(err, rpctypes.ErrNoSpace)
+	f.is("value read during the alarm", string(f.one("a").Value), "1")
+	f.is("keys deleted during the alarm", f.del("a").Deleted, int64(1))
+	disarmed, err := f.client.AlarmDisarm(f.ctx, &clientv3.AlarmMember{})
+	f.ok(err)
+	f.is("disarmed", len(disarmed.Alarms), 1)
+	f.put("a", "3")
 }
 
-func TestDefragmentAnswersAndLosesNothing(t *testing.T) {
-	k := start(t)
+func TestDefragmentSucceedsAndKeepsTheData(t *testing.T) {
+	f := start(t)
 	for range 20 {
-		k.put("a", strings.Repeat("x", 1000))
+		f.put("a", strings.Repeat("x", 1000))
 	}
-	_, err := k.client.Defragment(k.ctx, k.endpoint)
-	k.ok(err)
-	k.is("version", k.one("a").Version, int64(20))
+	_, err := f.client.Defragment(f.ctx, f.endpoint)
+	f.ok(err)
+	f.is("version", f.one("a").Version, int64(20))
 }
 
-func TestTheHealthServiceSaysServing(t *testing.T) {
-	k := start(t)
-	k.connect()
-	health := grpc_health_v1.NewHealthClient(k.client.ActiveConnection())
-	resp, err := health.Check(k.ctx, &grpc_health_v1.HealthCheckRequest{})
-	k.ok(err)
-	k.is("status", resp.Status, grpc_health_v1.HealthCheckResponse_SERVING)
+func TestHealthServiceReportsServing(t *testing.T) {
+	f := start(t)
+	f.connect()
+	health := grpc_health_v1.NewHealthClient(f.client.ActiveConnection())
+	resp, err := health.Check(f.ctx, &grpc_health_v1.HealthCheckRequest{})
+	f.ok(err)
+	f.is("status", resp.Status, grpc_health_v1.HealthCheckResponse_SERVING)
 }
 
-func TestMemberListNamesTheMemberThatServes(t *testing.T) {
-	k := start(t)
-	resp, err := k.client.MemberList(k.ctx)
-	k.ok(err)
+func TestMemberListIncludesTheRespondingMember(t *testing.T) {
+	f := start(t)
+	resp, err := f.client.MemberList(f.ctx)
+	f.ok(err)
 	at := slices.IndexFunc(resp.Members, func(member *pb.Member) bool { return member.ID == resp.Header.MemberId })
 	if at < 0 {
-		k.Fatalf("the member that serves is not in the list: %v", resp)
+		f.Fatalf("the responding member is not in the list: %v", resp)
 	}
 	member := resp.Members[at]
-	k.is("learner", member.IsLearner, false)
+	f.is("learner", member.IsLearner, false)
 	if member.Name == "" || len(member.PeerURLs) == 0 || len(member.ClientURLs) == 0 {
-		k.Fatalf("the member lacks a name or urls: %v", member)
+		f.Fatalf("the member lacks a name or urls: %v", member)
 	}
-	k.is("revision of a cluster answer", resp.Header.Revision, int64(0))
+	f.is("header revision of MemberList", resp.Header.Revision, int64(0))
 }
 
-func TestSyncTakesTheEndpointsOfTheMembers(t *testing.T) {
-	k := start(t)
-	other := k.secondClient()
-	k.ok(other.Sync(k.ctx))
-	_, err := other.Get(k.ctx, k.key("a"))
-	k.ok(err)
+func TestSyncLeavesTheClientWithWorkingEndpoints(t *testing.T) {
+	f := start(t)
+	other := f.secondClient()
+	f.ok(other.Sync(f.ctx))
+	_, err := other.Get(f.ctx, f.key("a"))
+	f.ok(err)
 	if len(other.Endpoints()) == 0 {
-		k.Fatal("no endpoint after Sync")
+		f.Fatal("no endpoint after Sync")
 	}
 }

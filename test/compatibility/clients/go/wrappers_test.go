@@ -19,172 +19,172 @@ import (
 	"go.uber.org/zap"
 )
 
-func TestNamespacePrefixesKeysBothWays(t *testing.T) {
-	k := start(t)
-	kv := namespace.NewKV(k.client.KV, k.prefix)
-	_, err := kv.Put(k.ctx, "a", "1")
-	k.ok(err)
-	k.is("outside", string(k.one("a").Value), "1")
-	inside, err := kv.Get(k.ctx, "a", clientv3.WithPrefix())
-	k.ok(err)
-	k.is("inside", string(inside.Kvs[0].Key), "a")
-	resp, err := kv.Txn(k.ctx).If(clientv3.Compare(clientv3.Version("a"), "=", 1)).
+func TestNamespaceAddsThePrefixToRequestsAndStripsItFromResponses(t *testing.T) {
+	f := start(t)
+	kv := namespace.NewKV(f.client.KV, f.prefix)
+	_, err := kv.Put(f.ctx, "a", "1")
+	f.ok(err)
+	f.is("outside", string(f.one("a").Value), "1")
+	inside, err := kv.Get(f.ctx, "a", clientv3.WithPrefix())
+	f.ok(err)
+	f.is("inside", string(inside.Kvs[0].Key), "a")
+	resp, err := kv.Txn(f.ctx).If(clientv3.Compare(clientv3.Version("a"), "=", 1)).
 		Then(clientv3.OpPut("b", "2"), clientv3.OpGet("", clientv3.WithPrefix())).Commit()
-	k.ok(err)
-	k.is("txn", resp.Succeeded, true)
-	k.is("txn range", values(resp.Responses[1].GetResponseRange().Kvs), "1 2")
-	deleted, err := kv.Delete(k.ctx, "", clientv3.WithPrefix())
-	k.ok(err)
-	k.is("deleted", deleted.Deleted, int64(2))
+	f.ok(err)
+	f.is("txn", resp.Succeeded, true)
+	f.is("txn range", values(resp.Responses[1].GetResponseRange().Kvs), "1 2")
+	deleted, err := kv.Delete(f.ctx, "", clientv3.WithPrefix())
+	f.ok(err)
+	f.is("deleted", deleted.Deleted, int64(2))
 }
 
-func TestNamespaceWatchesAndLeases(t *testing.T) {
-	k := start(t)
-	watcher := namespace.NewWatcher(k.client.Watcher, k.prefix)
+func TestNamespaceStripsThePrefixFromWatchEventsAndLeaseKeys(t *testing.T) {
+	f := start(t)
+	watcher := namespace.NewWatcher(f.client.Watcher, f.prefix)
 	defer watcher.Close()
-	channel := watcher.Watch(k.ctx, "a", clientv3.WithCreatedNotify())
-	k.next(channel)
-	lease := k.lease(60)
-	k.put("a", "1", clientv3.WithLease(lease))
-	k.is("key", string(k.next(channel).Events[0].Kv.Key), "a")
-	resp, err := namespace.NewLease(k.client.Lease, k.prefix).TimeToLive(k.ctx, lease, clientv3.WithAttachedKeys())
-	k.ok(err)
-	k.is("attached", string(resp.Keys[0]), "a")
+	channel := watcher.Watch(f.ctx, "a", clientv3.WithCreatedNotify())
+	f.next(channel)
+	lease := f.lease(60)
+	f.put("a", "1", clientv3.WithLease(lease))
+	f.is("key", string(f.next(channel).Events[0].Kv.Key), "a")
+	resp, err := namespace.NewLease(f.client.Lease, f.prefix).TimeToLive(f.ctx, lease, clientv3.WithAttachedKeys())
+	f.ok(err)
+	f.is("attached", string(resp.Keys[0]), "a")
 }
 
-func TestOrderingSeesNoRevisionGoBack(t *testing.T) {
-	k := startAtOneMember(t)
+func TestOrderingWrapperNeverSeesTheRevisionDecrease(t *testing.T) {
+	f := startAtOneMember(t)
 	violated := false
-	kv := ordering.NewKV(k.client.KV, func(op clientv3.Op, resp clientv3.OpResponse, revision int64) error {
+	kv := ordering.NewKV(f.client.KV, func(op clientv3.Op, resp clientv3.OpResponse, revision int64) error {
 		violated = true
 		return ordering.ErrNoGreaterRev
 	})
 	for range 20 {
-		k.put("a", "1")
-		_, err := kv.Get(k.ctx, k.key("a"), clientv3.WithSerializable())
-		k.ok(err)
-		_, err = kv.Txn(k.ctx).Then(clientv3.OpGet(k.key("a"))).Commit()
-		k.ok(err)
+		f.put("a", "1")
+		_, err := kv.Get(f.ctx, f.key("a"), clientv3.WithSerializable())
+		f.ok(err)
+		_, err = kv.Txn(f.ctx).Then(clientv3.OpGet(f.key("a"))).Commit()
+		f.ok(err)
 	}
-	k.is("violated", violated, false)
+	f.is("violated", violated, false)
 }
 
-func TestLeasingCachesReadsAndKeepsThemTrue(t *testing.T) {
-	k := start(t)
-	first, closeFirst, err := leasing.NewKV(k.client, k.key("lease/"))
-	k.ok(err)
+func TestLeasingCacheIsInvalidatedByAnotherClientsWrite(t *testing.T) {
+	f := start(t)
+	first, closeFirst, err := leasing.NewKV(f.client, f.key("lease/"))
+	f.ok(err)
 	defer closeFirst()
-	second, closeSecond, err := leasing.NewKV(k.secondClient(), k.key("lease/"))
-	k.ok(err)
+	second, closeSecond, err := leasing.NewKV(f.secondClient(), f.key("lease/"))
+	f.ok(err)
 	defer closeSecond()
-	_, err = first.Put(k.ctx, k.key("a"), "1")
-	k.ok(err)
+	_, err = first.Put(f.ctx, f.key("a"), "1")
+	f.ok(err)
 	for range 3 {
-		resp, err := first.Get(k.ctx, k.key("a"))
-		k.ok(err)
-		k.is("cached", values(resp.Kvs), "1")
+		resp, err := first.Get(f.ctx, f.key("a"))
+		f.ok(err)
+		f.is("cached", values(resp.Kvs), "1")
 	}
-	_, err = second.Put(k.ctx, k.key("a"), "2")
-	k.ok(err)
-	resp, err := first.Get(k.ctx, k.key("a"))
-	k.ok(err)
-	k.is("after another's write", values(resp.Kvs), "2")
+	_, err = second.Put(f.ctx, f.key("a"), "2")
+	f.ok(err)
+	resp, err := first.Get(f.ctx, f.key("a"))
+	f.ok(err)
+	f.is("after another's write", values(resp.Kvs), "2")
 }
 
 func TestMirrorCopiesTheBaseAndFollowsUpdates(t *testing.T) {
-	k := start(t)
-	k.put("a", "1")
-	k.put("b", "2")
-	syncer := mirror.NewSyncer(k.client, k.prefix, 0)
-	base, failures := syncer.SyncBase(k.ctx)
+	f := start(t)
+	f.put("a", "1")
+	f.put("b", "2")
+	syncer := mirror.NewSyncer(f.client, f.prefix, 0)
+	base, failures := syncer.SyncBase(f.ctx)
 	var keys []string
 	for resp := range base {
 		for _, kv := range resp.Kvs {
-			keys = append(keys, strings.TrimPrefix(string(kv.Key), k.prefix))
+			keys = append(keys, strings.TrimPrefix(string(kv.Key), f.prefix))
 		}
 	}
 	for err := range failures {
-		k.ok(err)
+		f.ok(err)
 	}
-	k.is("base", strings.Join(keys, " "), "a b")
-	updates := syncer.SyncUpdates(k.ctx)
-	k.put("c", "3")
-	k.is("update", k.events(updates, 1), "PUT c=3")
+	f.is("base", strings.Join(keys, " "), "a b")
+	updates := syncer.SyncUpdates(f.ctx)
+	f.put("c", "3")
+	f.is("update", f.events(updates, 1), "PUT c=3")
 }
 
 func TestKubernetesClientListsAndPutsOptimistically(t *testing.T) {
-	k := start(t)
-	client, err := kubernetes.New(clientv3.Config{Endpoints: []string{k.endpoint}, Logger: zap.NewNop()})
-	k.ok(err)
+	f := start(t)
+	client, err := kubernetes.New(clientv3.Config{Endpoints: []string{f.endpoint}, Logger: zap.NewNop()})
+	f.ok(err)
 	defer client.Close()
-	created, err := client.Kubernetes.OptimisticPut(k.ctx, k.key("pods/a"), []byte("1"), 0, kubernetes.PutOptions{})
-	k.ok(err)
-	k.is("created", created.Succeeded, true)
-	stale, err := client.Kubernetes.OptimisticPut(k.ctx, k.key("pods/a"), []byte("2"), 0, kubernetes.PutOptions{GetOnFailure: true})
-	k.ok(err)
-	k.is("stale", stale.Succeeded, false)
-	k.is("what is there", string(stale.KV.Value), "1")
-	updated, err := client.Kubernetes.OptimisticPut(k.ctx, k.key("pods/a"), []byte("2"), created.Revision, kubernetes.PutOptions{})
-	k.ok(err)
-	k.is("updated", updated.Succeeded, true)
-	k.put("pods/b", "1")
-	k.put("pods/c", "1")
-	page, err := client.Kubernetes.List(k.ctx, k.key("pods/"), kubernetes.ListOptions{Limit: 2})
-	k.ok(err)
-	k.is("page", k.names(page.Kvs), "pods/a pods/b")
-	k.is("count", page.Count, int64(3))
-	rest, err := client.Kubernetes.List(k.ctx, k.key("pods/"), kubernetes.ListOptions{
+	created, err := client.Kubernetes.OptimisticPut(f.ctx, f.key("pods/a"), []byte("1"), 0, kubernetes.PutOptions{})
+	f.ok(err)
+	f.is("created", created.Succeeded, true)
+	stale, err := client.Kubernetes.OptimisticPut(f.ctx, f.key("pods/a"), []byte("2"), 0, kubernetes.PutOptions{GetOnFailure: true})
+	f.ok(err)
+	f.is("stale", stale.Succeeded, false)
+	f.is("what is there", string(stale.KV.Value), "1")
+	updated, err := client.Kubernetes.OptimisticPut(f.ctx, f.key("pods/a"), []byte("2"), created.Revision, kubernetes.PutOptions{})
+	f.ok(err)
+	f.is("updated", updated.Succeeded, true)
+	f.put("pods/b", "1")
+	f.put("pods/c", "1")
+	page, err := client.Kubernetes.List(f.ctx, f.key("pods/"), kubernetes.ListOptions{Limit: 2})
+	f.ok(err)
+	f.is("page", f.names(page.Kvs), "pods/a pods/b")
+	f.is("count", page.Count, int64(3))
+	rest, err := client.Kubernetes.List(f.ctx, f.key("pods/"), kubernetes.ListOptions{
 		Limit: 2, Revision: page.Revision, Continue: string(page.Kvs[1].Key) + "\x00",
 	})
-	k.ok(err)
-	k.is("rest", k.names(rest.Kvs), "pods/c")
-	count, err := client.Kubernetes.Count(k.ctx, k.key("pods/"), kubernetes.CountOptions{})
-	k.ok(err)
-	k.is("count of all", count, int64(3))
-	deleted, err := client.Kubernetes.OptimisticDelete(k.ctx, k.key("pods/a"), updated.Revision, kubernetes.DeleteOptions{})
-	k.ok(err)
-	k.is("deleted", deleted.Succeeded, true)
-	one, err := client.Kubernetes.Get(k.ctx, k.key("pods/b"), kubernetes.GetOptions{})
-	k.ok(err)
-	k.is("get", string(one.KV.Value), "1")
+	f.ok(err)
+	f.is("rest", f.names(rest.Kvs), "pods/c")
+	count, err := client.Kubernetes.Count(f.ctx, f.key("pods/"), kubernetes.CountOptions{})
+	f.ok(err)
+	f.is("count of all", count, int64(3))
+	deleted, err := client.Kubernetes.OptimisticDelete(f.ctx, f.key("pods/a"), updated.Revision, kubernetes.DeleteOptions{})
+	f.ok(err)
+	f.is("deleted", deleted.Succeeded, true)
+	one, err := client.Kubernetes.Get(f.ctx, f.key("pods/b"), kubernetes.GetOptions{})
+	f.ok(err)
+	f.is("get", string(one.KV.Value), "1")
 }
 
 func TestEndpointsAreRegisteredListedAndWatched(t *testing.T) {
-	k := start(t)
-	manager, err := endpoints.NewManager(k.client, strings.TrimSuffix(k.prefix, "/"))
-	k.ok(err)
-	updates, err := manager.NewWatchChannel(k.ctx)
-	k.ok(err)
-	k.ok(manager.AddEndpoint(k.ctx, k.key("one"), endpoints.Endpoint{Addr: "10.0.0.1:80"}))
+	f := start(t)
+	manager, err := endpoints.NewManager(f.client, strings.TrimSuffix(f.prefix, "/"))
+	f.ok(err)
+	updates, err := manager.NewWatchChannel(f.ctx)
+	f.ok(err)
+	f.ok(manager.AddEndpoint(f.ctx, f.key("one"), endpoints.Endpoint{Addr: "10.0.0.1:80"}))
 	select {
 	case update := <-updates:
-		k.is("address", update[0].Endpoint.Addr, "10.0.0.1:80")
+		f.is("address", update[0].Endpoint.Addr, "10.0.0.1:80")
 	case <-time.After(5 * time.Second):
-		k.Fatal("the endpoint was not announced")
+		f.Fatal("the endpoint was not announced")
 	}
-	// List reads serializably: with several endpoints the member that answers may be behind.
+	// List uses a serializable read, which may be stale if there are several endpoints.
 	isListed := func(count int) func() bool {
 		return func() bool {
-			listed, err := manager.List(k.ctx)
-			k.ok(err)
+			listed, err := manager.List(f.ctx)
+			f.ok(err)
 			return len(listed) == count
 		}
 	}
-	k.eventually("one is listed", 5*time.Second, isListed(1))
-	k.ok(manager.DeleteEndpoint(k.ctx, k.key("one")))
-	k.eventually("none is listed after the deletion", 5*time.Second, isListed(0))
+	f.eventually("one is listed", 5*time.Second, isListed(1))
+	f.ok(manager.DeleteEndpoint(f.ctx, f.key("one")))
+	f.eventually("none is listed after the deletion", 5*time.Second, isListed(0))
 }
 
-func TestQueueGivesItsItemsInOrder(t *testing.T) {
-	k := start(t)
-	queue := recipe.NewQueue(k.client, k.key("queue"))
+func TestQueueDequeuesItemsInOrder(t *testing.T) {
+	f := start(t)
+	queue := recipe.NewQueue(f.client, f.key("queue"))
 	for _, item := range []string{"1", "2", "3"} {
-		k.ok(queue.Enqueue(item))
+		f.ok(queue.Enqueue(item))
 	}
 	for _, want := range []string{"1", "2", "3"} {
 		got, err := queue.Dequeue()
-		k.ok(err)
-		k.is("item", got, want)
+		f.ok(err)
+		f.is("item", got, want)
 	}
 	waited := make(chan string, 1)
 	go func() {
@@ -192,64 +192,64 @@ func TestQueueGivesItsItemsInOrder(t *testing.T) {
 		waited <- item
 	}()
 	time.Sleep(100 * time.Millisecond)
-	k.ok(recipe.NewQueue(k.secondClient(), k.key("queue")).Enqueue("late"))
-	k.is("waited for", <-waited, "late")
+	f.ok(recipe.NewQueue(f.secondClient(), f.key("queue")).Enqueue("late"))
+	f.is("waited for", <-waited, "late")
 }
 
-func TestPriorityQueueGivesTheSmallestFirst(t *testing.T) {
-	k := start(t)
-	queue := recipe.NewPriorityQueue(k.client, k.key("queue"))
-	k.ok(queue.Enqueue("low", 9))
-	k.ok(queue.Enqueue("high", 1))
+func TestPriorityQueueDequeuesTheLowestPriorityNumberFirst(t *testing.T) {
+	f := start(t)
+	queue := recipe.NewPriorityQueue(f.client, f.key("queue"))
+	f.ok(queue.Enqueue("low", 9))
+	f.ok(queue.Enqueue("high", 1))
 	first, err := queue.Dequeue()
-	k.ok(err)
-	k.is("first", first, "high")
+	f.ok(err)
+	f.is("first", first, "high")
 	second, err := queue.Dequeue()
-	k.ok(err)
-	k.is("second", second, "low")
+	f.ok(err)
+	f.is("second", second, "low")
 }
 
-func TestBarrierHoldsUntilReleased(t *testing.T) {
-	k := start(t)
-	barrier := recipe.NewBarrier(k.client, k.key("barrier"))
-	k.ok(barrier.Hold())
+func TestBarrierBlocksUntilReleased(t *testing.T) {
+	f := start(t)
+	barrier := recipe.NewBarrier(f.client, f.key("barrier"))
+	f.ok(barrier.Hold())
 	passed := make(chan error, 1)
-	go func() { passed <- recipe.NewBarrier(k.secondClient(), k.key("barrier")).Wait() }()
+	go func() { passed <- recipe.NewBarrier(f.secondClient(), f.key("barrier")).Wait() }()
 	select {
 	case err := <-passed:
-		k.Fatalf("passed a held barrier: %v", err)
+		f.Fatalf("passed a held barrier: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
-	k.ok(barrier.Release())
-	k.ok(<-passed)
+	f.ok(barrier.Release())
+	f.ok(<-passed)
 }
 
-func TestRWMutexSharesReadsAndNotWrites(t *testing.T) {
-	k := start(t)
-	first := recipe.NewRWMutex(k.session(), k.key("rw"))
-	second := recipe.NewRWMutex(k.session(), k.key("rw"))
-	writer := recipe.NewRWMutex(k.session(), k.key("rw"))
-	k.ok(first.RLock())
-	k.ok(second.RLock())
+func TestRWMutexAllowsConcurrentReadersAndBlocksAWriter(t *testing.T) {
+	f := start(t)
+	first := recipe.NewRWMutex(f.session(), f.key("rw"))
+	second := recipe.NewRWMutex(f.session(), f.key("rw"))
+	writer := recipe.NewRWMutex(f.session(), f.key("rw"))
+	f.ok(first.RLock())
+	f.ok(second.RLock())
 	written := make(chan error, 1)
 	go func() { written <- writer.Lock() }()
 	select {
 	case err := <-written:
-		k.Fatalf("wrote beside readers: %v", err)
+		f.Fatalf("acquired the write lock while readers held the lock: %v", err)
 	case <-time.After(200 * time.Millisecond):
 	}
-	k.ok(first.RUnlock())
-	k.ok(second.RUnlock())
-	k.ok(<-written)
-	k.ok(writer.Unlock())
+	f.ok(first.RUnlock())
+	f.ok(second.RUnlock())
+	f.ok(<-written)
+	f.ok(writer.Unlock())
 }
 
 func TestDoubleBarrierWaitsForAll(t *testing.T) {
-	k := start(t)
+	f := start(t)
 	const parties = 3
 	entered := make(chan error, parties)
 	for range parties {
-		barrier := recipe.NewDoubleBarrier(k.session(), k.key("double"), parties)
+		barrier := recipe.NewDoubleBarrier(f.session(), f.key("double"), parties)
 		go func() {
 			if err := barrier.Enter(); err != nil {
 				entered <- err
@@ -259,25 +259,25 @@ func TestDoubleBarrierWaitsForAll(t *testing.T) {
 		}()
 	}
 	for range parties {
-		k.ok(<-entered)
+		f.ok(<-entered)
 	}
 }
 
 func TestWaitEventsFindsAnEventAfterARevision(t *testing.T) {
-	k := start(t)
-	revision := k.put("a", "1")
-	k.del("a")
-	event, err := recipe.WaitEvents(k.client, k.key("a"), revision, []mvccpb.Event_EventType{mvccpb.Event_DELETE})
-	k.ok(err)
-	k.is("event", k.describe(event), "DELETE a")
+	f := start(t)
+	revision := f.put("a", "1")
+	f.del("a")
+	event, err := recipe.WaitEvents(f.client, f.key("a"), revision, []mvccpb.Event_EventType{mvccpb.Event_DELETE})
+	f.ok(err)
+	f.is("event", f.describe(event), "DELETE a")
 }
 
-func TestASessionWithAGivenLeaseUsesIt(t *testing.T) {
-	k := start(t)
-	lease := k.lease(30)
-	session := k.session(concurrency.WithLease(lease))
-	k.is("lease", session.Lease(), lease)
-	k.ok(session.Close())
-	_, err := k.client.Revoke(k.ctx, lease)
-	k.fails(err, rpctypes.ErrLeaseNotFound)
+func TestSessionWithAGivenLeaseUsesIt(t *testing.T) {
+	f := start(t)
+	lease := f.lease(30)
+	session := f.session(concurrency.WithLease(lease))
+	f.is("lease", session.Lease(), lease)
+	f.ok(session.Close())
+	_, err := f.client.Revoke(f.ctx, lease)
+	f.fails(err, rpctypes.ErrLeaseNotFound)
 }

@@ -1,4 +1,4 @@
-// h2spec at the newest version that Go modules have, and what it is built from, each pinned.
+// Pins h2spec, at the latest version that is available as a Go module, and its dependencies.
 module metastore/test/conformance/h2spec
 
 go 1.26.0

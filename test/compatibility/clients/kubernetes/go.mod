@@ -1,4 +1,4 @@
-// kube-apiserver, built from its modules: a program of Kubernetes, for test/conformance/kubernetes.
+// Pins the modules from which the Kubernetes test builds kube-apiserver.
 module metastore.test/kubernetes
 
 go 1.26.0
@@ -141,7 +141,7 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-// Its own go.mod names these at v0.0.0 and finds them in its repository.
+// Kubernetes requires these modules at v0.0.0 and resolves them inside its own repository, so they need real versions here.
 replace (
 	k8s.io/api => k8s.io/api v0.37.2
 	k8s.io/apiextensions-apiserver => k8s.io/apiextensions-apiserver v0.37.2

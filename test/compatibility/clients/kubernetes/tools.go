@@ -1,6 +1,6 @@
 //go:build tools
 
-// Package kubernetes holds no program: it keeps in go.sum what kube-apiserver is built from.
+// Package kubernetes contains no code. Its import keeps kube-apiserver's dependencies in go.mod and go.sum.
 package kubernetes
 
 import _ "k8s.io/kubernetes/cmd/kube-apiserver/app"

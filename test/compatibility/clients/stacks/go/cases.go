@@ -25,15 +25,15 @@ const (
 
 var cases = []struct {
 	name string
-	run  func(context.Context, *door) error
+	run  func(context.Context, *target) error
 }{
 	{"unary", unary},
 	{"errors", errorStatuses},
 	{"metadata", manyMetadata},
 	{"value-1mib", value1MiB},
 	{"request-too-large", requestTooLarge},
-	{"answer-24mib", answer24MiB},
-	{"answer-over-client-limit", answerOverClientLimit},
+	{"response-24mib", response24MiB},
+	{"response-over-client-limit", responseOverClientLimit},
 	{"snapshot", snapshot},
 	{"range-stream", rangeStream},
 	{"watch", watchEvents},
@@ -48,68 +48,68 @@ var cases = []struct {
 	{"same-connection", sameConnection},
 }
 
-func unary(ctx context.Context, d *door) error {
+func unary(ctx context.Context, t *target) error {
 	put := func(key []byte, value string) (*pb.PutResponse, error) {
-		return d.kv.Put(ctx, &pb.PutRequest{Key: key, Value: []byte(value), PrevKv: true})
+		return t.kv.Put(ctx, &pb.PutRequest{Key: key, Value: []byte(value), PrevKv: true})
 	}
-	first, err := put(d.key("unary/a"), "1")
+	first, err := put(t.key("unary/a"), "1")
 	if err != nil {
 		return err
 	}
-	d.ports = d.connectedPorts()
-	second, err := put(d.key("unary/a"), "2")
+	t.ports = t.connectedPorts()
+	second, err := put(t.key("unary/a"), "2")
 	if err != nil {
 		return err
 	}
 	if first.PrevKv != nil || string(second.GetPrevKv().GetValue()) != "1" || second.Header.Revision != first.Header.Revision+1 {
-		return fmt.Errorf("puts answered %v, %v", first, second)
+		return fmt.Errorf("puts returned %v, %v", first, second)
 	}
 	for _, name := range []string{"b", "c"} {
-		if _, err := put(d.key("unary/", name), name); err != nil {
+		if _, err := put(t.key("unary/", name), name); err != nil {
 			return err
 		}
 	}
-	found, err := d.kv.Range(ctx, &pb.RangeRequest{Key: d.key("unary/"), RangeEnd: prefixEnd(d.key("unary/")), Limit: 2})
+	found, err := t.kv.Range(ctx, &pb.RangeRequest{Key: t.key("unary/"), RangeEnd: prefixEnd(t.key("unary/")), Limit: 2})
 	if err != nil {
 		return err
 	}
 	if found.Count != 3 || !found.More || len(found.Kvs) != 2 || string(found.Kvs[0].Value) != "2" || found.Kvs[0].Version != 2 {
-		return fmt.Errorf("range answered %v", found)
+		return fmt.Errorf("range returned %v", found)
 	}
 	txn := &pb.TxnRequest{
 		Compare: []*pb.Compare{{
-			Target: pb.Compare_VERSION, Key: d.key("unary/a"), TargetUnion: &pb.Compare_Version{Version: 2},
+			Target: pb.Compare_VERSION, Key: t.key("unary/a"), TargetUnion: &pb.Compare_Version{Version: 2},
 		}},
 		Success: []*pb.RequestOp{
-			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: d.key("unary/a"), Value: []byte("3")}}},
-			{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: d.key("unary/a")}}},
+			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: t.key("unary/a"), Value: []byte("3")}}},
+			{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: t.key("unary/a")}}},
 		},
 		Failure: []*pb.RequestOp{
-			{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: d.key("unary/a")}}},
+			{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: t.key("unary/a")}}},
 		},
 	}
-	then, err := d.kv.Txn(ctx, txn)
+	then, err := t.kv.Txn(ctx, txn)
 	if err != nil {
 		return err
 	}
 	if !then.Succeeded || len(then.Responses) != 2 || string(then.Responses[1].GetResponseRange().Kvs[0].Value) != "3" {
-		return fmt.Errorf("txn answered %v", then)
+		return fmt.Errorf("txn returned %v", then)
 	}
-	otherwise, err := d.kv.Txn(ctx, txn)
+	otherwise, err := t.kv.Txn(ctx, txn)
 	if err != nil {
 		return err
 	}
 	if otherwise.Succeeded || len(otherwise.Responses) != 1 || otherwise.Responses[0].GetResponseDeleteRange().Deleted != 1 {
-		return fmt.Errorf("second txn answered %v", otherwise)
+		return fmt.Errorf("second txn returned %v", otherwise)
 	}
 	return nil
 }
 
-func errorStatuses(ctx context.Context, d *door) error {
-	_, noLease := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("errors"), Lease: 987654321})
-	_, noKey := d.kv.Range(ctx, &pb.RangeRequest{})
-	_, future := d.kv.Range(ctx, &pb.RangeRequest{Key: d.key("errors"), Revision: 1 << 40})
-	unknown := d.conn.Invoke(ctx, "/etcdserverpb.KV/Nope", &pb.RangeRequest{}, &pb.RangeResponse{})
+func errorStatuses(ctx context.Context, t *target) error {
+	_, noLease := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("errors"), Lease: 987654321})
+	_, noKey := t.kv.Range(ctx, &pb.RangeRequest{})
+	_, future := t.kv.Range(ctx, &pb.RangeRequest{Key: t.key("errors"), Revision: 1 << 40})
+	unknown := t.conn.Invoke(ctx, "/etcdserverpb.KV/Nope", &pb.RangeRequest{}, &pb.RangeResponse{})
 	return errors.Join(
 		expectStatus(noLease, codes.NotFound, "etcdserver: requested lease not found"),
 		expectStatus(noKey, codes.InvalidArgument, "etcdserver: key is not provided"),
@@ -118,15 +118,15 @@ func errorStatuses(ctx context.Context, d *door) error {
 	)
 }
 
-func manyMetadata(ctx context.Context, d *door) error {
-	key := d.key("metadata")
-	if _, err := d.kv.Put(ctx, &pb.PutRequest{Key: key, Value: []byte("there")}); err != nil {
+func manyMetadata(ctx context.Context, t *target) error {
+	key := t.key("metadata")
+	if _, err := t.kv.Put(ctx, &pb.PutRequest{Key: key, Value: []byte("there")}); err != nil {
 		return err
 	}
 	read := func(pairs ...string) error {
-		found, err := d.kv.Range(metadata.AppendToOutgoingContext(ctx, pairs...), &pb.RangeRequest{Key: key})
+		found, err := t.kv.Range(metadata.AppendToOutgoingContext(ctx, pairs...), &pb.RangeRequest{Key: key})
 		if err == nil && (len(found.Kvs) != 1 || string(found.Kvs[0].Value) != "there") {
-			err = fmt.Errorf("answered %v", found)
+			err = fmt.Errorf("unexpected response: %v", found)
 		}
 		return err
 	}
@@ -137,32 +137,32 @@ func manyMetadata(ctx context.Context, d *door) error {
 			return fmt.Errorf("call %d: %w", i, err)
 		}
 	}
-	// More than one frame holds: HEADERS and CONTINUATION.
+	// This header is too large for one frame, so it needs HEADERS and CONTINUATION.
 	if err := read("x-long", string(bytes.Repeat([]byte("long"), 5_000))); err != nil {
 		return fmt.Errorf("20,000 bytes: %w", err)
 	}
 	return read()
 }
 
-func value1MiB(ctx context.Context, d *door) error {
+func value1MiB(ctx context.Context, t *target) error {
 	value := filled(mebibyte, 1)
-	if _, err := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("value"), Value: value}); err != nil {
+	if _, err := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("value"), Value: value}); err != nil {
 		return err
 	}
-	found, err := d.kv.Range(ctx, &pb.RangeRequest{Key: d.key("value")})
+	found, err := t.kv.Range(ctx, &pb.RangeRequest{Key: t.key("value")})
 	if err != nil {
 		return err
 	}
 	if len(found.Kvs) != 1 || !bytes.Equal(found.Kvs[0].Value, value) {
-		return errors.New("the value came back changed")
+		return errors.New("the value differs from what was written")
 	}
 	return nil
 }
 
-func requestTooLarge(ctx context.Context, d *door) error {
-	_, above := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("too-large"), Value: make([]byte, 1_600_000)})
-	_, farAbove := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("too-large"), Value: make([]byte, 8*mebibyte)})
-	_, after := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("too-large"), Value: []byte("small")})
+func requestTooLarge(ctx context.Context, t *target) error {
+	_, above := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("too-large"), Value: make([]byte, 1_600_000)})
+	_, farAbove := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("too-large"), Value: make([]byte, 8*mebibyte)})
+	_, after := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("too-large"), Value: []byte("small")})
 	return errors.Join(
 		expectStatus(above, codes.InvalidArgument, "etcdserver: request is too large"),
 		expectStatus(farAbove, codes.ResourceExhausted, "larger than max"),
@@ -170,8 +170,8 @@ func requestTooLarge(ctx context.Context, d *door) error {
 	)
 }
 
-func bigRange(d *door, values int) *pb.RangeRequest {
-	return &pb.RangeRequest{Key: d.key("big/"), RangeEnd: prefixEnd(d.key("big/")), Limit: int64(values)}
+func bigRange(t *target, values int) *pb.RangeRequest {
+	return &pb.RangeRequest{Key: t.key("big/"), RangeEnd: prefixEnd(t.key("big/")), Limit: int64(values)}
 }
 
 func checkBig(found *pb.RangeResponse, values int) error {
@@ -180,35 +180,35 @@ func checkBig(found *pb.RangeResponse, values int) error {
 	}
 	for i, kv := range found.Kvs {
 		if !bytes.Equal(kv.Value, filled(mebibyte, i)) {
-			return fmt.Errorf("value %d came back changed", i)
+			return fmt.Errorf("value %d differs from what was written", i)
 		}
 	}
 	return nil
 }
 
-func answer24MiB(ctx context.Context, d *door) error {
+func response24MiB(ctx context.Context, t *target) error {
 	for i := range bigValues {
-		request := &pb.PutRequest{Key: d.key(fmt.Sprintf("big/%02d", i)), Value: filled(mebibyte, i)}
-		if _, err := d.kv.Put(ctx, request); err != nil {
+		request := &pb.PutRequest{Key: t.key(fmt.Sprintf("big/%02d", i)), Value: filled(mebibyte, i)}
+		if _, err := t.kv.Put(ctx, request); err != nil {
 			return err
 		}
 	}
-	found, err := d.kv.Range(ctx, bigRange(d, bigValues))
+	found, err := t.kv.Range(ctx, bigRange(t, bigValues))
 	if err != nil {
 		return err
 	}
 	return checkBig(found, bigValues)
 }
 
-func answerOverClientLimit(ctx context.Context, d *door) error {
-	limited := d.dial(grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(4 * mebibyte)))
+func responseOverClientLimit(ctx context.Context, t *target) error {
+	limited := t.dial(grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(4 * mebibyte)))
 	defer limited.conn.Close()
 	for range 3 {
-		_, err := limited.kv.Range(ctx, bigRange(d, bigValues))
+		_, err := limited.kv.Range(ctx, bigRange(t, bigValues))
 		if err := expectStatus(err, codes.ResourceExhausted, ""); err != nil {
 			return err
 		}
-		found, err := limited.kv.Range(ctx, bigRange(d, 2))
+		found, err := limited.kv.Range(ctx, bigRange(t, 2))
 		if err != nil {
 			return err
 		}
@@ -219,8 +219,8 @@ func answerOverClientLimit(ctx context.Context, d *door) error {
 	return nil
 }
 
-func snapshot(ctx context.Context, d *door) error {
-	stream, err := d.maintenance.Snapshot(ctx, &pb.SnapshotRequest{})
+func snapshot(ctx context.Context, t *target) error {
+	stream, err := t.maintenance.Snapshot(ctx, &pb.SnapshotRequest{})
 	if err != nil {
 		return err
 	}
@@ -242,13 +242,13 @@ func snapshot(ctx context.Context, d *door) error {
 	}
 	content, digest := bytesRead[:len(bytesRead)-sha256.Size], bytesRead[len(bytesRead)-sha256.Size:]
 	if sum := sha256.Sum256(content); !bytes.Equal(sum[:], digest) {
-		return errors.New("the digest at its end is not that of the bytes before it")
+		return errors.New("the snapshot's trailing SHA-256 digest does not match its content")
 	}
 	return nil
 }
 
-func rangeStream(ctx context.Context, d *door) error {
-	stream, err := d.kv.RangeStream(ctx, bigRange(d, 0))
+func rangeStream(ctx context.Context, t *target) error {
+	stream, err := t.kv.RangeStream(ctx, bigRange(t, 0))
 	if err != nil {
 		return err
 	}
@@ -283,21 +283,21 @@ func startWatch(ctx context.Context, client pb.WatchClient, prefix []byte) (pb.W
 	}
 	created, err := stream.Recv()
 	if err == nil && !created.Created {
-		err = fmt.Errorf("created answered %v", created)
+		err = fmt.Errorf("watch creation returned %v", created)
 	}
 	return stream, created.GetWatchId(), err
 }
 
-// readEvents takes events until there are n: all different keys, in the order of their revisions.
+// readEvents reads n events and checks that their keys are distinct and their revisions increase.
 func readEvents(stream pb.Watch_WatchClient, n int, check func(key string, value []byte) error) error {
 	seen := map[string]bool{}
 	last := int64(0)
 	for len(seen) < n {
-		answer, err := stream.Recv()
+		response, err := stream.Recv()
 		if err != nil {
 			return fmt.Errorf("after %d events: %w", len(seen), err)
 		}
-		for _, event := range answer.Events {
+		for _, event := range response.Events {
 			key := string(event.Kv.Key)
 			if seen[key] || event.Kv.ModRevision <= last {
 				return fmt.Errorf("event %d: key %s, revision %d after %d", len(seen), key, event.Kv.ModRevision, last)
@@ -311,10 +311,10 @@ func readEvents(stream pb.Watch_WatchClient, n int, check func(key string, value
 	return nil
 }
 
-func watchEvents(ctx context.Context, d *door) error {
+func watchEvents(ctx context.Context, t *target) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, id, err := startWatch(ctx, d.watch, d.key("watch/"))
+	stream, id, err := startWatch(ctx, t.watch, t.key("watch/"))
 	if err != nil {
 		return err
 	}
@@ -322,8 +322,8 @@ func watchEvents(ctx context.Context, d *door) error {
 	go func() {
 		puts <- all(20, func(worker int) error {
 			for i := range 100 {
-				key := d.key(fmt.Sprintf("watch/%d-%d", worker, i))
-				if _, err := d.kv.Put(ctx, &pb.PutRequest{Key: key, Value: key}); err != nil {
+				key := t.key(fmt.Sprintf("watch/%d-%d", worker, i))
+				if _, err := t.kv.Put(ctx, &pb.PutRequest{Key: key, Value: key}); err != nil {
 					return err
 				}
 			}
@@ -348,24 +348,24 @@ func watchEvents(ctx context.Context, d *door) error {
 		return err
 	}
 	if !canceled.Canceled || canceled.WatchId != id {
-		return fmt.Errorf("cancel answered %v", canceled)
+		return fmt.Errorf("cancel returned %v", canceled)
 	}
 	return nil
 }
 
-func watch100Streams(ctx context.Context, d *door) error {
+func watch100Streams(ctx context.Context, t *target) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	prefix := d.key("together/")
+	prefix := t.key("together/")
 	streams := make([]pb.Watch_WatchClient, 100)
 	err := all(len(streams), func(i int) (err error) {
-		streams[i], _, err = startWatch(ctx, d.watch, prefix)
+		streams[i], _, err = startWatch(ctx, t.watch, prefix)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("together/x"), Value: []byte("seen")}); err != nil {
+	if _, err := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("together/x"), Value: []byte("seen")}); err != nil {
 		return err
 	}
 	return all(len(streams), func(i int) error {
@@ -378,31 +378,31 @@ func watch100Streams(ctx context.Context, d *door) error {
 	})
 }
 
-func leaseKeepAlive(ctx context.Context, d *door) error {
-	granted, err := d.lease.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})
+func leaseKeepAlive(ctx context.Context, t *target) error {
+	granted, err := t.lease.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 60})
 	if err != nil {
 		return err
 	}
-	stream, err := d.lease.LeaseKeepAlive(ctx)
+	stream, err := t.lease.LeaseKeepAlive(ctx)
 	if err != nil {
 		return err
 	}
-	ask := func(id int64, ttl int64) error {
+	renew := func(id int64, ttl int64) error {
 		if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: id}); err != nil {
 			return err
 		}
-		answer, err := stream.Recv()
-		if err == nil && (answer.ID != id || answer.TTL != ttl) {
-			err = fmt.Errorf("answered %v", answer)
+		response, err := stream.Recv()
+		if err == nil && (response.ID != id || response.TTL != ttl) {
+			err = fmt.Errorf("unexpected response: %v", response)
 		}
 		return err
 	}
 	for range 10 {
-		if err := ask(granted.ID, 60); err != nil {
+		if err := renew(granted.ID, 60); err != nil {
 			return err
 		}
 	}
-	if err := ask(987654321, 0); err != nil {
+	if err := renew(987654321, 0); err != nil {
 		return fmt.Errorf("no such lease: %w", err)
 	}
 	if err := stream.CloseSend(); err != nil {
@@ -414,30 +414,30 @@ func leaseKeepAlive(ctx context.Context, d *door) error {
 	return nil
 }
 
-func (d *door) dialWithSmallWindow() *clients {
-	return d.dial(grpc.WithInitialWindowSize(65_535), grpc.WithInitialConnWindowSize(65_535))
+func (t *target) dialWithSmallWindow() *clients {
+	return t.dial(grpc.WithInitialWindowSize(65_535), grpc.WithInitialConnWindowSize(65_535))
 }
 
-func smallWindow(ctx context.Context, d *door) error {
-	narrow := d.dialWithSmallWindow()
+func smallWindow(ctx context.Context, t *target) error {
+	narrow := t.dialWithSmallWindow()
 	defer narrow.conn.Close()
 	var running atomic.Int32
 	running.Store(16)
-	beside := 0
+	completed := 0
 	puts := make(chan error, 1)
 	go func() {
 		for running.Load() > 0 {
-			if _, err := narrow.kv.Put(ctx, &pb.PutRequest{Key: d.key("beside")}); err != nil {
+			if _, err := narrow.kv.Put(ctx, &pb.PutRequest{Key: t.key("concurrent")}); err != nil {
 				puts <- err
 				return
 			}
-			beside++
+			completed++
 		}
 		puts <- nil
 	}()
 	err := all(16, func(int) error {
 		defer running.Add(-1)
-		found, err := narrow.kv.Range(ctx, bigRange(d, 8))
+		found, err := narrow.kv.Range(ctx, bigRange(t, 8))
 		if err != nil {
 			return err
 		}
@@ -446,58 +446,58 @@ func smallWindow(ctx context.Context, d *door) error {
 	if err := errors.Join(err, <-puts); err != nil {
 		return err
 	}
-	if beside < 2 {
-		return fmt.Errorf("only %d small calls came through beside the large ones", beside)
+	if completed < 2 {
+		return fmt.Errorf("only %d small calls completed during the large calls", completed)
 	}
 	return nil
 }
 
-func slowWatch(ctx context.Context, d *door) error {
-	narrow := d.dialWithSmallWindow()
+func slowWatch(ctx context.Context, t *target) error {
+	narrow := t.dialWithSmallWindow()
 	defer narrow.conn.Close()
-	prefix := d.key("slow/")
+	prefix := t.key("slow/")
 	stream, _, err := startWatch(ctx, narrow.watch, prefix)
 	if err != nil {
 		return err
 	}
 	for i := range 256 {
-		key := d.key(fmt.Sprintf("slow/%03d", i))
-		if _, err := d.kv.Put(ctx, &pb.PutRequest{Key: key, Value: filled(65_536, i)}); err != nil {
+		key := t.key(fmt.Sprintf("slow/%03d", i))
+		if _, err := t.kv.Put(ctx, &pb.PutRequest{Key: key, Value: filled(65_536, i)}); err != nil {
 			return err
 		}
 	}
-	// The connection has a watch on it that nobody reads, and serves others all the same.
-	if _, err := narrow.kv.Put(ctx, &pb.PutRequest{Key: d.key("beside")}); err != nil {
-		return fmt.Errorf("beside the watch: %w", err)
+	// The connection must still serve other calls while its watch is not being read.
+	if _, err := narrow.kv.Put(ctx, &pb.PutRequest{Key: t.key("concurrent")}); err != nil {
+		return fmt.Errorf("put during the unread watch: %w", err)
 	}
 	next := 0
 	return readEvents(stream, 256, func(key string, value []byte) error {
-		if key != string(d.key(fmt.Sprintf("slow/%03d", next))) || !bytes.Equal(value, filled(65_536, next)) {
-			return fmt.Errorf("event %d is of %s, or its value changed", next, key)
+		if key != string(t.key(fmt.Sprintf("slow/%03d", next))) || !bytes.Equal(value, filled(65_536, next)) {
+			return fmt.Errorf("event %d has the wrong key (%s) or value", next, key)
 		}
 		next++
 		return nil
 	})
 }
 
-// stillServes makes a large and a small call on the shared connection.
-func stillServes(ctx context.Context, d *door) error {
-	if _, err := d.kv.Put(ctx, &pb.PutRequest{Key: d.key("after")}); err != nil {
+// stillServes checks that the shared connection still serves a small and a large call.
+func stillServes(ctx context.Context, t *target) error {
+	if _, err := t.kv.Put(ctx, &pb.PutRequest{Key: t.key("after")}); err != nil {
 		return err
 	}
-	found, err := d.kv.Range(ctx, bigRange(d, bigValues))
+	found, err := t.kv.Range(ctx, bigRange(t, bigValues))
 	if err != nil {
 		return err
 	}
 	return checkBig(found, bigValues)
 }
 
-func cancelUnary(ctx context.Context, d *door) error {
+func cancelUnary(ctx context.Context, t *target) error {
 	var canceled atomic.Int32
 	for round := range 40 {
 		callCtx, cancel := context.WithCancel(ctx)
 		timer := time.AfterFunc(time.Duration(round)*500*time.Microsecond, cancel)
-		_, err := d.kv.Range(callCtx, bigRange(d, bigValues))
+		_, err := t.kv.Range(callCtx, bigRange(t, bigValues))
 		timer.Stop()
 		cancel()
 		if err == nil {
@@ -509,19 +509,19 @@ func cancelUnary(ctx context.Context, d *door) error {
 		canceled.Add(1)
 	}
 	if canceled.Load() < 20 {
-		return fmt.Errorf("only %d of 40 were canceled before they were answered", canceled.Load())
+		return fmt.Errorf("only %d of 40 calls were canceled before they completed", canceled.Load())
 	}
-	return stillServes(ctx, d)
+	return stillServes(ctx, t)
 }
 
-func cancelStreams(ctx context.Context, d *door) error {
+func cancelStreams(ctx context.Context, t *target) error {
 	for range 40 {
 		callCtx, cancel := context.WithCancel(ctx)
-		parts, err := d.maintenance.Snapshot(callCtx, &pb.SnapshotRequest{})
+		parts, err := t.maintenance.Snapshot(callCtx, &pb.SnapshotRequest{})
 		if err == nil {
 			_, err = parts.Recv()
 		}
-		watch, _, watchErr := startWatch(callCtx, d.watch, d.key("canceled/"))
+		watch, _, watchErr := startWatch(callCtx, t.watch, t.key("canceled/"))
 		cancel()
 		if err := errors.Join(err, watchErr); err != nil {
 			return err
@@ -534,14 +534,14 @@ func cancelStreams(ctx context.Context, d *door) error {
 			return err
 		}
 	}
-	return stillServes(ctx, d)
+	return stillServes(ctx, t)
 }
 
-func deadlines(ctx context.Context, d *door) error {
+func deadlines(ctx context.Context, t *target) error {
 	started := time.Now()
 	watchCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	stream, _, err := startWatch(watchCtx, d.watch, d.key("deadline/"))
+	stream, _, err := startWatch(watchCtx, t.watch, t.key("deadline/"))
 	if err != nil {
 		return err
 	}
@@ -554,42 +554,42 @@ func deadlines(ctx context.Context, d *door) error {
 	}
 	for round := range 20 {
 		callCtx, cancel := context.WithTimeout(ctx, time.Duration(1+round/2)*time.Millisecond)
-		_, err := d.kv.Range(callCtx, bigRange(d, bigValues))
+		_, err := t.kv.Range(callCtx, bigRange(t, bigValues))
 		cancel()
 		if err := expectStatus(err, codes.DeadlineExceeded, ""); err != nil {
 			return err
 		}
 	}
-	return stillServes(ctx, d)
+	return stillServes(ctx, t)
 }
 
-func calls1000(ctx context.Context, d *door) error {
-	key := func(i int) []byte { return d.key("load/", i) }
+func calls1000(ctx context.Context, t *target) error {
+	key := func(i int) []byte { return t.key("load/", i) }
 	err := all(1_000, func(i int) error {
-		_, err := d.kv.Put(ctx, &pb.PutRequest{Key: key(i), Value: filled(100, i)})
+		_, err := t.kv.Put(ctx, &pb.PutRequest{Key: key(i), Value: filled(100, i)})
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	return all(1_000, func(i int) error {
-		found, err := d.kv.Range(ctx, &pb.RangeRequest{Key: key(i)})
+		found, err := t.kv.Range(ctx, &pb.RangeRequest{Key: key(i)})
 		if err == nil && (len(found.Kvs) != 1 || !bytes.Equal(found.Kvs[0].Value, filled(100, i))) {
-			err = fmt.Errorf("key %d answered %v", i, found)
+			err = fmt.Errorf("key %d returned %v", i, found)
 		}
 		return err
 	})
 }
 
-func sameConnection(_ context.Context, d *door) error {
-	// The connections of other cases need a moment to go.
+func sameConnection(_ context.Context, t *target) error {
+	// Connections opened by other cases may take a moment to close.
 	var now []int
 	for range 50 {
-		now = d.connectedPorts()
-		if len(d.ports) == 1 && slices.Equal(now, d.ports) {
+		now = t.connectedPorts()
+		if len(t.ports) == 1 && slices.Equal(now, t.ports) {
 			return nil
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return fmt.Errorf("connected from %v at first, from %v at last", d.ports, now)
+	return fmt.Errorf("the connection changed: local ports were %v and are now %v", t.ports, now)
 }

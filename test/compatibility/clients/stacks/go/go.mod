@@ -1,4 +1,4 @@
-// grpc-go against MetaStore, by the types that etcd generated.
+// The grpc-go test client. It uses etcd's generated types.
 module metastore/test/conformance/stacks/go
 
 go 1.26.0

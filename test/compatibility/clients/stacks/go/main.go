@@ -1,4 +1,4 @@
-// The cases of the stacks, by grpc-go. See ../README.md for what each case promises.
+// Runs the gRPC interoperability cases with grpc-go. ../README.md describes what each case checks.
 package main
 
 import (
@@ -20,20 +20,20 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// How long one case may take.
+// caseLimit is the timeout of one case.
 const caseLimit = 90 * time.Second
 
-// door is one way to the server, with the connection that the cases share.
-type door struct {
+// target is one port of the server (plaintext or TLS), with the connection that all cases share.
+type target struct {
 	name        string
 	endpoint    string
 	credentials credentials.TransportCredentials
 	*clients
-	// Local ports of the connections to the server, once the first call was answered.
+	// Local ports of the connections to the server, recorded during the first case.
 	ports []int
 }
 
-// clients are the services on one connection.
+// clients holds the stubs of etcd's services for one connection.
 type clients struct {
 	conn        *grpc.ClientConn
 	kv          pb.KVClient
@@ -42,25 +42,25 @@ type clients struct {
 	maintenance pb.MaintenanceClient
 }
 
-func (d *door) dial(options ...grpc.DialOption) *clients {
+func (t *target) dial(options ...grpc.DialOption) *clients {
 	options = append([]grpc.DialOption{
-		grpc.WithTransportCredentials(d.credentials),
+		grpc.WithTransportCredentials(t.credentials),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1 << 30)),
 	}, options...)
-	conn, err := grpc.NewClient("passthrough:///"+d.endpoint, options...)
+	conn, err := grpc.NewClient("passthrough:///"+t.endpoint, options...)
 	if err != nil {
 		panic(err)
 	}
 	return &clients{conn, pb.NewKVClient(conn), pb.NewWatchClient(conn), pb.NewLeaseClient(conn), pb.NewMaintenanceClient(conn)}
 }
 
-func (d *door) key(parts ...any) []byte {
-	return []byte("go/" + d.name + "/" + fmt.Sprint(parts...))
+func (t *target) key(parts ...any) []byte {
+	return []byte("go/" + t.name + "/" + fmt.Sprint(parts...))
 }
 
-// connectedPorts are the local ports of all established connections to the server (Linux alone tells).
-func (d *door) connectedPorts() []int {
-	server, _ := strconv.Atoi(d.endpoint[strings.LastIndex(d.endpoint, ":")+1:])
+// connectedPorts returns the local ports of all established connections to the server. It requires Linux's /proc.
+func (t *target) connectedPorts() []int {
+	server, _ := strconv.Atoi(t.endpoint[strings.LastIndex(t.endpoint, ":")+1:])
 	var ports []int
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
 		text, _ := os.ReadFile(table)
@@ -83,42 +83,42 @@ func portOf(address string) int {
 	return int(port)
 }
 
-func authority() *x509.CertPool {
+func ca() *x509.CertPool {
 	pem, err := os.ReadFile(os.Getenv("METASTORE_AUTHORITY"))
 	if err != nil {
 		panic(err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		panic("METASTORE_AUTHORITY holds no certificate")
+		panic("the file named by METASTORE_AUTHORITY contains no certificate")
 	}
 	return pool
 }
 
 func main() {
-	doors := []*door{
+	targets := []*target{
 		{name: "plain", endpoint: os.Getenv("METASTORE_PLAIN"), credentials: insecure.NewCredentials()},
 		{name: "tls", endpoint: os.Getenv("METASTORE_TLS")},
 	}
-	if doors[1].endpoint != "" {
-		doors[1].credentials = credentials.NewTLS(&tls.Config{RootCAs: authority()})
+	if targets[1].endpoint != "" {
+		targets[1].credentials = credentials.NewTLS(&tls.Config{RootCAs: ca()})
 	}
 	passed, failed := 0, 0
-	for _, d := range doors {
-		if d.endpoint == "" {
+	for _, d := range targets {
+		if t.endpoint == "" {
 			continue
 		}
-		d.clients = d.dial()
+		t.clients = t.dial()
 		for _, c := range cases {
-			if err := runCase(d, c.run); err != nil {
+			if err := runCase(t, c.run); err != nil {
 				failed++
-				fmt.Printf("not ok %s: %s: %s\n", d.name, c.name, strings.ReplaceAll(err.Error(), "\n", " "))
+				fmt.Printf("not ok %s: %s: %s\n", t.name, c.name, strings.ReplaceAll(err.Error(), "\n", " "))
 			} else {
 				passed++
-				fmt.Printf("ok %s: %s\n", d.name, c.name)
+				fmt.Printf("ok %s: %s\n", t.name, c.name)
 			}
 		}
-		d.conn.Close()
+		t.conn.Close()
 	}
 	fmt.Printf("grpc-stack: grpc-go %s\n%d passed, %d failed\n", grpc.Version, passed, failed)
 	if failed > 0 || passed == 0 {
@@ -126,20 +126,20 @@ func main() {
 	}
 }
 
-func runCase(d *door, run func(context.Context, *door) error) error {
+func runCase(t *target, run func(context.Context, *target) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), caseLimit)
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- run(ctx, d) }()
+	go func() { done <- run(ctx, t) }()
 	select {
 	case err := <-done:
 		return err
 	case <-time.After(caseLimit + 5*time.Second):
-		return fmt.Errorf("came to no end")
+		return fmt.Errorf("timed out")
 	}
 }
 
-// all runs a function n times at once and answers the first error.
+// all makes n concurrent calls of a function and returns the first error.
 func all(n int, run func(i int) error) error {
 	results := make(chan error, n)
 	for i := range n {
@@ -154,10 +154,10 @@ func all(n int, run func(i int) error) error {
 	return first
 }
 
-// expectStatus answers an error unless err is a status of this code whose text holds this text.
+// expectStatus returns an error unless err has this status code and a message that contains text.
 func expectStatus(err error, code codes.Code, text string) error {
 	if status.Code(err) != code || !strings.Contains(status.Convert(err).Message(), text) {
-		return fmt.Errorf("wanted %s %q, got %w", code, text, orOK(err))
+		return fmt.Errorf("expected %s %q, got %w", code, text, orOK(err))
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func orOK(err error) error {
 	return err
 }
 
-// filled is a value that differs in every byte's neighbourhood and with every seed.
+// filled returns size pseudorandom bytes that are determined by seed.
 func filled(size int, seed int) []byte {
 	value := make([]byte, size)
 	state := uint32(seed)*2654435761 + 1

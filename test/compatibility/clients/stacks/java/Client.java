@@ -30,19 +30,19 @@ import java.util.logging.Level;
 import java.util.logging.Logger;
 import java.util.stream.IntStream;
 
-/** What the cases of the stacks need of grpc-java; the cases themselves are in Cases.java. */
+/** Entry point and helpers of the grpc-java client. The test cases are in Cases.java. */
 public final class Client {
   static final int MEBIBYTE = 1 << 20;
   static final int BIG_VALUES = 24;
-  /** How long one case may take. */
+  /** Timeout of one case. */
   static final long CASE_LIMIT_SECONDS = 90;
 
-  /** grpc-java tells of every frame that comes in after it has canceled a call. */
+  /** Limited to warnings in main(), because grpc-java logs every frame that arrives for a canceled call. */
   private static final Logger LOGGER = Logger.getLogger("io.grpc");
 
   static final ExecutorService THREADS = Executors.newCachedThreadPool();
 
-  /** The methods, described by hand: protoc alone makes the messages, and no plugin of grpc-java is needed. */
+  /** The method descriptors are written by hand, so that the build does not need grpc-java's protoc plugin. */
   static final MethodDescriptor<RangeRequest, RangeResponse> RANGE =
       method("KV/Range", MethodType.UNARY, RangeRequest.getDefaultInstance(), RangeResponse.getDefaultInstance());
   static final MethodDescriptor<RangeRequest, RangeResponse> NOPE =
@@ -68,43 +68,43 @@ public final class Client {
           SnapshotResponse.getDefaultInstance());
 
   private static <Q extends Message, A extends Message> MethodDescriptor<Q, A> method(
-      String name, MethodType type, Q request, A answer) {
+      String name, MethodType type, Q request, A response) {
     return MethodDescriptor.<Q, A>newBuilder()
         .setType(type)
         .setFullMethodName("etcdserverpb." + name)
         .setRequestMarshaller(ProtoUtils.marshaller(request))
-        .setResponseMarshaller(ProtoUtils.marshaller(answer))
+        .setResponseMarshaller(ProtoUtils.marshaller(response))
         .build();
   }
 
   interface Case {
-    void run(Door door) throws Exception;
+    void run(Target target) throws Exception;
   }
 
-  /** One way to the server, with the connection that the cases share. */
-  static final class Door {
+  /** One port of the server (plaintext or TLS), with the connection that all cases share. */
+  static final class Target {
     final String name;
     final String endpoint;
-    final File authority;
+    final File ca;
     final ManagedChannel shared;
-    /** Local ports of the connections to the server, once the first call was answered. */
+    /** Local ports of the connections to the server, recorded during the first case. */
     List<Integer> ports = List.of();
 
-    Door(String name, String endpoint, File authority) throws Exception {
+    Target(String name, String endpoint, File ca) throws Exception {
       this.name = name;
       this.endpoint = endpoint;
-      this.authority = authority;
+      this.ca = ca;
       this.shared = dial(0);
     }
 
-    /** Another connection; a window of 0 is that of grpc-java itself, which grows as it sees fit. */
+    /** Opens a connection with this flow-control window, in bytes. 0 selects grpc-java's adaptive default. */
     ManagedChannel dial(int window) throws Exception {
       int port = Integer.parseInt(endpoint.substring(endpoint.lastIndexOf(':') + 1));
       InetSocketAddress address = new InetSocketAddress(endpoint.substring(0, endpoint.lastIndexOf(':')), port);
       NettyChannelBuilder builder = NettyChannelBuilder.forAddress(address);
       if (window > 0) builder.flowControlWindow(window);
-      if (authority == null) builder.usePlaintext();
-      else builder.sslContext(GrpcSslContexts.forClient().trustManager(authority).build()).overrideAuthority("localhost");
+      if (ca == null) builder.usePlaintext();
+      else builder.sslContext(GrpcSslContexts.forClient().trustManager(ca).build()).overrideAuthority("localhost");
       return builder.build();
     }
 
@@ -134,13 +134,13 @@ public final class Client {
       checkBig(ClientCalls.blockingUnaryCall(channel, RANGE, options(), bigRequest(values)).getKvsList(), values);
     }
 
-    /** A small and a large call on the shared connection. */
+    /** Checks that the shared connection still serves a small and a large call. */
     void stillServes() {
       put("after", ByteString.EMPTY);
       readBig(shared, BIG_VALUES);
     }
 
-    /** Local ports of all established connections to the server (Linux alone tells). */
+    /** Returns the local ports of all established connections to the server. Requires Linux's /proc. */
     List<Integer> connectedPorts() throws Exception {
       int server = Integer.parseInt(endpoint.substring(endpoint.lastIndexOf(':') + 1));
       List<Integer> found = new ArrayList<>();
@@ -160,7 +160,7 @@ public final class Client {
     return Integer.parseInt(address.substring(address.lastIndexOf(':') + 1), 16);
   }
 
-  /** A stream whose answers come only when they are asked for, so that a reader can be slow. */
+  /** A stream that requests one response at a time, so that a case can act as a slow reader. */
   static final class Stream<Q, A> extends ClientCall.Listener<A> {
     private final ClientCall<Q, A> call;
     private final BlockingQueue<Object> arrived = new LinkedBlockingQueue<>();
@@ -179,10 +179,10 @@ public final class Client {
     }
 
     void cancel() {
-      call.cancel("the case cancels it", null);
+      call.cancel("canceled by the test", null);
     }
 
-    /** The next answer, or null at an end with OK; any other end is thrown. */
+    /** Returns the next response, or null if the stream ended with OK. Throws for any other status. */
     @SuppressWarnings("unchecked")
     A next() throws Exception {
       call.request(1);
@@ -191,13 +191,13 @@ public final class Client {
         if (status.isOk()) return null;
         throw status.asRuntimeException();
       }
-      check(one != null, "nothing arrived");
+      check(one != null, "timed out waiting for a response");
       return (A) one;
     }
 
     @Override
-    public void onMessage(A answer) {
-      arrived.add(answer);
+    public void onMessage(A response) {
+      arrived.add(response);
     }
 
     @Override
@@ -212,28 +212,28 @@ public final class Client {
         .withDeadlineAfter(CASE_LIMIT_SECONDS, TimeUnit.SECONDS);
   }
 
-  static void check(boolean holds, Object... told) {
-    if (!holds) throw new AssertionError(Arrays.toString(told));
+  static void check(boolean holds, Object... details) {
+    if (!holds) throw new AssertionError(Arrays.toString(details));
   }
 
   interface Call {
     Object run() throws Exception;
   }
 
-  /** The call must end with this code and a text that holds this one. */
+  /** Checks that the call fails with this status code and a message that contains `text`. */
   static void expectStatus(Status.Code code, String text, Call call) throws Exception {
     try {
       call.run();
     } catch (StatusRuntimeException error) {
       String description = error.getStatus().getDescription();
       boolean isRight = error.getStatus().getCode() == code && (description == null ? "" : description).contains(text);
-      check(isRight, "wanted", code, text, "got", error.getStatus());
+      check(isRight, "expected", code, text, "got", error.getStatus());
       return;
     }
-    throw new AssertionError("wanted " + code + " " + text + ", got OK");
+    throw new AssertionError("expected " + code + " " + text + ", got OK");
   }
 
-  /** A value that differs all over and with every seed. */
+  /** Returns `size` pseudorandom bytes that are determined by `seed`. */
   static ByteString filled(int size, int seed) {
     byte[] value = new byte[size];
     int state = seed * 0x9E3779B1 + 1;
@@ -253,7 +253,7 @@ public final class Client {
   static void checkBig(List<mvccpb.Kv.KeyValue> kvs, int values) {
     check(kvs.size() == values, kvs.size(), "values of", values);
     for (int i = 0; i < values; i++) {
-      check(kvs.get(i).getValue().equals(filled(MEBIBYTE, i)), "value", i, "came back changed");
+      check(kvs.get(i).getValue().equals(filled(MEBIBYTE, i)), "value", i, "differs from what was written");
     }
   }
 
@@ -261,7 +261,7 @@ public final class Client {
     void run(int i) throws Exception;
   }
 
-  /** Runs so many at once and throws what the first to fail has thrown. */
+  /** Runs `count` tasks concurrently and waits for them in order. Throws if a task fails. */
   static void all(int count, Part part) throws Exception {
     List<Future<?>> parts = IntStream.range(0, count).<Future<?>>mapToObj(i -> THREADS.submit(() -> {
       part.run(i);
@@ -272,16 +272,16 @@ public final class Client {
 
   public static void main(String[] arguments) throws Exception {
     LOGGER.setLevel(Level.WARNING);
-    File authority = new File(System.getenv("METASTORE_AUTHORITY"));
+    File ca = new File(System.getenv("METASTORE_AUTHORITY"));
     int passed = 0;
     int failed = 0;
     for (String name : List.of("plain", "tls")) {
       String endpoint = System.getenv("METASTORE_" + name.toUpperCase());
       if (endpoint == null || endpoint.isEmpty()) continue;
-      Door door = new Door(name, endpoint, name.equals("tls") ? authority : null);
+      Target target = new Target(name, endpoint, name.equals("tls") ? ca : null);
       for (var entry : Cases.ALL.entrySet()) {
         Future<?> running = THREADS.submit(() -> {
-          entry.getValue().run(door);
+          entry.getValue().run(target);
           return null;
         });
         try {
@@ -294,7 +294,7 @@ public final class Client {
           System.out.println("not ok " + name + ": " + entry.getKey() + ": " + text.substring(0, Math.min(1_000, text.length())));
         }
       }
-      door.shared.shutdownNow();
+      target.shared.shutdownNow();
     }
     System.out.println("grpc-stack: grpc-java " + Cases.version());
     System.out.println(passed + " passed, " + failed + " failed");

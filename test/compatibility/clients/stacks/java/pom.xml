@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The cases of the stacks, by grpc-java. Classes and libraries are put into the folder -Dclient.folder. -->
+<!-- Runs the gRPC interoperability cases with grpc-java. The build output goes to the folder given by -Dclient.folder. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>metastore</groupId>

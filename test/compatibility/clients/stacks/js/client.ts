@@ -14,7 +14,7 @@ import { repositoryRoot } from "../../../../support/harness/index.ts";
 const MEBIBYTE = 1_048_576;
 const BIG_VALUES = 24;
 /** Default deadline of a call, in milliseconds. */
-const LIMIT_MS = 90_000;
+const CALL_TIMEOUT_MS = 90_000;
 
 interface KeyValue {
   key: Buffer;
@@ -22,20 +22,20 @@ interface KeyValue {
   version: number;
   mod_revision: number;
 }
-interface RangeAnswer {
+interface RangeResponse {
   kvs: KeyValue[];
   count: number;
   more: boolean;
 }
-interface PutAnswer {
+interface PutResponse {
   header: { revision: number };
   prev_kv: KeyValue | null;
 }
-interface TxnAnswer {
+interface TxnResponse {
   succeeded: boolean;
-  responses: { response_range?: RangeAnswer; response_delete_range?: { deleted: number } }[];
+  responses: { response_range?: RangeResponse; response_delete_range?: { deleted: number } }[];
 }
-interface WatchAnswer {
+interface WatchResponse {
   watch_id: number;
   created: boolean;
   canceled: boolean;
@@ -55,8 +55,8 @@ type CallOptions = { deadlineMs?: number; metadata?: grpc.Metadata };
 class Clients {
   readonly #client: grpc.Client;
 
-  constructor(door: Door, options: grpc.ClientOptions = {}) {
-    this.#client = new grpc.Client(door.endpoint, door.credentials, {
+  constructor(target: Target, options: grpc.ClientOptions = {}) {
+    this.#client = new grpc.Client(target.endpoint, target.credentials, {
       "grpc.max_receive_message_length": -1,
       "grpc.max_send_message_length": -1,
       // Without this option, channels to the same address would share one connection.
@@ -72,42 +72,45 @@ class Clients {
   }
 
   /** Starts a unary call. Returns the call, so that it can be canceled, and a promise of the response. */
-  start<Answer>(name: string, request: object, options: CallOptions = {}) {
+  start<Response>(name: string, request: object, options: CallOptions = {}) {
     const method = methodOf(name);
-    const { promise, resolve, reject } = withResolvers<Answer>();
+    const { promise, resolve, reject } = withResolvers<Response>();
     const call = this.#client.makeUnaryRequest(
       method.path,
       method.requestSerialize,
-      method.responseDeserialize as (bytes: Buffer) => Answer,
+      method.responseDeserialize as (bytes: Buffer) => Response,
       request,
       options.metadata ?? new grpc.Metadata(),
-      { deadline: Date.now() + (options.deadlineMs ?? LIMIT_MS) },
-      (error, answer) => (error === null ? resolve(answer as Answer) : reject(error)),
+      { deadline: Date.now() + (options.deadlineMs ?? CALL_TIMEOUT_MS) },
+      (error, response) => (error === null ? resolve(response as Response) : reject(error)),
     );
-    return { call, answer: promise };
+    return { call, response: promise };
   }
 
-  call<Answer>(name: string, request: object, options: CallOptions = {}): Promise<Answer> {
-    return this.start<Answer>(name, request, options).answer;
+  call<Response>(name: string, request: object, options: CallOptions = {}): Promise<Response> {
+    return this.start<Response>(name, request, options).response;
   }
 
-  answers<Answer>(name: string, request: object): grpc.ClientReadableStream<Answer> {
+  serverStream<Response>(name: string, request: object): grpc.ClientReadableStream<Response> {
     const method = methodOf(name);
     return this.#client.makeServerStreamRequest(
       method.path,
       method.requestSerialize,
-      method.responseDeserialize as (bytes: Buffer) => Answer,
+      method.responseDeserialize as (bytes: Buffer) => Response,
       request,
-      { deadline: Date.now() + LIMIT_MS },
+      { deadline: Date.now() + CALL_TIMEOUT_MS },
     );
   }
 
-  both<Answer>(name: string, deadlineMs = LIMIT_MS): grpc.ClientDuplexStream<object, Answer> {
+  bidiStream<Response>(
+    name: string,
+    deadlineMs = CALL_TIMEOUT_MS,
+  ): grpc.ClientDuplexStream<object, Response> {
     const method = methodOf(name);
     return this.#client.makeBidiStreamRequest(
       method.path,
       method.requestSerialize,
-      method.responseDeserialize as (bytes: Buffer) => Answer,
+      method.responseDeserialize as (bytes: Buffer) => Response,
       { deadline: Date.now() + deadlineMs },
     );
   }
@@ -116,13 +119,13 @@ class Clients {
    * Opens a Watch stream and waits until its watcher is created. Later responses are read from the returned
    * iterator.
    */
-  async startWatch(prefix: Buffer, deadlineMs = LIMIT_MS) {
-    const stream = this.both<WatchAnswer>("Watch.Watch", deadlineMs);
-    const answers = stream[Symbol.asyncIterator]() as AsyncIterator<WatchAnswer, undefined>;
+  async startWatch(prefix: Buffer, deadlineMs = CALL_TIMEOUT_MS) {
+    const stream = this.bidiStream<WatchResponse>("Watch.Watch", deadlineMs);
+    const responses = stream[Symbol.asyncIterator]() as AsyncIterator<WatchResponse, undefined>;
     stream.write({ create_request: { key: prefix, range_end: prefixEnd(prefix) } });
-    const created = (await answers.next()).value;
+    const created = (await responses.next()).value;
     assert.ok(created?.created, "the first watch response must have created set");
-    return { stream, answers, id: created.watch_id };
+    return { stream, responses, id: created.watch_id };
   }
 }
 
@@ -149,7 +152,7 @@ function withResolvers<T>() {
 }
 
 /** One port of the server (plaintext or TLS), with the connection that all cases share. */
-class Door {
+class Target {
   readonly name: string;
   readonly endpoint: string;
   readonly credentials: grpc.ChannelCredentials;
@@ -172,11 +175,11 @@ class Door {
     value: string | Buffer = "",
     more: object = {},
     clients = this.shared,
-  ): Promise<PutAnswer> {
+  ): Promise<PutResponse> {
     return clients.call("KV.Put", { key: this.key(rest), value: Buffer.from(value), ...more });
   }
 
-  get(rest: string, options: CallOptions = {}): Promise<RangeAnswer> {
+  get(rest: string, options: CallOptions = {}): Promise<RangeResponse> {
     return this.shared.call("KV.Range", { key: this.key(rest) }, options);
   }
 
@@ -186,7 +189,7 @@ class Door {
   }
 
   async readBig(values: number, clients = this.shared): Promise<void> {
-    checkBig((await clients.call<RangeAnswer>("KV.Range", this.bigRequest(values))).kvs, values);
+    checkBig((await clients.call<RangeResponse>("KV.Range", this.bigRequest(values))).kvs, values);
   }
 
   async stillServes(): Promise<void> {
@@ -250,19 +253,19 @@ async function expectStatus(code: grpc.status, text: string, call: Promise<unkno
 
 /** Reads `count` events, and asserts that their keys are distinct and their revisions increase. */
 async function readEvents(
-  answers: AsyncIterator<WatchAnswer, undefined>,
+  responses: AsyncIterator<WatchResponse, undefined>,
   count: number,
-  see: (i: number, kv: KeyValue) => void,
+  verify: (i: number, kv: KeyValue) => void,
 ): Promise<void> {
   const seen = new Set<string>();
   let last = 0;
   while (seen.size < count) {
-    const answer = (await answers.next()).value;
-    if (answer === undefined) assert.fail(`the stream ended after ${seen.size} events`);
-    for (const { kv } of answer.events) {
+    const response = (await responses.next()).value;
+    if (response === undefined) assert.fail(`the stream ended after ${seen.size} events`);
+    for (const { kv } of response.events) {
       const key = kv.key.toString();
       if (seen.has(key) || kv.mod_revision <= last) assert.fail(`event ${seen.size}: ${key} after ${last}`);
-      see(seen.size, kv);
+      verify(seen.size, kv);
       seen.add(key);
       last = kv.mod_revision;
     }
@@ -277,64 +280,64 @@ async function drain(stream: AsyncIterable<unknown> | AsyncIterator<unknown>): P
 const range = <T>(count: number, make: (i: number) => T): T[] =>
   Array.from({ length: count }, (_, i) => make(i));
 
-const cases: Record<string, (door: Door) => Promise<void>> = {
-  async unary(door) {
-    const first = await door.put("unary/a", "1", { prev_kv: true });
-    door.ports = door.connectedPorts();
-    const second = await door.put("unary/a", "2", { prev_kv: true });
+const cases: Record<string, (target: Target) => Promise<void>> = {
+  async unary(target) {
+    const first = await target.put("unary/a", "1", { prev_kv: true });
+    target.ports = target.connectedPorts();
+    const second = await target.put("unary/a", "2", { prev_kv: true });
     assert.equal(first.prev_kv, null);
     assert.equal(second.prev_kv?.value.toString(), "1");
     assert.equal(second.header.revision, first.header.revision + 1);
-    await door.put("unary/b", "b");
-    await door.put("unary/c", "c");
-    const prefix = door.key("unary/");
+    await target.put("unary/b", "b");
+    await target.put("unary/c", "c");
+    const prefix = target.key("unary/");
     const request = { key: prefix, range_end: prefixEnd(prefix), limit: 2 };
-    const found = await door.shared.call<RangeAnswer>("KV.Range", request);
+    const found = await target.shared.call<RangeResponse>("KV.Range", request);
     assert.deepEqual([found.count, found.more, found.kvs.length], [3, true, 2]);
     assert.deepEqual([found.kvs[0]?.value.toString(), found.kvs[0]?.version], ["2", 2]);
-    const key = door.key("unary/a");
+    const key = target.key("unary/a");
     const txn = {
       compare: [{ target: "VERSION", key, version: 2 }],
       success: [{ request_put: { key, value: Buffer.from("3") } }, { request_range: { key } }],
       failure: [{ request_delete_range: { key } }],
     };
-    const then = await door.shared.call<TxnAnswer>("KV.Txn", txn);
+    const then = await target.shared.call<TxnResponse>("KV.Txn", txn);
     assert.deepEqual([then.succeeded, then.responses.length], [true, 2]);
     assert.equal(then.responses[1]?.response_range?.kvs[0]?.value.toString(), "3");
-    const otherwise = await door.shared.call<TxnAnswer>("KV.Txn", txn);
+    const otherwise = await target.shared.call<TxnResponse>("KV.Txn", txn);
     assert.deepEqual([otherwise.succeeded, otherwise.responses.length], [false, 1]);
     assert.equal(otherwise.responses[0]?.response_delete_range?.deleted, 1);
   },
 
-  async errors(door) {
+  async errors(target) {
     await expectStatus(
       grpc.status.NOT_FOUND,
       "etcdserver: requested lease not found",
-      door.put("errors", "", { lease: 987654321 }),
+      target.put("errors", "", { lease: 987654321 }),
     );
     await expectStatus(
       grpc.status.INVALID_ARGUMENT,
       "etcdserver: key is not provided",
-      door.shared.call("KV.Range", {}),
+      target.shared.call("KV.Range", {}),
     );
     await expectStatus(
       grpc.status.OUT_OF_RANGE,
       "etcdserver: mvcc: required revision is a future revision",
-      door.shared.call("KV.Range", { key: door.key("errors"), revision: 2 ** 40 }),
+      target.shared.call("KV.Range", { key: target.key("errors"), revision: 2 ** 40 }),
     );
     await expectStatus(
       grpc.status.UNIMPLEMENTED,
       "unknown method Nope for service etcdserverpb.KV",
-      door.shared.call("KV.Nope", {}),
+      target.shared.call("KV.Nope", {}),
     );
   },
 
-  async metadata(door) {
-    await door.put("metadata", "there");
+  async metadata(target) {
+    await target.put("metadata", "there");
     const read = async (pairs: readonly (readonly [string, string | Buffer])[]): Promise<void> => {
       const metadata = new grpc.Metadata();
       for (const [name, value] of pairs) metadata.add(name, value);
-      assert.equal((await door.get("metadata", { metadata })).kvs[0]?.value.toString(), "there");
+      assert.equal((await target.get("metadata", { metadata })).kvs[0]?.value.toString(), "there");
     };
     for (let i = 0; i < 200; i++) {
       await read([
@@ -349,46 +352,49 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
     await read([]);
   },
 
-  async "value-1mib"(door) {
+  async "value-1mib"(target) {
     const value = filled(MEBIBYTE, 1);
-    await door.put("value", value);
+    await target.put("value", value);
     assert.ok(
-      (await door.get("value")).kvs[0]?.value.equals(value),
+      (await target.get("value")).kvs[0]?.value.equals(value),
       "the value differs from what was written",
     );
   },
 
-  async "request-too-large"(door) {
-    const above = door.put("too-large", Buffer.alloc(1_600_000));
+  async "request-too-large"(target) {
+    const above = target.put("too-large", Buffer.alloc(1_600_000));
     await expectStatus(grpc.status.INVALID_ARGUMENT, "etcdserver: request is too large", above);
-    const farAbove = door.put("too-large", Buffer.alloc(8 * MEBIBYTE));
+    const farAbove = target.put("too-large", Buffer.alloc(8 * MEBIBYTE));
     await expectStatus(grpc.status.RESOURCE_EXHAUSTED, "larger than max", farAbove);
-    await door.put("too-large", "small");
+    await target.put("too-large", "small");
   },
 
-  async "answer-24mib"(door) {
+  async "response-24mib"(target) {
     for (let i = 0; i < BIG_VALUES; i++) {
-      await door.put(`big/${String(i).padStart(2, "0")}`, filled(MEBIBYTE, i));
+      await target.put(`big/${String(i).padStart(2, "0")}`, filled(MEBIBYTE, i));
     }
-    await door.readBig(BIG_VALUES);
+    await target.readBig(BIG_VALUES);
   },
 
-  async "answer-over-client-limit"(door) {
-    const limited = new Clients(door, { "grpc.max_receive_message_length": 4 * MEBIBYTE });
+  async "response-over-client-limit"(target) {
+    const limited = new Clients(target, { "grpc.max_receive_message_length": 4 * MEBIBYTE });
     try {
       for (let round = 0; round < 3; round++) {
-        await expectStatus(grpc.status.RESOURCE_EXHAUSTED, "", door.readBig(BIG_VALUES, limited));
-        await door.readBig(2, limited);
+        await expectStatus(grpc.status.RESOURCE_EXHAUSTED, "", target.readBig(BIG_VALUES, limited));
+        await target.readBig(2, limited);
       }
     } finally {
       limited.close();
     }
   },
 
-  async snapshot(door) {
+  async snapshot(target) {
     const parts: Buffer[] = [];
     let remaining = 1;
-    const stream = door.shared.answers<{ blob: Buffer; remaining_bytes: number }>("Maintenance.Snapshot", {});
+    const stream = target.shared.serverStream<{ blob: Buffer; remaining_bytes: number }>(
+      "Maintenance.Snapshot",
+      {},
+    );
     for await (const part of stream) {
       parts.push(part.blob);
       remaining = part.remaining_bytes;
@@ -403,10 +409,13 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
     );
   },
 
-  async "range-stream"(door) {
+  async "range-stream"(target) {
     const kvs: KeyValue[] = [];
     let chunks = 0;
-    const stream = door.shared.answers<{ range_response: RangeAnswer }>("KV.RangeStream", door.bigRequest(0));
+    const stream = target.shared.serverStream<{ range_response: RangeResponse }>(
+      "KV.RangeStream",
+      target.bigRequest(0),
+    );
     for await (const part of stream) {
       kvs.push(...part.range_response.kvs);
       chunks += 1;
@@ -415,94 +424,97 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
     checkBig(kvs, BIG_VALUES);
   },
 
-  async watch(door) {
-    const { stream, answers, id } = await door.shared.startWatch(door.key("watch/"));
+  async watch(target) {
+    const { stream, responses, id } = await target.shared.startWatch(target.key("watch/"));
     const puts = range(20, async (worker) => {
-      for (let i = 0; i < 100; i++) await door.put(`watch/${worker}-${i}`, door.key(`watch/${worker}-${i}`));
+      for (let i = 0; i < 100; i++)
+        await target.put(`watch/${worker}-${i}`, target.key(`watch/${worker}-${i}`));
     });
-    const events = readEvents(answers, 2_000, (_, kv) => assert.ok(kv.key.equals(kv.value), String(kv.key)));
+    const events = readEvents(responses, 2_000, (_, kv) =>
+      assert.ok(kv.key.equals(kv.value), String(kv.key)),
+    );
     await Promise.all([events, ...puts]);
     stream.write({ cancel_request: { watch_id: id } });
-    const canceled = (await answers.next()).value;
+    const canceled = (await responses.next()).value;
     assert.deepEqual([canceled?.canceled, canceled?.watch_id], [true, id]);
     stream.cancel();
-    await expectStatus(grpc.status.CANCELLED, "", drain(answers));
+    await expectStatus(grpc.status.CANCELLED, "", drain(responses));
   },
 
-  async "watch-100-streams"(door) {
-    const prefix = door.key("together/");
-    const watches = await Promise.all(range(100, () => door.shared.startWatch(prefix)));
-    await door.put("together/x", "seen");
+  async "watch-100-streams"(target) {
+    const prefix = target.key("together/");
+    const watches = await Promise.all(range(100, () => target.shared.startWatch(prefix)));
+    await target.put("together/x", "seen");
     await Promise.all(
-      watches.map(async ({ stream, answers }) => {
-        await readEvents(answers, 1, (_, kv) => assert.equal(kv.value.toString(), "seen"));
+      watches.map(async ({ stream, responses }) => {
+        await readEvents(responses, 1, (_, kv) => assert.equal(kv.value.toString(), "seen"));
         stream.cancel();
-        await expectStatus(grpc.status.CANCELLED, "", drain(answers));
+        await expectStatus(grpc.status.CANCELLED, "", drain(responses));
       }),
     );
   },
 
-  async "lease-keep-alive"(door) {
+  async "lease-keep-alive"(target) {
     // An id chosen by the server might not fit in a JavaScript number.
     const ID = 1 + Math.floor(Math.random() * 1_000_000);
-    await door.shared.call("Lease.LeaseGrant", { TTL: 60, ID });
-    const stream = door.shared.both<{ ID: number; TTL: number }>("Lease.LeaseKeepAlive");
-    const answers = stream[Symbol.asyncIterator]();
-    const ask = async (id: number, ttl: number): Promise<void> => {
+    await target.shared.call("Lease.LeaseGrant", { TTL: 60, ID });
+    const stream = target.shared.bidiStream<{ ID: number; TTL: number }>("Lease.LeaseKeepAlive");
+    const responses = stream[Symbol.asyncIterator]();
+    const renew = async (id: number, ttl: number): Promise<void> => {
       stream.write({ ID: id });
-      const { value } = await answers.next();
+      const { value } = await responses.next();
       assert.deepEqual([value.ID, value.TTL], [id, ttl]);
     };
-    for (let i = 0; i < 10; i++) await ask(ID, 60);
-    await ask(987654321, 0);
+    for (let i = 0; i < 10; i++) await renew(ID, 60);
+    await renew(987654321, 0);
     const status = new Promise<grpc.StatusObject>((resolve) => stream.once("status", resolve));
     stream.end();
-    assert.equal((await answers.next()).done, true);
+    assert.equal((await responses.next()).done, true);
     assert.equal((await status).code, grpc.status.OK);
   },
 
-  async "small-window"(door) {
-    const narrow = door.narrow();
+  async "small-window"(target) {
+    const narrow = target.narrow();
     try {
       let running = 16;
-      const reads = range(16, () => door.readBig(8, narrow).finally(() => running--));
-      let beside = 0;
+      const reads = range(16, () => target.readBig(8, narrow).finally(() => running--));
+      let completed = 0;
       const puts = async (): Promise<void> => {
-        for (; running > 0; beside++) await door.put("beside", "", {}, narrow);
+        for (; running > 0; completed++) await target.put("concurrent", "", {}, narrow);
       };
       await Promise.all([...reads, puts()]);
-      assert.ok(beside >= 2, `only ${beside} small calls completed during the large calls`);
+      assert.ok(completed >= 2, `only ${completed} small calls completed during the large calls`);
     } finally {
       narrow.close();
     }
   },
 
-  async "slow-watch"(door) {
-    const narrow = door.narrow();
+  async "slow-watch"(target) {
+    const narrow = target.narrow();
     const name = (i: number): string => `slow/${String(i).padStart(3, "0")}`;
     try {
-      const { stream, answers } = await narrow.startWatch(door.key("slow/"));
-      for (let i = 0; i < 256; i++) await door.put(name(i), filled(65_536, i));
+      const { stream, responses } = await narrow.startWatch(target.key("slow/"));
+      for (let i = 0; i < 256; i++) await target.put(name(i), filled(65_536, i));
       // The connection must still serve other calls while its watch is not being read.
-      await door.put("beside", "", {}, narrow);
-      await readEvents(answers, 256, (i, kv) => {
-        const isRight = kv.key.equals(door.key(name(i))) && kv.value.equals(filled(65_536, i));
+      await target.put("concurrent", "", {}, narrow);
+      await readEvents(responses, 256, (i, kv) => {
+        const isRight = kv.key.equals(target.key(name(i))) && kv.value.equals(filled(65_536, i));
         assert.ok(isRight, `event ${i} has the wrong key (${kv.key}) or value`);
       });
       stream.cancel();
-      await expectStatus(grpc.status.CANCELLED, "", drain(answers));
+      await expectStatus(grpc.status.CANCELLED, "", drain(responses));
     } finally {
       narrow.close();
     }
   },
 
-  async "cancel-unary"(door) {
+  async "cancel-unary"(target) {
     let canceled = 0;
     for (let round = 0; round < 40; round++) {
-      const { call, answer } = door.shared.start("KV.Range", door.bigRequest(BIG_VALUES));
+      const { call, response } = target.shared.start("KV.Range", target.bigRequest(BIG_VALUES));
       const timer = setTimeout(() => call.cancel(), round / 2);
       try {
-        await answer;
+        await response;
       } catch (error) {
         await expectStatus(grpc.status.CANCELLED, "", Promise.reject(error));
         canceled += 1;
@@ -510,75 +522,75 @@ const cases: Record<string, (door: Door) => Promise<void>> = {
       clearTimeout(timer);
     }
     assert.ok(canceled >= 20, `only ${canceled} of 40 calls were canceled before they completed`);
-    await door.stillServes();
+    await target.stillServes();
   },
 
-  async "cancel-streams"(door) {
+  async "cancel-streams"(target) {
     for (let round = 0; round < 40; round++) {
-      const parts = door.shared.answers("Maintenance.Snapshot", {});
+      const parts = target.shared.serverStream("Maintenance.Snapshot", {});
       const blobs = parts[Symbol.asyncIterator]();
       await blobs.next();
-      const { stream, answers } = await door.shared.startWatch(door.key("canceled/"));
+      const { stream, responses } = await target.shared.startWatch(target.key("canceled/"));
       parts.cancel();
       stream.cancel();
       await expectStatus(grpc.status.CANCELLED, "", drain(blobs));
-      await expectStatus(grpc.status.CANCELLED, "", drain(answers));
+      await expectStatus(grpc.status.CANCELLED, "", drain(responses));
     }
-    await door.stillServes();
+    await target.stillServes();
   },
 
-  async deadline(door) {
+  async deadline(target) {
     const started = performance.now();
-    const { answers } = await door.shared.startWatch(door.key("deadline/"), 2_000);
-    await expectStatus(grpc.status.DEADLINE_EXCEEDED, "", drain(answers));
+    const { responses } = await target.shared.startWatch(target.key("deadline/"), 2_000);
+    await expectStatus(grpc.status.DEADLINE_EXCEEDED, "", drain(responses));
     const took = performance.now() - started;
     assert.ok(took > 1_900 && took < 10_000, `a watch with a deadline of 2 s ended after ${took} ms`);
     for (let round = 0; round < 20; round++) {
       const deadlineMs = 1 + Math.floor(round / 2);
-      const call = door.shared.call("KV.Range", door.bigRequest(BIG_VALUES), { deadlineMs });
+      const call = target.shared.call("KV.Range", target.bigRequest(BIG_VALUES), { deadlineMs });
       await expectStatus(grpc.status.DEADLINE_EXCEEDED, "", call);
     }
-    await door.stillServes();
+    await target.stillServes();
   },
 
-  async "calls-1000"(door) {
-    await Promise.all(range(1_000, (i) => door.put(`load/${i}`, filled(100, i))));
+  async "calls-1000"(target) {
+    await Promise.all(range(1_000, (i) => target.put(`load/${i}`, filled(100, i))));
     await Promise.all(
       range(1_000, async (i) => {
-        const { kvs } = await door.get(`load/${i}`);
+        const { kvs } = await target.get(`load/${i}`);
         assert.ok(kvs[0]?.value.equals(filled(100, i)), `key ${i}`);
       }),
     );
   },
 
-  async "same-connection"(door) {
+  async "same-connection"(target) {
     let now: number[] = [];
     // Connections opened by other cases may take a moment to close.
     for (let i = 0; i < 50; i++) {
-      now = door.connectedPorts();
-      if (door.ports.length === 1 && String(now) === String(door.ports)) return;
+      now = target.connectedPorts();
+      if (target.ports.length === 1 && String(now) === String(target.ports)) return;
       await sleep(100);
     }
     assert.fail(
-      `the connection changed: local ports were ${door.ports} after the first call and are ${now} now`,
+      `the connection changed: local ports were ${target.ports} after the first call and are ${now} now`,
     );
   },
 };
 
 async function main(): Promise<number> {
-  const authority = readFileSync(process.env["METASTORE_AUTHORITY"] ?? "");
-  const doors = [
+  const ca = readFileSync(process.env["METASTORE_AUTHORITY"] ?? "");
+  const targets = [
     ["plain", process.env["METASTORE_PLAIN"], grpc.credentials.createInsecure()],
-    ["tls", process.env["METASTORE_TLS"], grpc.credentials.createSsl(authority)],
+    ["tls", process.env["METASTORE_TLS"], grpc.credentials.createSsl(ca)],
   ] as const;
   let passed = 0;
   let failed = 0;
-  for (const [name, endpoint, credentials] of doors) {
+  for (const [name, endpoint, credentials] of targets) {
     if (!endpoint) continue;
-    const door = new Door(name, endpoint, credentials);
+    const target = new Target(name, endpoint, credentials);
     for (const [title, run] of Object.entries(cases)) {
       try {
-        await run(door);
+        await run(target);
         passed += 1;
         console.log(`ok ${name}: ${title}`);
       } catch (error) {
@@ -586,7 +598,7 @@ async function main(): Promise<number> {
         console.log(`not ok ${name}: ${title}: ${String(error).replaceAll("\n", " ")}`);
       }
     }
-    door.shared.close();
+    target.shared.close();
   }
   const { version } = createRequire(import.meta.url)("@grpc/grpc-js/package.json") as { version: string };
   console.log(`grpc-stack: @grpc/grpc-js ${version}`);

@@ -1,4 +1,4 @@
-"""The cases of the stacks, by Python's grpcio. See ../README.md for what each case promises."""
+"""Runs the gRPC interoperability cases with Python's grpcio. ../README.md describes what each case checks."""
 
 import hashlib
 import os
@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from queue import Queue
 
-sys.path.insert(0, os.getcwd())  # where the build has put the generated code
+sys.path.insert(0, os.getcwd())  # The build writes the generated code to the working directory.
 
 import grpc
 import rpc_pb2 as pb
@@ -15,11 +15,11 @@ import rpc_pb2_grpc as services
 
 MEBIBYTE = 1 << 20
 BIG_VALUES = 24
-LIMIT_S = 90  # of one call
+CALL_TIMEOUT_S = 90  # Default deadline of a call, in seconds.
 
 
 def filled(size, seed):
-    """A value that differs all over and with every seed, and costs Python little to make."""
+    """Returns `size` pseudorandom bytes that are determined by `seed`. Repeats a 64 KiB block for speed."""
     block = hashlib.shake_128(str(seed).encode()).digest(min(size, 65_536) or 1)
     return (block * (size // len(block) + 1))[:size]
 
@@ -28,19 +28,19 @@ def prefix_end(prefix):
     return prefix[:-1] + bytes([prefix[-1] + 1])
 
 
-def check(holds, *told):
+def check(holds, *details):
     if not holds:
-        raise AssertionError(" ".join(str(each)[:300] for each in told))
+        raise AssertionError(" ".join(str(each)[:300] for each in details))
 
 
 def expect_status(code, text, call):
-    """The call must end with this code and a text that holds this one."""
+    """Checks that the call fails with this status code and a message that contains `text`."""
     try:
-        answer = call()
+        response = call()
     except grpc.RpcError as error:
-        check(error.code() == code and text in (error.details() or ""), "wanted", code, text, "got", error)
+        check(error.code() == code and text in (error.details() or ""), "expected", code, text, "got", error)
         return
-    raise AssertionError(f"wanted {code} {text}, got OK and {str(answer)[:100]}")
+    raise AssertionError(f"expected {code} {text}, got OK and {str(response)[:100]}")
 
 
 class Requests:
@@ -60,29 +60,29 @@ class Requests:
 
 
 class Clients:
-    """The services on one connection."""
+    """The stubs of etcd's services for one connection."""
 
-    def __init__(self, door, **options):
+    def __init__(self, target, **options):
         settings = {"grpc.max_receive_message_length": -1, "grpc.max_send_message_length": -1, **options}
-        # Channels to the same address share a connection otherwise.
+        # Without this option, channels to the same address would share one connection.
         settings["grpc.use_local_subchannel_pool"] = 1
         pairs = list(settings.items())
-        if door.authority is None:
-            self.channel = grpc.insecure_channel(door.endpoint, pairs)
+        if target.ca is None:
+            self.channel = grpc.insecure_channel(target.endpoint, pairs)
         else:
-            self.channel = grpc.secure_channel(door.endpoint, grpc.ssl_channel_credentials(door.authority), pairs)
+            self.channel = grpc.secure_channel(target.endpoint, grpc.ssl_channel_credentials(target.ca), pairs)
         self.kv = services.KVStub(self.channel)
         self.watch = services.WatchStub(self.channel)
         self.lease = services.LeaseStub(self.channel)
         self.maintenance = services.MaintenanceStub(self.channel)
 
-    def start_watch(self, prefix, timeout=LIMIT_S):
-        """A stream with one watcher that is created."""
+    def start_watch(self, prefix, timeout=CALL_TIMEOUT_S):
+        """Opens a Watch stream and waits until its watcher is created."""
         requests = Requests()
         requests.send(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=prefix, range_end=prefix_end(prefix))))
         stream = self.watch.Watch(iter(requests), timeout=timeout)
         created = next(stream)
-        check(created.created, "created answered", created)
+        check(created.created, "watch creation returned", created)
         return requests, stream, created.watch_id
 
     def __enter__(self):
@@ -92,28 +92,28 @@ class Clients:
         self.channel.close()
 
 
-def read_events(stream, count, see):
-    """Takes events until there are so many: all different keys, in the order of their revisions."""
+def read_events(stream, count, verify):
+    """Reads `count` events and checks that their keys are distinct and their revisions increase."""
     seen = set()
     last = 0
     while len(seen) < count:
         for event in next(stream).events:
             check(event.kv.key not in seen and event.kv.mod_revision > last, "event", len(seen), event.kv.key)
-            see(len(seen), event.kv)
+            verify(len(seen), event.kv)
             seen.add(event.kv.key)
             last = event.kv.mod_revision
 
 
-def narrow(door):
-    """A connection whose streams have a window of 64 KiB that does not grow."""
-    return Clients(door, **{"grpc.http2.lookahead_bytes": 65_535, "grpc.http2.bdp_probe": 0})
+def narrow(target):
+    """Opens a connection whose streams have a fixed flow-control window of 64 KiB."""
+    return Clients(target, **{"grpc.http2.lookahead_bytes": 65_535, "grpc.http2.bdp_probe": 0})
 
 
-class Door:
-    """One way to the server, with the connection that the cases share."""
+class Target:
+    """One port of the server (plaintext or TLS), with the connection that all cases share."""
 
-    def __init__(self, name, endpoint, authority):
-        self.name, self.endpoint, self.authority = name, endpoint, authority
+    def __init__(self, name, endpoint, ca):
+        self.name, self.endpoint, self.ca = name, endpoint, ca
         self.shared = Clients(self)
         self.ports = []
 
@@ -122,31 +122,31 @@ class Door:
 
     def put(self, rest, value=b"", clients=None, **more):
         return (clients or self.shared).kv.Put(
-            pb.PutRequest(key=self.key(rest), value=value, **more), timeout=LIMIT_S
+            pb.PutRequest(key=self.key(rest), value=value, **more), timeout=CALL_TIMEOUT_S
         )
 
     def get(self, rest, clients=None, **more):
-        return (clients or self.shared).kv.Range(pb.RangeRequest(key=self.key(rest)), timeout=LIMIT_S, **more)
+        return (clients or self.shared).kv.Range(pb.RangeRequest(key=self.key(rest)), timeout=CALL_TIMEOUT_S, **more)
 
     def big_request(self, values):
         key = self.key("big/")
         return pb.RangeRequest(key=key, range_end=prefix_end(key), limit=values)
 
     def read_big(self, values, clients=None):
-        found = (clients or self.shared).kv.Range(self.big_request(values), timeout=LIMIT_S)
+        found = (clients or self.shared).kv.Range(self.big_request(values), timeout=CALL_TIMEOUT_S)
         self.check_big(found.kvs, values)
 
     def check_big(self, kvs, values):
         check(len(kvs) == values, len(kvs), "values of", values)
         for i, kv in enumerate(kvs):
-            check(kv.value == filled(MEBIBYTE, i), "value", i, "came back changed")
+            check(kv.value == filled(MEBIBYTE, i), "value", i, "differs from what was written")
 
     def still_serves(self):
         self.put("after")
         self.read_big(BIG_VALUES)
 
     def connected_ports(self):
-        """Local ports of all established connections to the server (Linux alone tells)."""
+        """Returns the local ports of all established connections to the server. Requires Linux's /proc."""
         server = int(self.endpoint.rsplit(":", 1)[1])
         ports = []
         for table in ("/proc/net/tcp", "/proc/net/tcp6"):
@@ -158,19 +158,19 @@ class Door:
         return sorted(ports)
 
 
-def unary(door):
-    first = door.put("unary/a", b"1", prev_kv=True)
-    door.ports = door.connected_ports()
-    second = door.put("unary/a", b"2", prev_kv=True)
-    check(not first.HasField("prev_kv") and second.prev_kv.value == b"1", "puts answered", first, second)
+def unary(target):
+    first = target.put("unary/a", b"1", prev_kv=True)
+    target.ports = target.connected_ports()
+    second = target.put("unary/a", b"2", prev_kv=True)
+    check(not first.HasField("prev_kv") and second.prev_kv.value == b"1", "puts returned", first, second)
     check(second.header.revision == first.header.revision + 1, "revisions", first.header, second.header)
-    door.put("unary/b", b"b")
-    door.put("unary/c", b"c")
-    prefix = door.key("unary/")
-    found = door.shared.kv.Range(pb.RangeRequest(key=prefix, range_end=prefix_end(prefix), limit=2), timeout=LIMIT_S)
-    check(found.count == 3 and found.more and len(found.kvs) == 2, "range answered", found)
-    check(found.kvs[0].value == b"2" and found.kvs[0].version == 2, "range answered", found)
-    key = door.key("unary/a")
+    target.put("unary/b", b"b")
+    target.put("unary/c", b"c")
+    prefix = target.key("unary/")
+    found = target.shared.kv.Range(pb.RangeRequest(key=prefix, range_end=prefix_end(prefix), limit=2), timeout=CALL_TIMEOUT_S)
+    check(found.count == 3 and found.more and len(found.kvs) == 2, "range returned", found)
+    check(found.kvs[0].value == b"2" and found.kvs[0].version == 2, "range returned", found)
+    key = target.key("unary/a")
     txn = pb.TxnRequest(
         compare=[pb.Compare(target=pb.Compare.VERSION, key=key, version=2)],
         success=[
@@ -179,20 +179,20 @@ def unary(door):
         ],
         failure=[pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=key))],
     )
-    then = door.shared.kv.Txn(txn, timeout=LIMIT_S)
-    check(then.succeeded and len(then.responses) == 2, "txn answered", then)
-    check(then.responses[1].response_range.kvs[0].value == b"3", "txn answered", then)
-    otherwise = door.shared.kv.Txn(txn, timeout=LIMIT_S)
-    check(not otherwise.succeeded and len(otherwise.responses) == 1, "second txn answered", otherwise)
-    check(otherwise.responses[0].response_delete_range.deleted == 1, "second txn answered", otherwise)
+    then = target.shared.kv.Txn(txn, timeout=CALL_TIMEOUT_S)
+    check(then.succeeded and len(then.responses) == 2, "txn returned", then)
+    check(then.responses[1].response_range.kvs[0].value == b"3", "txn returned", then)
+    otherwise = target.shared.kv.Txn(txn, timeout=CALL_TIMEOUT_S)
+    check(not otherwise.succeeded and len(otherwise.responses) == 1, "second txn returned", otherwise)
+    check(otherwise.responses[0].response_delete_range.deleted == 1, "second txn returned", otherwise)
 
 
-def errors(door):
-    kv = door.shared.kv
+def errors(target):
+    kv = target.shared.kv
     expect_status(
         grpc.StatusCode.NOT_FOUND,
         "etcdserver: requested lease not found",
-        lambda: door.put("errors", lease=987654321),
+        lambda: target.put("errors", lease=987654321),
     )
     expect_status(
         grpc.StatusCode.INVALID_ARGUMENT, "etcdserver: key is not provided", lambda: kv.Range(pb.RangeRequest())
@@ -202,18 +202,18 @@ def errors(door):
         "etcdserver: mvcc: required revision is a future revision",
         lambda: kv.Range(pb.RangeRequest(key=b"x", revision=1 << 40)),
     )
-    nope = door.shared.channel.unary_unary("/etcdserverpb.KV/Nope")
+    nope = target.shared.channel.unary_unary("/etcdserverpb.KV/Nope")
     expect_status(
         grpc.StatusCode.UNIMPLEMENTED, "unknown method Nope for service etcdserverpb.KV", lambda: nope(b"")
     )
 
 
-def metadata(door):
-    door.put("metadata", b"there")
+def metadata(target):
+    target.put("metadata", b"there")
 
     def read(*pairs):
-        found = door.get("metadata", metadata=pairs)
-        check(len(found.kvs) == 1 and found.kvs[0].value == b"there", "answered", found)
+        found = target.get("metadata", metadata=pairs)
+        check(len(found.kvs) == 1 and found.kvs[0].value == b"there", "unexpected response:", found)
 
     for i in range(200):
         read(
@@ -222,192 +222,192 @@ def metadata(door):
             ("x-changing", "again"),
             ("x-bytes-bin", filled(i, i)),
         )
-    # More than one frame holds: HEADERS and CONTINUATION.
+    # This header is too large for one frame, so it needs HEADERS and CONTINUATION.
     read(("x-long", "long" * 5_000))
     read()
 
 
-def value_1mib(door):
+def value_1mib(target):
     value = filled(MEBIBYTE, 1)
-    door.put("value", value)
-    check(door.get("value").kvs[0].value == value, "the value came back changed")
+    target.put("value", value)
+    check(target.get("value").kvs[0].value == value, "the value differs from what was written")
 
 
-def request_too_large(door):
+def request_too_large(target):
     expect_status(
         grpc.StatusCode.INVALID_ARGUMENT,
         "etcdserver: request is too large",
-        lambda: door.put("too-large", bytes(1_600_000)),
+        lambda: target.put("too-large", bytes(1_600_000)),
     )
     expect_status(
-        grpc.StatusCode.RESOURCE_EXHAUSTED, "larger than max", lambda: door.put("too-large", bytes(8 * MEBIBYTE))
+        grpc.StatusCode.RESOURCE_EXHAUSTED, "larger than max", lambda: target.put("too-large", bytes(8 * MEBIBYTE))
     )
-    door.put("too-large", b"small")
+    target.put("too-large", b"small")
 
 
-def answer_24mib(door):
+def response_24mib(target):
     for i in range(BIG_VALUES):
-        door.put(f"big/{i:02}", filled(MEBIBYTE, i))
-    door.read_big(BIG_VALUES)
+        target.put(f"big/{i:02}", filled(MEBIBYTE, i))
+    target.read_big(BIG_VALUES)
 
 
-def answer_over_client_limit(door):
-    with Clients(door, **{"grpc.max_receive_message_length": 4 * MEBIBYTE}) as limited:
+def response_over_client_limit(target):
+    with Clients(target, **{"grpc.max_receive_message_length": 4 * MEBIBYTE}) as limited:
         for _ in range(3):
-            expect_status(grpc.StatusCode.RESOURCE_EXHAUSTED, "", lambda: door.read_big(BIG_VALUES, limited))
-            door.read_big(2, limited)
+            expect_status(grpc.StatusCode.RESOURCE_EXHAUSTED, "", lambda: target.read_big(BIG_VALUES, limited))
+            target.read_big(2, limited)
 
 
-def snapshot(door):
-    parts = list(door.shared.maintenance.Snapshot(pb.SnapshotRequest(), timeout=LIMIT_S))
+def snapshot(target):
+    parts = list(target.shared.maintenance.Snapshot(pb.SnapshotRequest(), timeout=CALL_TIMEOUT_S))
     whole = b"".join(part.blob for part in parts)
     check(len(whole) > BIG_VALUES * MEBIBYTE and parts[-1].remaining_bytes == 0, len(whole), "bytes")
     digest = hashlib.sha256(whole[:-32]).digest()
-    check(digest == whole[-32:], "the digest at its end is not that of the bytes before it")
+    check(digest == whole[-32:], "the snapshot's trailing SHA-256 digest does not match its content")
 
 
-def range_stream(door):
-    parts = list(door.shared.kv.RangeStream(door.big_request(0), timeout=LIMIT_S))
+def range_stream(target):
+    parts = list(target.shared.kv.RangeStream(target.big_request(0), timeout=CALL_TIMEOUT_S))
     check(len(parts) > 1, len(parts), "chunks")
-    door.check_big([kv for part in parts for kv in part.range_response.kvs], BIG_VALUES)
+    target.check_big([kv for part in parts for kv in part.range_response.kvs], BIG_VALUES)
 
 
-def watch(door):
-    requests, stream, watch_id = door.shared.start_watch(door.key("watch/"))
+def watch(target):
+    requests, stream, watch_id = target.shared.start_watch(target.key("watch/"))
     with ThreadPoolExecutor(20) as pool:
         names = [f"watch/{i}" for i in range(2_000)]
-        puts = [pool.submit(door.put, name, door.key(name)) for name in names]
+        puts = [pool.submit(target.put, name, target.key(name)) for name in names]
         read_events(stream, 2_000, lambda _, kv: check(kv.key == kv.value, kv))
         for put in puts:
             put.result()
     requests.send(pb.WatchRequest(cancel_request=pb.WatchCancelRequest(watch_id=watch_id)))
     canceled = next(stream)
-    check(canceled.canceled and canceled.watch_id == watch_id, "cancel answered", canceled)
+    check(canceled.canceled and canceled.watch_id == watch_id, "cancel returned", canceled)
     stream.cancel()
     requests.close()
 
 
-def watch_100_streams(door):
-    prefix = door.key("together/")
-    opened = [door.shared.start_watch(prefix) for _ in range(100)]
-    door.put("together/x", b"seen")
+def watch_100_streams(target):
+    prefix = target.key("together/")
+    opened = [target.shared.start_watch(prefix) for _ in range(100)]
+    target.put("together/x", b"seen")
     for requests, stream, _ in opened:
         read_events(stream, 1, lambda _, kv: check(kv.value == b"seen", kv))
         stream.cancel()
         requests.close()
 
 
-def lease_keep_alive(door):
-    lease = door.shared.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=60), timeout=LIMIT_S)
+def lease_keep_alive(target):
+    lease = target.shared.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=60), timeout=CALL_TIMEOUT_S)
     requests = Requests()
-    stream = door.shared.lease.LeaseKeepAlive(iter(requests), timeout=LIMIT_S)
+    stream = target.shared.lease.LeaseKeepAlive(iter(requests), timeout=CALL_TIMEOUT_S)
 
-    def ask(lease_id, ttl):
+    def renew(lease_id, ttl):
         requests.send(pb.LeaseKeepAliveRequest(ID=lease_id))
-        answer = next(stream)
-        check(answer.ID == lease_id and answer.TTL == ttl, "answered", answer)
+        response = next(stream)
+        check(response.ID == lease_id and response.TTL == ttl, "unexpected response:", response)
 
     for _ in range(10):
-        ask(lease.ID, 60)
-    ask(987654321, 0)
+        renew(lease.ID, 60)
+    renew(987654321, 0)
     requests.close()
     check(next(stream, None) is None and stream.code() == grpc.StatusCode.OK, "the stream ended with", stream.code())
 
 
-def small_window(door):
-    with narrow(door) as clients, ThreadPoolExecutor(16) as pool:
-        reads = [pool.submit(door.read_big, 8, clients) for _ in range(16)]
-        beside = 0
+def small_window(target):
+    with narrow(target) as clients, ThreadPoolExecutor(16) as pool:
+        reads = [pool.submit(target.read_big, 8, clients) for _ in range(16)]
+        completed = 0
         while not all(read.done() for read in reads):
-            door.put("beside", clients=clients)
-            beside += 1
+            target.put("concurrent", clients=clients)
+            completed += 1
         for read in reads:
             read.result()
-    check(beside >= 2, "only", beside, "small calls came through beside the large ones")
+    check(completed >= 2, "only", completed, "small calls completed during the large calls")
 
 
-def slow_watch(door):
-    with narrow(door) as clients:
-        requests, stream, _ = clients.start_watch(door.key("slow/"))
+def slow_watch(target):
+    with narrow(target) as clients:
+        requests, stream, _ = clients.start_watch(target.key("slow/"))
         for i in range(256):
-            door.put(f"slow/{i:03}", filled(65_536, i))
-        # The connection has a watch on it that nobody reads, and serves others all the same.
-        door.put("beside", clients=clients)
+            target.put(f"slow/{i:03}", filled(65_536, i))
+        # The connection must still serve other calls while its watch is not being read.
+        target.put("concurrent", clients=clients)
 
-        def see(i, kv):
-            check(kv.key == door.key(f"slow/{i:03}") and kv.value == filled(65_536, i), "event", i, "is", kv.key)
+        def verify(i, kv):
+            check(kv.key == target.key(f"slow/{i:03}") and kv.value == filled(65_536, i), "event", i, "is", kv.key)
 
-        read_events(stream, 256, see)
+        read_events(stream, 256, verify)
         stream.cancel()
         requests.close()
 
 
-def cancel_unary(door):
+def cancel_unary(target):
     canceled = 0
-    for turn in range(40):
-        call = door.shared.kv.Range.future(door.big_request(BIG_VALUES), timeout=LIMIT_S)
-        time.sleep(turn * 0.0005)
+    for attempt in range(40):
+        call = target.shared.kv.Range.future(target.big_request(BIG_VALUES), timeout=CALL_TIMEOUT_S)
+        time.sleep(attempt * 0.0005)
         call.cancel()
         try:
             call.result()
         except grpc.FutureCancelledError:
             check(call.code() == grpc.StatusCode.CANCELLED, call.code())
             canceled += 1
-    check(canceled >= 20, "only", canceled, "of 40 were canceled before they were answered")
-    door.still_serves()
+    check(canceled >= 20, "only", canceled, "of 40 calls were canceled before they completed")
+    target.still_serves()
 
 
-def cancel_streams(door):
+def cancel_streams(target):
     for _ in range(40):
-        parts = door.shared.maintenance.Snapshot(pb.SnapshotRequest(), timeout=LIMIT_S)
+        parts = target.shared.maintenance.Snapshot(pb.SnapshotRequest(), timeout=CALL_TIMEOUT_S)
         next(parts)
-        requests, stream, _ = door.shared.start_watch(door.key("canceled/"))
+        requests, stream, _ = target.shared.start_watch(target.key("canceled/"))
         parts.cancel()
         stream.cancel()
         requests.close()
         expect_status(grpc.StatusCode.CANCELLED, "", lambda: list(parts))
         expect_status(grpc.StatusCode.CANCELLED, "", lambda: list(stream))
-    door.still_serves()
+    target.still_serves()
 
 
-def deadline(door):
+def deadline(target):
     started = time.monotonic()
-    requests, stream, _ = door.shared.start_watch(door.key("deadline/"), timeout=2)
+    requests, stream, _ = target.shared.start_watch(target.key("deadline/"), timeout=2)
     expect_status(grpc.StatusCode.DEADLINE_EXCEEDED, "", lambda: next(stream))
     took = time.monotonic() - started
     requests.close()
     check(1.9 < took < 10, "a watch with a deadline of 2 s ended after", took)
-    for turn in range(20):
-        seconds = (1 + turn // 2) / 1_000
+    for attempt in range(20):
+        seconds = (1 + attempt // 2) / 1_000
         expect_status(
             grpc.StatusCode.DEADLINE_EXCEEDED,
             "",
-            lambda: door.shared.kv.Range(door.big_request(BIG_VALUES), timeout=seconds),
+            lambda: target.shared.kv.Range(target.big_request(BIG_VALUES), timeout=seconds),
         )
-    door.still_serves()
+    target.still_serves()
 
 
-def calls_1000(door):
+def calls_1000(target):
     def key(i):
-        return door.key(f"load/{i}")
+        return target.key(f"load/{i}")
 
-    kv = door.shared.kv
-    puts = [kv.Put.future(pb.PutRequest(key=key(i), value=filled(100, i)), timeout=LIMIT_S) for i in range(1_000)]
+    kv = target.shared.kv
+    puts = [kv.Put.future(pb.PutRequest(key=key(i), value=filled(100, i)), timeout=CALL_TIMEOUT_S) for i in range(1_000)]
     for put in puts:
         put.result()
-    reads = [kv.Range.future(pb.RangeRequest(key=key(i)), timeout=LIMIT_S) for i in range(1_000)]
+    reads = [kv.Range.future(pb.RangeRequest(key=key(i)), timeout=CALL_TIMEOUT_S) for i in range(1_000)]
     for i, read in enumerate(reads):
         found = read.result()
-        check(len(found.kvs) == 1 and found.kvs[0].value == filled(100, i), "key", i, "answered", found)
+        check(len(found.kvs) == 1 and found.kvs[0].value == filled(100, i), "key", i, "unexpected response:", found)
 
 
-def same_connection(door):
+def same_connection(target):
     for _ in range(50):
-        now = door.connected_ports()
-        if len(door.ports) == 1 and now == door.ports:
+        now = target.connected_ports()
+        if len(target.ports) == 1 and now == target.ports:
             return
-        time.sleep(0.1)  # the connections of other cases need a moment to go
-    raise AssertionError(f"connected from {door.ports} at first, from {now} at last")
+        time.sleep(0.1)  # Connections opened by other cases may take a moment to close.
+    raise AssertionError(f"the connection changed: local ports were {target.ports} and are now {now}")
 
 
 CASES = {
@@ -416,8 +416,8 @@ CASES = {
     "metadata": metadata,
     "value-1mib": value_1mib,
     "request-too-large": request_too_large,
-    "answer-24mib": answer_24mib,
-    "answer-over-client-limit": answer_over_client_limit,
+    "response-24mib": response_24mib,
+    "response-over-client-limit": response_over_client_limit,
     "snapshot": snapshot,
     "range-stream": range_stream,
     "watch": watch,
@@ -435,28 +435,28 @@ CASES = {
 
 def main():
     with open(os.environ["METASTORE_AUTHORITY"], "rb") as file:
-        authority = file.read()
+        ca = file.read()
     passed = failed = 0
     for name, endpoint, root in (
         ("plain", os.environ.get("METASTORE_PLAIN"), None),
-        ("tls", os.environ.get("METASTORE_TLS"), authority),
+        ("tls", os.environ.get("METASTORE_TLS"), ca),
     ):
         if not endpoint:
             continue
-        door = Door(name, endpoint, root)
+        target = Target(name, endpoint, root)
         for title, run in CASES.items():
             try:
-                run(door)
+                run(target)
                 passed += 1
                 print(f"ok {name}: {title}")
-            except Exception as error:  # whatever it is, the next case is tried
+            except Exception as error:  # Continue with the next case after any failure.
                 failed += 1
                 text = " ".join(f"{type(error).__name__}: {error}".split())
                 print(f"not ok {name}: {title}: {text[:1000]}")
-        door.shared.channel.close()
+        target.shared.channel.close()
     print(f"grpc-stack: grpcio {grpc.__version__}")
     print(f"{passed} passed, {failed} failed", flush=True)
-    # Threads that wait for a stream of a failed case must not keep the process.
+    # Exit immediately, because threads blocked on a failed case's stream would keep the process alive.
     os._exit(0 if failed == 0 and passed > 0 else 1)
 
 

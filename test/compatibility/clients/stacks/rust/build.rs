@@ -1,4 +1,4 @@
-//! Types and clients from the .proto files of the repository, made anew by every build.
+//! Generates the message types and clients from the repository's .proto files.
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let protos = "../../../../../proto";
     println!("cargo::rerun-if-changed={protos}");
@@ -6,7 +6,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .build_server(false)
         .compile_fds(descriptors)?;
-    // The version for the closing lines, from the lockfile: a crate cannot ask what it depends on.
+    // The summary prints tonic's version. Cargo does not expose it to the crate, so read it from the lockfile.
     let lock = std::fs::read_to_string("Cargo.lock")?;
     let after = lock
         .split("name = \"tonic\"\nversion = \"")

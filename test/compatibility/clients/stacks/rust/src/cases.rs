@@ -1,6 +1,6 @@
 use crate::pb::{self, request_op, response_op};
 use crate::{
-    BIG_VALUES, Clients, Door, MEBIBYTE, Outcome, Watch, all, check_big, ensure, expect_status, filled,
+    BIG_VALUES, Clients, MEBIBYTE, Outcome, Target, Watch, all, check_big, ensure, expect_status, filled,
     prefix_end, proto::mvccpb::KeyValue,
 };
 use sha2::{Digest, Sha256};
@@ -21,8 +21,8 @@ pub const NAMES: [&str; 19] = [
     "metadata",
     "value-1mib",
     "request-too-large",
-    "answer-24mib",
-    "answer-over-client-limit",
+    "response-24mib",
+    "response-over-client-limit",
     "snapshot",
     "range-stream",
     "watch",
@@ -37,52 +37,52 @@ pub const NAMES: [&str; 19] = [
     "same-connection",
 ];
 
-pub async fn run(name: &str, door: &mut Door) -> Outcome {
+pub async fn run(name: &str, target: &mut Target) -> Outcome {
     match name {
-        "unary" => unary(door).await,
-        "errors" => errors(door).await,
-        "metadata" => metadata(door).await,
-        "value-1mib" => value_1mib(door).await,
-        "request-too-large" => request_too_large(door).await,
-        "answer-24mib" => answer_24mib(door).await,
-        "answer-over-client-limit" => answer_over_client_limit(door).await,
-        "snapshot" => snapshot(door).await,
-        "range-stream" => range_stream(door).await,
-        "watch" => watch(door).await,
-        "watch-100-streams" => watch_100_streams(door).await,
-        "lease-keep-alive" => lease_keep_alive(door).await,
-        "small-window" => small_window(door).await,
-        "slow-watch" => slow_watch(door).await,
-        "cancel-unary" => cancel_unary(door).await,
-        "cancel-streams" => cancel_streams(door).await,
-        "deadline" => deadline(door).await,
-        "calls-1000" => calls_1000(door).await,
-        "same-connection" => same_connection(door).await,
+        "unary" => unary(target).await,
+        "errors" => errors(target).await,
+        "metadata" => metadata(target).await,
+        "value-1mib" => value_1mib(target).await,
+        "request-too-large" => request_too_large(target).await,
+        "response-24mib" => response_24mib(target).await,
+        "response-over-client-limit" => response_over_client_limit(target).await,
+        "snapshot" => snapshot(target).await,
+        "range-stream" => range_stream(target).await,
+        "watch" => watch(target).await,
+        "watch-100-streams" => watch_100_streams(target).await,
+        "lease-keep-alive" => lease_keep_alive(target).await,
+        "small-window" => small_window(target).await,
+        "slow-watch" => slow_watch(target).await,
+        "cancel-unary" => cancel_unary(target).await,
+        "cancel-streams" => cancel_streams(target).await,
+        "deadline" => deadline(target).await,
+        "calls-1000" => calls_1000(target).await,
+        "same-connection" => same_connection(target).await,
         _ => Err("there is no such case".into()),
     }
 }
 
 const LIMIT: Duration = Duration::from_secs(90);
 
-async fn unary(door: &mut Door) -> Outcome {
-    let mut kv = door.shared.kv.clone();
+async fn unary(target: &mut Target) -> Outcome {
+    let mut kv = target.shared.kv.clone();
     let put = |value: &str| pb::PutRequest {
         prev_kv: true,
-        ..door.put_request("unary/a", value.into())
+        ..target.put_request("unary/a", value.into())
     };
     let first = kv.put(put("1")).await?.into_inner();
     let second = kv.put(put("2")).await?.into_inner();
-    let ports = door.connected_ports()?;
-    let revision = |answer: &pb::PutResponse| answer.header.as_ref().map_or(0, |header| header.revision);
+    let ports = target.connected_ports()?;
+    let revision = |response: &pb::PutResponse| response.header.as_ref().map_or(0, |header| header.revision);
     let previous = second.prev_kv.as_ref().map(|kv| kv.value.as_slice());
     ensure(
         first.prev_kv.is_none() && previous == Some(b"1") && revision(&second) == revision(&first) + 1,
-        || format!("puts answered {first:?}, {second:?}"),
+        || format!("puts returned {first:?}, {second:?}"),
     )?;
     for name in ["b", "c"] {
-        door.put(&format!("unary/{name}"), name.into()).await?;
+        target.put(&format!("unary/{name}"), name.into()).await?;
     }
-    let prefix = door.key("unary/");
+    let prefix = target.key("unary/");
     let request = pb::RangeRequest {
         range_end: prefix_end(&prefix),
         key: prefix,
@@ -96,12 +96,12 @@ async fn unary(door: &mut Door) -> Outcome {
             && found.kvs.len() == 2
             && found.kvs[0].value == b"2"
             && found.kvs[0].version == 2,
-        || format!("range answered {found:?}"),
+        || format!("range returned {found:?}"),
     )?;
     let op = |request| pb::RequestOp {
         request: Some(request),
     };
-    let key = door.key("unary/a");
+    let key = target.key("unary/a");
     let read = pb::RangeRequest {
         key: key.clone(),
         ..Default::default()
@@ -119,7 +119,7 @@ async fn unary(door: &mut Door) -> Outcome {
         }],
         success: vec![
             op(request_op::Request::RequestPut(
-                door.put_request("unary/a", "3".into()),
+                target.put_request("unary/a", "3".into()),
             )),
             op(request_op::Request::RequestRange(read)),
         ],
@@ -135,7 +135,7 @@ async fn unary(door: &mut Door) -> Outcome {
         ] => range.kvs.len() == 1 && range.kvs[0].value == b"3",
         _ => false,
     };
-    ensure(then.succeeded && is_right, || format!("txn answered {then:?}"))?;
+    ensure(then.succeeded && is_right, || format!("txn returned {then:?}"))?;
     let otherwise = kv.txn(txn).await?.into_inner();
     let is_right = match otherwise.responses.as_slice() {
         [
@@ -146,20 +146,20 @@ async fn unary(door: &mut Door) -> Outcome {
         _ => false,
     };
     ensure(!otherwise.succeeded && is_right, || {
-        format!("second txn answered {otherwise:?}")
+        format!("second txn returned {otherwise:?}")
     })?;
-    door.ports = ports;
+    target.ports = ports;
     Ok(())
 }
 
-async fn errors(door: &Door) -> Outcome {
-    let mut kv = door.shared.kv.clone();
+async fn errors(target: &Target) -> Outcome {
+    let mut kv = target.shared.kv.clone();
     let no_lease = pb::PutRequest {
         lease: 987_654_321,
-        ..door.put_request("errors", Vec::new())
+        ..target.put_request("errors", Vec::new())
     };
     let future = pb::RangeRequest {
-        key: door.key("errors"),
+        key: target.key("errors"),
         revision: 1 << 40,
         ..Default::default()
     };
@@ -172,7 +172,7 @@ async fn errors(door: &Door) -> Outcome {
     expect_status(no_key, Code::InvalidArgument, "etcdserver: key is not provided")?;
     let text = "etcdserver: mvcc: required revision is a future revision";
     expect_status(kv.range(future).await, Code::OutOfRange, text)?;
-    let mut any = tonic::client::Grpc::new(door.shared.channel.clone());
+    let mut any = tonic::client::Grpc::new(target.shared.channel.clone());
     any.ready().await?;
     let codec: ProstCodec<pb::RangeRequest, pb::RangeResponse> = ProstCodec::default();
     let path = PathAndQuery::from_static("/etcdserverpb.KV/Nope");
@@ -186,18 +186,18 @@ async fn errors(door: &Door) -> Outcome {
     )
 }
 
-async fn metadata(door: &Door) -> Outcome {
-    door.put("metadata", b"there".to_vec()).await?;
+async fn metadata(target: &Target) -> Outcome {
+    target.put("metadata", b"there".to_vec()).await?;
     let request = || {
         Request::new(pb::RangeRequest {
-            key: door.key("metadata"),
+            key: target.key("metadata"),
             ..Default::default()
         })
     };
     let read = async |request: Request<pb::RangeRequest>| -> Outcome {
-        let found = door.shared.kv.clone().range(request).await?.into_inner();
+        let found = target.shared.kv.clone().range(request).await?.into_inner();
         ensure(found.kvs.len() == 1 && found.kvs[0].value == b"there", || {
-            format!("answered {found:?}")
+            format!("unexpected response: {found:?}")
         })
     };
     for i in 0..200 {
@@ -212,7 +212,7 @@ async fn metadata(door: &Door) -> Outcome {
         pairs.insert_bin("x-bytes-bin", MetadataValue::from_bytes(&filled(i, i)));
         read(request).await?;
     }
-    // More than one frame holds: HEADERS and CONTINUATION.
+    // This header is too large for one frame, so it needs HEADERS and CONTINUATION.
     let mut long = request();
     long.metadata_mut()
         .insert("x-long", "long".repeat(5_000).parse()?);
@@ -220,44 +220,44 @@ async fn metadata(door: &Door) -> Outcome {
     read(request()).await
 }
 
-async fn value_1mib(door: &Door) -> Outcome {
+async fn value_1mib(target: &Target) -> Outcome {
     let value = filled(MEBIBYTE, 1);
-    door.put("value", value.clone()).await?;
-    let found = door.get("value").await?;
+    target.put("value", value.clone()).await?;
+    let found = target.get("value").await?;
     ensure(found.kvs.len() == 1 && found.kvs[0].value == value, || {
-        "the value came back changed".into()
+        "the value differs from what was written".into()
     })
 }
 
-async fn request_too_large(door: &Door) -> Outcome {
-    let above = door.put("too-large", vec![0; 1_600_000]).await;
+async fn request_too_large(target: &Target) -> Outcome {
+    let above = target.put("too-large", vec![0; 1_600_000]).await;
     expect_status(above, Code::InvalidArgument, "etcdserver: request is too large")?;
-    let far_above = door.put("too-large", vec![0; 8 * MEBIBYTE]).await;
+    let far_above = target.put("too-large", vec![0; 8 * MEBIBYTE]).await;
     expect_status(far_above, Code::ResourceExhausted, "larger than max")?;
-    door.put("too-large", b"small".to_vec()).await?;
+    target.put("too-large", b"small".to_vec()).await?;
     Ok(())
 }
 
-async fn answer_24mib(door: &Door) -> Outcome {
+async fn response_24mib(target: &Target) -> Outcome {
     for i in 0..BIG_VALUES {
-        door.put(&format!("big/{i:02}"), filled(MEBIBYTE, i)).await?;
+        target.put(&format!("big/{i:02}"), filled(MEBIBYTE, i)).await?;
     }
-    door.read_big(BIG_VALUES, &door.shared).await
+    target.read_big(BIG_VALUES, &target.shared).await
 }
 
-async fn answer_over_client_limit(door: &Door) -> Outcome {
-    let limited = door.dial(|endpoint| endpoint, 4 * MEBIBYTE).await?;
+async fn response_over_client_limit(target: &Target) -> Outcome {
+    let limited = target.dial(|endpoint| endpoint, 4 * MEBIBYTE).await?;
     for _ in 0..3 {
-        // tonic says OUT_OF_RANGE where other stacks say RESOURCE_EXHAUSTED.
-        let refused = limited.kv.clone().range(door.big_request(BIG_VALUES)).await;
-        expect_status(refused, Code::OutOfRange, "message length too large")?;
-        door.read_big(2, &limited).await?;
+        // tonic reports OUT_OF_RANGE here. The other libraries report RESOURCE_EXHAUSTED.
+        let rejected = limited.kv.clone().range(target.big_request(BIG_VALUES)).await;
+        expect_status(rejected, Code::OutOfRange, "message length too large")?;
+        target.read_big(2, &limited).await?;
     }
     Ok(())
 }
 
-async fn snapshot(door: &Door) -> Outcome {
-    let mut stream = door
+async fn snapshot(target: &Target) -> Outcome {
+    let mut stream = target
         .shared
         .maintenance
         .clone()
@@ -275,16 +275,16 @@ async fn snapshot(door: &Door) -> Outcome {
     })?;
     let (content, digest) = whole.split_at(whole.len() - 32);
     ensure(Sha256::digest(content).as_slice() == digest, || {
-        "the digest at its end is not that of the bytes before it".into()
+        "the snapshot's trailing SHA-256 digest does not match its content".into()
     })
 }
 
-async fn range_stream(door: &Door) -> Outcome {
-    let mut stream = door
+async fn range_stream(target: &Target) -> Outcome {
+    let mut stream = target
         .shared
         .kv
         .clone()
-        .range_stream(door.big_request(0))
+        .range_stream(target.big_request(0))
         .await?
         .into_inner();
     let mut kvs = Vec::new();
@@ -297,24 +297,24 @@ async fn range_stream(door: &Door) -> Outcome {
     check_big(&kvs, BIG_VALUES)
 }
 
-/// Takes events until there are so many: all different keys, in the order of their revisions.
+/// Reads `count` events and checks that their keys are distinct and their revisions increase.
 async fn read_events(
     watch: &mut Watch,
     count: usize,
-    mut see: impl FnMut(usize, &KeyValue) -> bool,
+    mut verify: impl FnMut(usize, &KeyValue) -> bool,
 ) -> Outcome {
     let mut seen = HashSet::new();
     let mut last = 0;
     while seen.len() < count {
-        let answer = watch
-            .answers
+        let response = watch
+            .responses
             .message()
             .await?
             .ok_or_else(|| format!("the stream ended after {}", seen.len()))?;
-        for event in answer.events {
+        for event in response.events {
             let kv = event.kv.unwrap_or_default();
             let is_next = !seen.contains(&kv.key) && kv.mod_revision > last;
-            ensure(is_next && see(seen.len(), &kv), || {
+            ensure(is_next && verify(seen.len(), &kv), || {
                 let key = String::from_utf8_lossy(&kv.key);
                 format!(
                     "event {}: {key}, revision {} after {last}, or its value changed",
@@ -329,14 +329,14 @@ async fn read_events(
     Ok(())
 }
 
-async fn watch(door: &Door) -> Outcome {
-    let mut watch = door.shared.start_watch(door.key("watch/"), LIMIT).await?;
+async fn watch(target: &Target) -> Outcome {
+    let mut watch = target.shared.start_watch(target.key("watch/"), LIMIT).await?;
     let puts = all(20, |worker| {
-        let door = door.clone();
+        let target = target.clone();
         async move {
             for i in 0..100 {
                 let name = format!("watch/{worker}-{i}");
-                door.put(&name, door.key(&name)).await?;
+                target.put(&name, target.key(&name)).await?;
             }
             Ok(())
         }
@@ -346,27 +346,27 @@ async fn watch(door: &Door) -> Outcome {
     let cancel = pb::WatchCancelRequest { watch_id: watch.id };
     let request_union = Some(pb::watch_request::RequestUnion::CancelRequest(cancel));
     watch.requests.send(pb::WatchRequest { request_union }).await?;
-    let canceled = watch.answers.message().await?.unwrap_or_default();
+    let canceled = watch.responses.message().await?.unwrap_or_default();
     ensure(canceled.canceled && canceled.watch_id == watch.id, || {
-        format!("cancel answered {canceled:?}")
+        format!("cancel returned {canceled:?}")
     })
 }
 
-async fn watch_100_streams(door: &Door) -> Outcome {
+async fn watch_100_streams(target: &Target) -> Outcome {
     let mut watches = Vec::new();
     for _ in 0..100 {
-        watches.push(door.shared.start_watch(door.key("together/"), LIMIT).await?);
+        watches.push(target.shared.start_watch(target.key("together/"), LIMIT).await?);
     }
-    door.put("together/x", b"seen".to_vec()).await?;
+    target.put("together/x", b"seen".to_vec()).await?;
     for watch in &mut watches {
         read_events(watch, 1, |_, kv| kv.value == b"seen").await?;
     }
     Ok(())
 }
 
-async fn lease_keep_alive(door: &Door) -> Outcome {
+async fn lease_keep_alive(target: &Target) -> Outcome {
     let request = pb::LeaseGrantRequest { ttl: 60, id: 0 };
-    let id = door
+    let id = target
         .shared
         .lease
         .clone()
@@ -375,10 +375,10 @@ async fn lease_keep_alive(door: &Door) -> Outcome {
         .into_inner()
         .id;
     let (requests, rest) = mpsc::channel(16);
-    let mut lease = door.shared.lease.clone();
-    // The server answers the head of the stream only once it has something to say.
+    let mut lease = target.shared.lease.clone();
+    // Queue a request first, because the server sends the response headers only with its first message.
     requests.send(pb::LeaseKeepAliveRequest { id }).await?;
-    let mut answers = lease
+    let mut responses = lease
         .lease_keep_alive(ReceiverStream::new(rest))
         .await?
         .into_inner();
@@ -387,86 +387,88 @@ async fn lease_keep_alive(door: &Door) -> Outcome {
         if asked > 1 {
             requests.send(pb::LeaseKeepAliveRequest { id: wanted }).await?;
         }
-        let answer = answers.message().await?.unwrap_or_default();
-        ensure(answer.id == wanted && answer.ttl == ttl, || {
-            format!("answered {answer:?}")
+        let response = responses.message().await?.unwrap_or_default();
+        ensure(response.id == wanted && response.ttl == ttl, || {
+            format!("unexpected response: {response:?}")
         })?;
     }
     drop(requests);
-    let end = answers.message().await?;
-    ensure(end.is_none(), || format!("after its end came {end:?}"))
+    let end = responses.message().await?;
+    ensure(end.is_none(), || {
+        format!("received an extra response after closing the stream: {end:?}")
+    })
 }
 
-async fn put_beside(door: &Door, clients: &Clients) -> Result<(), Status> {
+async fn small_put(target: &Target, clients: &Clients) -> Result<(), Status> {
     clients
         .kv
         .clone()
-        .put(door.put_request("beside", Vec::new()))
+        .put(target.put_request("concurrent", Vec::new()))
         .await
         .map(|_| ())
 }
 
-async fn small_window(door: &Door) -> Outcome {
-    let narrow = door.narrow().await?;
+async fn small_window(target: &Target) -> Outcome {
+    let narrow = target.narrow().await?;
     let running = Arc::new(AtomicUsize::new(16));
     let reads = all(16, |_| {
-        let (door, narrow, running) = (door.clone(), narrow.clone(), running.clone());
+        let (target, narrow, running) = (target.clone(), narrow.clone(), running.clone());
         async move {
-            let result = door.read_big(8, &narrow).await;
+            let result = target.read_big(8, &narrow).await;
             running.fetch_sub(1, Ordering::Relaxed);
             result
         }
     });
     let puts = async {
-        let mut beside = 0;
+        let mut completed = 0;
         while running.load(Ordering::Relaxed) > 0 {
-            put_beside(door, &narrow).await?;
-            beside += 1;
+            small_put(target, &narrow).await?;
+            completed += 1;
         }
-        Ok::<usize, Status>(beside)
+        Ok::<usize, Status>(completed)
     };
-    let (read, beside) = tokio::join!(reads, puts);
+    let (read, completed) = tokio::join!(reads, puts);
     read?;
-    let beside = beside?;
-    ensure(beside >= 2, || {
-        format!("only {beside} small calls came through beside the large ones")
+    let completed = completed?;
+    ensure(completed >= 2, || {
+        format!("only {completed} small calls completed during the large calls")
     })
 }
 
-async fn slow_watch(door: &Door) -> Outcome {
-    let narrow = door.narrow().await?;
-    let mut watch = narrow.start_watch(door.key("slow/"), LIMIT).await?;
+async fn slow_watch(target: &Target) -> Outcome {
+    let narrow = target.narrow().await?;
+    let mut watch = narrow.start_watch(target.key("slow/"), LIMIT).await?;
     for i in 0..256 {
-        door.put(&format!("slow/{i:03}"), filled(65_536, i)).await?;
+        target.put(&format!("slow/{i:03}"), filled(65_536, i)).await?;
     }
-    // The connection has a watch on it that nobody reads, and serves others all the same.
-    put_beside(door, &narrow).await?;
+    // The connection must still serve other calls while its watch is not being read.
+    small_put(target, &narrow).await?;
     read_events(&mut watch, 256, |i, kv| {
-        kv.key == door.key(&format!("slow/{i:03}")) && kv.value == filled(65_536, i)
+        kv.key == target.key(&format!("slow/{i:03}")) && kv.value == filled(65_536, i)
     })
     .await
 }
 
-/// To cancel is to drop the call here: there is no status.
-async fn cancel_unary(door: &Door) -> Outcome {
+/// tonic cancels a call when its future is dropped, so there is no status to check.
+async fn cancel_unary(target: &Target) -> Outcome {
     let mut canceled = 0;
     for round in 0..40 {
-        let mut kv = door.shared.kv.clone();
-        let call = kv.range(door.big_request(BIG_VALUES));
+        let mut kv = target.shared.kv.clone();
+        let call = kv.range(target.big_request(BIG_VALUES));
         match timeout(Duration::from_micros(round * 500), call).await {
             Err(_) => canceled += 1,
-            Ok(answer) => drop(answer?),
+            Ok(response) => drop(response?),
         }
     }
     ensure(canceled >= 20, || {
-        format!("only {canceled} of 40 were canceled before they were answered")
+        format!("only {canceled} of 40 calls were canceled before they completed")
     })?;
-    door.still_serves().await
+    target.still_serves().await
 }
 
-async fn cancel_streams(door: &Door) -> Outcome {
+async fn cancel_streams(target: &Target) -> Outcome {
     for _ in 0..40 {
-        let mut parts = door
+        let mut parts = target
             .shared
             .maintenance
             .clone()
@@ -476,21 +478,21 @@ async fn cancel_streams(door: &Door) -> Outcome {
         ensure(parts.message().await?.is_some(), || {
             "the snapshot was empty".into()
         })?;
-        let watch = door.shared.start_watch(door.key("canceled/"), LIMIT).await?;
+        let watch = target.shared.start_watch(target.key("canceled/"), LIMIT).await?;
         drop(parts);
         drop(watch);
     }
-    door.still_serves().await
+    target.still_serves().await
 }
 
-async fn deadline(door: &Door) -> Outcome {
-    // tonic ends a stream that has begun by no clock of its own: this one the server must end.
+async fn deadline(target: &Target) -> Outcome {
+    // tonic does not enforce the deadline of an established stream, so the server must do it.
     let started = Instant::now();
-    let mut watch = door
+    let mut watch = target
         .shared
-        .start_watch(door.key("deadline/"), Duration::from_secs(2))
+        .start_watch(target.key("deadline/"), Duration::from_secs(2))
         .await?;
-    let end = watch.answers.message().await;
+    let end = watch.responses.message().await;
     let took = started.elapsed();
     ensure(
         took > Duration::from_millis(1_900) && took < Duration::from_secs(10),
@@ -498,10 +500,10 @@ async fn deadline(door: &Door) -> Outcome {
     )?;
     expect_status(end, Code::DeadlineExceeded, "")?;
     for round in 0..20 {
-        let mut request = Request::new(door.big_request(BIG_VALUES));
+        let mut request = Request::new(target.big_request(BIG_VALUES));
         request.set_timeout(Duration::from_millis(1 + round / 2));
-        // tonic's own clock says CANCELLED "Timeout expired", the server's DEADLINE_EXCEEDED: one of them is first.
-        let ended = door.shared.kv.clone().range(request).await;
+        // Either timer may fire first: tonic's (CANCELLED, "Timeout expired") or the server's (DEADLINE_EXCEEDED).
+        let ended = target.shared.kv.clone().range(request).await;
         match &ended {
             Err(status) if status.code() == Code::Cancelled => {
                 expect_status(ended, Code::Cancelled, "Timeout expired")?
@@ -509,38 +511,42 @@ async fn deadline(door: &Door) -> Outcome {
             _ => expect_status(ended, Code::DeadlineExceeded, "")?,
         }
     }
-    door.still_serves().await
+    target.still_serves().await
 }
 
-async fn calls_1000(door: &Door) -> Outcome {
+async fn calls_1000(target: &Target) -> Outcome {
     all(1_000, |i| {
-        let door = door.clone();
+        let target = target.clone();
         async move {
-            door.put(&format!("load/{i}"), filled(100, i)).await?;
+            target.put(&format!("load/{i}"), filled(100, i)).await?;
             Ok(())
         }
     })
     .await?;
     all(1_000, |i| {
-        let door = door.clone();
+        let target = target.clone();
         async move {
-            let found = door.get(&format!("load/{i}")).await?;
+            let found = target.get(&format!("load/{i}")).await?;
             let is_right = found.kvs.len() == 1 && found.kvs[0].value == filled(100, i);
-            ensure(is_right, || format!("key {i} answered {found:?}"))
+            ensure(is_right, || format!("key {i} returned {found:?}"))
         }
     })
     .await
 }
 
-async fn same_connection(door: &Door) -> Outcome {
+async fn same_connection(target: &Target) -> Outcome {
     let mut now = Vec::new();
-    // The connections of other cases need a moment to go.
+    // Connections opened by other cases may take a moment to close.
     for _ in 0..50 {
-        now = door.connected_ports()?;
-        if door.ports.len() == 1 && now == door.ports {
+        now = target.connected_ports()?;
+        if target.ports.len() == 1 && now == target.ports {
             return Ok(());
         }
         sleep(Duration::from_millis(100)).await;
     }
-    Err(format!("connected from {:?} at first, from {now:?} at last", door.ports).into())
+    Err(format!(
+        "the connection changed: local ports were {:?} and are now {now:?}",
+        target.ports
+    )
+    .into())
 }

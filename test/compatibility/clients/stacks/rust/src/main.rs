@@ -1,8 +1,8 @@
-//! The cases of the stacks, by tonic. See ../README.md for what each case promises.
+//! Runs the gRPC interoperability cases with tonic. ../README.md describes what each case checks.
 
 mod cases;
 
-/// What build.rs made of the .proto files.
+/// Code that build.rs generates from the .proto files.
 pub mod proto {
     pub mod authpb {
         tonic::include_proto!("authpb");
@@ -26,21 +26,21 @@ pub type Outcome<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 pub const MEBIBYTE: usize = 1 << 20;
 pub const BIG_VALUES: usize = 24;
-/// How long one case may take.
+/// Timeout of one case.
 const CASE_LIMIT: Duration = Duration::from_secs(90);
 
-/// One way to the server, with the connection that the cases share.
+/// One port of the server (plaintext or TLS), with the connection that all cases share.
 #[derive(Clone)]
-pub struct Door {
+pub struct Target {
     name: &'static str,
     address: String,
-    authority: Option<Certificate>,
+    ca: Option<Certificate>,
     pub shared: Clients,
-    /// Local ports of the connections to the server, once the first call was answered.
+    /// Local ports of the connections to the server, recorded during the first case.
     pub ports: Vec<u16>,
 }
 
-/// The services on one connection.
+/// The stubs of etcd's services for one connection.
 #[derive(Clone)]
 pub struct Clients {
     pub channel: Channel,
@@ -50,21 +50,22 @@ pub struct Clients {
     pub maintenance: pb::maintenance_client::MaintenanceClient<Channel>,
 }
 
-/// A stream with one watcher, and what sends on it.
+/// Both directions of a Watch stream with one watcher.
 pub struct Watch {
     pub requests: mpsc::Sender<pb::WatchRequest>,
-    pub answers: Streaming<pb::WatchResponse>,
+    pub responses: Streaming<pb::WatchResponse>,
     pub id: i64,
 }
 
 impl Clients {
-    fn new(channel: Channel, answer_max: usize) -> Self {
+    fn new(channel: Channel, response_max: usize) -> Self {
         Self {
-            kv: pb::kv_client::KvClient::new(channel.clone()).max_decoding_message_size(answer_max),
-            watch: pb::watch_client::WatchClient::new(channel.clone()).max_decoding_message_size(answer_max),
+            kv: pb::kv_client::KvClient::new(channel.clone()).max_decoding_message_size(response_max),
+            watch: pb::watch_client::WatchClient::new(channel.clone())
+                .max_decoding_message_size(response_max),
             lease: pb::lease_client::LeaseClient::new(channel.clone()),
             maintenance: pb::maintenance_client::MaintenanceClient::new(channel.clone())
-                .max_decoding_message_size(answer_max),
+                .max_decoding_message_size(response_max),
             channel,
         }
     }
@@ -84,36 +85,36 @@ impl Clients {
             .await?;
         let mut request = tonic::Request::new(ReceiverStream::new(rest));
         request.set_timeout(limit);
-        let mut answers = self.watch.clone().watch(request).await?.into_inner();
-        let created = answers.message().await?.ok_or("the stream ended")?;
-        ensure(created.created, || format!("created answered {created:?}"))?;
+        let mut responses = self.watch.clone().watch(request).await?.into_inner();
+        let created = responses.message().await?.ok_or("the stream ended")?;
+        ensure(created.created, || format!("watch creation returned {created:?}"))?;
         Ok(Watch {
             requests,
-            answers,
+            responses,
             id: created.watch_id,
         })
     }
 }
 
-impl Door {
-    async fn open(name: &'static str, address: String, authority: Option<Certificate>) -> Outcome<Self> {
-        let channel = connect(&address, &authority, |endpoint| endpoint).await?;
+impl Target {
+    async fn open(name: &'static str, address: String, ca: Option<Certificate>) -> Outcome<Self> {
+        let channel = connect(&address, &ca, |endpoint| endpoint).await?;
         Ok(Self {
             name,
             address,
-            authority,
+            ca,
             shared: Clients::new(channel, usize::MAX),
             ports: Vec::new(),
         })
     }
 
-    /// Another connection, and the largest answer that its calls take.
-    pub async fn dial(&self, change: fn(Endpoint) -> Endpoint, answer_max: usize) -> Outcome<Clients> {
-        let channel = connect(&self.address, &self.authority, change).await?;
-        Ok(Clients::new(channel, answer_max))
+    /// Opens another connection. Its calls accept responses of up to `response_max` bytes.
+    pub async fn dial(&self, change: fn(Endpoint) -> Endpoint, response_max: usize) -> Outcome<Clients> {
+        let channel = connect(&self.address, &self.ca, change).await?;
+        Ok(Clients::new(channel, response_max))
     }
 
-    /// A connection with windows of 64 KiB.
+    /// Opens a connection with flow-control windows of 64 KiB.
     pub async fn narrow(&self) -> Outcome<Clients> {
         let change = |endpoint: Endpoint| {
             endpoint
@@ -163,13 +164,13 @@ impl Door {
         check_big(&found.into_inner().kvs, values)
     }
 
-    /// A small and a large call on the shared connection.
+    /// Checks that the shared connection still serves a small and a large call.
     pub async fn still_serves(&self) -> Outcome {
         self.put("after", Vec::new()).await?;
         self.read_big(BIG_VALUES, &self.shared).await
     }
 
-    /// Local ports of all established connections to the server (Linux alone tells).
+    /// Returns the local ports of all established connections to the server. Requires Linux's /proc.
     pub fn connected_ports(&self) -> Outcome<Vec<u16>> {
         let server: u16 = self.address.rsplit(':').next().unwrap_or("").parse()?;
         let port_of = |address: &str| u16::from_str_radix(address.rsplit(':').next().unwrap_or(""), 16);
@@ -189,33 +190,33 @@ impl Door {
 
 async fn connect(
     address: &str,
-    authority: &Option<Certificate>,
+    ca: &Option<Certificate>,
     change: fn(Endpoint) -> Endpoint,
 ) -> Outcome<Channel> {
-    let scheme = if authority.is_some() { "https" } else { "http" };
+    let scheme = if ca.is_some() { "https" } else { "http" };
     let mut endpoint = change(Endpoint::from_shared(format!("{scheme}://{address}"))?);
-    if let Some(certificate) = authority {
+    if let Some(certificate) = ca {
         let tls = ClientTlsConfig::new().ca_certificate(certificate.clone());
         endpoint = endpoint.tls_config(tls.domain_name("localhost"))?;
     }
     Ok(endpoint.connect().await?)
 }
 
-pub fn ensure(holds: bool, told: impl FnOnce() -> String) -> Outcome {
-    if holds { Ok(()) } else { Err(told().into()) }
+pub fn ensure(holds: bool, details: impl FnOnce() -> String) -> Outcome {
+    if holds { Ok(()) } else { Err(details().into()) }
 }
 
-/// The call must have ended with this code and a text that holds this one.
+/// Checks that the call failed with this status code and a message that contains `text`.
 pub fn expect_status<T>(result: Result<T, Status>, code: Code, text: &str) -> Outcome {
     match result {
-        Ok(_) => Err(format!("wanted {code:?} {text:?}, got OK").into()),
+        Ok(_) => Err(format!("expected {code:?} {text:?}, got OK").into()),
         Err(status) => ensure(status.code() == code && status.message().contains(text), || {
-            format!("wanted {code:?} {text:?}, got {status:?}")
+            format!("expected {code:?} {text:?}, got {status:?}")
         }),
     }
 }
 
-/// A value that differs all over and with every seed.
+/// Returns `size` pseudorandom bytes that are determined by `seed`.
 pub fn filled(size: usize, seed: usize) -> Vec<u8> {
     let mut state = (seed as u32).wrapping_mul(2_654_435_761).wrapping_add(1);
     (0..size)
@@ -232,7 +233,7 @@ pub fn check_big(kvs: &[proto::mvccpb::KeyValue], values: usize) -> Outcome {
     })?;
     for (i, kv) in kvs.iter().enumerate() {
         ensure(kv.value == filled(MEBIBYTE, i), || {
-            format!("value {i} came back changed")
+            format!("value {i} differs from what was written")
         })?;
     }
     Ok(())
@@ -246,7 +247,7 @@ pub fn prefix_end(prefix: &[u8]) -> Vec<u8> {
     end
 }
 
-/// Runs so many at once and answers the first error.
+/// Runs `count` tasks concurrently and returns the first error.
 pub async fn all<F>(count: usize, make: impl Fn(usize) -> F) -> Outcome
 where
     F: Future<Output = Outcome> + Send + 'static,
@@ -265,20 +266,20 @@ where
 #[tokio::main]
 async fn main() -> Outcome {
     let given = |name: &str| env::var(name).unwrap_or_default();
-    let authority = Certificate::from_pem(fs::read(given("METASTORE_AUTHORITY"))?);
-    let doors = [
+    let ca = Certificate::from_pem(fs::read(given("METASTORE_AUTHORITY"))?);
+    let targets = [
         ("plain", given("METASTORE_PLAIN"), None),
-        ("tls", given("METASTORE_TLS"), Some(authority)),
+        ("tls", given("METASTORE_TLS"), Some(ca)),
     ];
     let (mut passed, mut failed) = (0, 0);
-    for (name, address, authority) in doors {
+    for (name, address, ca) in targets {
         if address.is_empty() {
             continue;
         }
-        let mut door = Door::open(name, address, authority).await?;
+        let mut target = Target::open(name, address, ca).await?;
         for title in cases::NAMES {
-            let ended = timeout(CASE_LIMIT, cases::run(title, &mut door)).await;
-            match ended.unwrap_or_else(|_| Err("came to no end".into())) {
+            let ended = timeout(CASE_LIMIT, cases::run(title, &mut target)).await;
+            match ended.unwrap_or_else(|_| Err("timed out".into())) {
                 Ok(()) => {
                     passed += 1;
                     println!("ok {name}: {title}");
