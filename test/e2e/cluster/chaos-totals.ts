@@ -27,10 +27,10 @@ export class ChaosTotals {
     for (const [name, count] of report.faults) add(this.#faults, name, count);
     for (const [text, count] of report.errors) add(this.#errors, text, count);
     for (const [kind, counts] of report.counts) {
-      const sum = this.#operations.get(kind) ?? { ok: 0, refused: 0, unknown: 0, notApplied: 0 };
+      const sum = this.#operations.get(kind) ?? { ok: 0, rejected: 0, unknown: 0, notApplied: 0 };
       this.#operations.set(kind, {
         ok: sum.ok + counts.ok,
-        refused: sum.refused + counts.refused,
+        rejected: sum.rejected + counts.rejected,
         unknown: sum.unknown + counts.unknown,
         notApplied: sum.notApplied + counts.notApplied,
       });
@@ -77,8 +77,8 @@ export class ChaosTotals {
       ...[...this.#operations]
         .sort()
         .map(
-          ([kind, { ok, refused, unknown, notApplied }]) =>
-            `  ${kind.padEnd(14)} ${String(ok).padStart(8)} ${String(refused).padStart(8)} ${String(unknown).padStart(8)} ${String(notApplied).padStart(8)}`,
+          ([kind, { ok, rejected, unknown, notApplied }]) =>
+            `  ${kind.padEnd(14)} ${String(ok).padStart(8)} ${String(rejected).padStart(8)} ${String(unknown).padStart(8)} ${String(notApplied).padStart(8)}`,
         ),
       "failures seen by clients",
       ...[...this.#errors]

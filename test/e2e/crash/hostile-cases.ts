@@ -168,9 +168,9 @@ export const hostileCases: readonly HostileCase[] = [
         const stream = client.stream(WATCH);
         stream.on("error", noop);
         stream.on("data", (message: Buffer) => {
-          const answer = decodeWatchResponse(message);
-          if (answer.created) created += 1;
-          events += answer.events.length;
+          const response = decodeWatchResponse(message);
+          if (response.created) created += 1;
+          events += response.events.length;
         });
         for (let index = 0; index < 1_000; index++)
           stream.write(watchCreate(`many/${part}/${index}`).encode());

@@ -99,7 +99,7 @@ export class LeaseClient {
       return { callMs, returnMs: performance.now(), outcome: "renewed" };
     } catch (error) {
       // Unless the request was rejected, the lease may have been renewed.
-      const isRejected = this.#recorder.recordFailure("leaseKeepAlive", error) === "refused";
+      const isRejected = this.#recorder.recordFailure("leaseKeepAlive", error) === "rejected";
       if (isRejected) return { callMs, returnMs: performance.now(), outcome: "gone" };
       this.#connections.avoid(member);
       return { callMs, returnMs: Number.POSITIVE_INFINITY, outcome: "unknown" };

@@ -18,7 +18,7 @@ import { EventLog } from "../checks/event-log.ts";
  * The outcome of an operation. "rejected" is a deterministic error from the state machine, and "notApplied"
  * is any other failure that certainly had no effect.
  */
-export type OutcomeKind = "ok" | "refused" | "unknown" | "notApplied";
+export type OutcomeKind = "ok" | "rejected" | "unknown" | "notApplied";
 export type OutcomeCounts = Record<OutcomeKind, number>;
 
 /**
@@ -82,7 +82,7 @@ export class Recorder {
   }
 
   count(kind: string, outcome: OutcomeKind): void {
-    const counts = this.counts.get(kind) ?? { ok: 0, refused: 0, unknown: 0, notApplied: 0 };
+    const counts = this.counts.get(kind) ?? { ok: 0, rejected: 0, unknown: 0, notApplied: 0 };
     counts[outcome] += 1;
     this.counts.set(kind, counts);
   }
@@ -109,7 +109,7 @@ export class Recorder {
     } catch (error) {
       const outcome = this.recordFailure(kind, error);
       if (outcome === "unknown") record(Number.POSITIVE_INFINITY, undefined);
-      if (outcome !== "refused") return { outcome, response: undefined };
+      if (outcome !== "rejected") return { outcome, response: undefined };
       const response: ModelResponse = { kind: "refused", error: (error as Error).message };
       record(performance.now(), response);
       return { outcome, response };
@@ -120,7 +120,7 @@ export class Recorder {
   recordFailure(kind: string, error: unknown): OutcomeKind {
     if (!(error instanceof MetaStoreError)) throw error;
     const isRejection = error.etcdCode !== undefined && stateMachineErrors.has(error.etcdCode);
-    const outcome = isRejection ? "refused" : error.outcome === "unknown" ? "unknown" : "notApplied";
+    const outcome = isRejection ? "rejected" : error.outcome === "unknown" ? "unknown" : "notApplied";
     this.count(kind, outcome);
     const text = errorText(error);
     this.errors.set(text, (this.errors.get(text) ?? 0) + 1);
