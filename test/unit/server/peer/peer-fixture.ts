@@ -41,7 +41,6 @@ export const quickLimits = {
   dialTimeoutMs: 500,
   dialStaggerMs: 200,
   closeGraceMs: 100,
-  makeRoomMsMax: 120,
 } as const;
 
 const noMessage: Omit<Message, "type" | "from" | "to"> = {

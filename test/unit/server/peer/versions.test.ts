@@ -21,7 +21,7 @@ describe("Peers with different versions", () => {
     await until(() => fresh.network.versionKnown(1n) === undefined, "forgotten");
   });
 
-  it("refuse to connect, and both log why, if one does not support the cluster version", async () => {
+  it("do not connect, and both log the reason, if one does not support the cluster version", async () => {
     const [old, fresh] = [await fixture.member(1n, { versionKnown: 0 }), await fixture.member(2n)];
     fresh.clusterVersion = 1;
     for (const member of [old, fresh]) startWithPeers(member, [old, fresh]);

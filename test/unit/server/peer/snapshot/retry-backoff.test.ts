@@ -7,12 +7,12 @@ function setUp() {
   const clock = new SimClock();
   const called: string[] = [];
   const callback = (name: string) => () => void called.push(name);
-  return { clock, told: called, tell: callback, pauses: new RetryBackoff(clock, peerLimits) };
+  return { clock, called, callback, backoff: new RetryBackoff(clock, peerLimits) };
 }
 
 describe("RetryBackoff", () => {
   it("doubles from snapshotRetryMsMin to snapshotRetryMsMax, and starts over after a reset", () => {
-    const { clock, told: called, tell: callback, pauses: backoff } = setUp();
+    const { clock, called, callback, backoff } = setUp();
     const lengths: number[] = [];
     for (let i = 0; i < 8; i++) {
       const ms = backoff.begin(2n, callback(`${i}`));
@@ -28,7 +28,7 @@ describe("RetryBackoff", () => {
   });
 
   it("delays callbacks that join a running backoff, for that peer only", () => {
-    const { clock, told: called, tell: callback, pauses: backoff } = setUp();
+    const { clock, called, callback, backoff } = setUp();
     assert.equal(backoff.join(2n, callback("none")), false);
     backoff.begin(2n, callback("first"));
     assert.equal(backoff.join(2n, callback("second")), true);
@@ -39,7 +39,7 @@ describe("RetryBackoff", () => {
   });
 
   it("calls each callback once if the backoff is reset or closed", () => {
-    const { clock, told: called, tell: callback, pauses: backoff } = setUp();
+    const { clock, called, callback, backoff } = setUp();
     backoff.begin(2n, callback("left"));
     backoff.reset(2n);
     assert.deepEqual(called, [], "reset must not call the callback synchronously");
