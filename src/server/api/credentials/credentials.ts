@@ -41,7 +41,7 @@ interface CredentialsOptions {
  * Authenticates the caller of a request by token or client certificate, and runs permission checks for that
  * caller.
  *
- * Users, roles and permissions are replicated state (`node.access`). This member's copy can lag, so a
+ * Users, roles and permissions are replicated state (`node.authorizer`). This member's copy can lag, so a
  * rejection is confirmed after a read barrier before it is returned.
  */
 export class Credentials {
@@ -143,7 +143,8 @@ export class Credentials {
 
   async #reauthorizeAfterBarrier<T>(rejection: unknown, retry: () => MaybePromise<T>): Promise<T> {
     if (!(rejection instanceof RequestError)) throw rejection;
-    // Without a quorum, the local rejection stands.
+    // If the read barrier fails, for example without a quorum, the rejection from the local permission check
+    // stands.
     await this.#options.node.readBarrier().catch(() => {
       throw rejection;
     });
@@ -166,7 +167,8 @@ export class Credentials {
       if (users.tokenKey === EMPTY)
         await node.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
       const user = users.user(name);
-      // An unknown name can be megabytes long and must not wait in the queue.
+      // An unknown user name can be megabytes long, so it is rejected before it can wait in the queue of
+      // password checks.
       if (user === undefined && name.length > QUEUED_NAME_LENGTH_MAX) throw new RequestError("authFailed");
       const checkedAt = users.revision;
       const isRight = await passwords.isRight(name, password, user?.passwordHash ?? "", call);
@@ -181,8 +183,8 @@ export class Credentials {
   }
 
   /**
-   * Returns the hash of a new password. Rejects with StatusError if the password is too short, and like
-   * `Passwords.hash`.
+   * Returns the bcrypt hash of a new password. Rejects with StatusError if the password is too short or too
+   * long, or if the call is cancelled.
    */
   async hash(password: string, call: PasswordCall): Promise<string> {
     const { passwords, passwordLengthMin } = this.#options;

@@ -3,7 +3,7 @@
  * level the groups take turns, so a group with many items delays each of its siblings by one turn only.
  */
 export class FairQueue<T> {
-  /** The group whose turn it is comes first. No group is empty. */
+  /** The queue's groups in round-robin order, starting with the group to serve next. No group is empty. */
   readonly #groups = new Map<string, FairQueue<T>>();
   readonly #items = new Set<T>();
 
@@ -22,7 +22,10 @@ export class FairQueue<T> {
     group.add(rest, item);
   }
 
-  /** Removes and returns the next item. Its groups keep their turn until `endTurn` is called. */
+  /**
+   * Removes and returns the next item. The groups that it belongs to stay first in the round-robin order
+   * until `endTurn` is called.
+   */
   take(): T | undefined {
     for (const [key, group] of this.#groups) {
       const item = group.take();
@@ -34,7 +37,7 @@ export class FairQueue<T> {
     return item;
   }
 
-  /** Moves each group of the path behind its siblings. */
+  /** Moves each group on the given path to the end of its level's round-robin order. */
   endTurn([key, ...rest]: readonly string[]): void {
     const group = key === undefined ? undefined : this.#groups.get(key);
     if (key === undefined || group === undefined) return;

@@ -15,7 +15,7 @@ export interface JwtSettings {
 
 interface JwtKeys {
   readonly verifying: KeyObject;
-  /** Undefined if this member only verifies tokens that are issued elsewhere. */
+  /** The key that signs tokens. Undefined if this member only verifies tokens that are issued elsewhere. */
   readonly signing: KeyObject | undefined;
 }
 
@@ -33,7 +33,8 @@ export class JwtTokens implements Tokens {
   readonly #cache = new TokenCache();
 
   /**
-   * Throws UsageError if a key is missing or cannot be parsed, or if the public and private key do not match.
+   * Loads the JWT keys. Throws UsageError if a key is missing or cannot be parsed, or if the public and
+   * private key do not match.
    */
   constructor(settings: JwtSettings, clock: Clock) {
     this.#settings = settings;

@@ -9,7 +9,7 @@ import { secretBytes } from "../../../lib/secure-random.ts";
 import type { CallContext } from "../transport/transport.ts";
 import { FairQueue } from "./fair-queue.ts";
 
-/** Maximum length of a new password, in bytes. bcrypt ignores the bytes after these. */
+/** Maximum length of a new password, in bytes. bcrypt would ignore any further bytes. */
 const PASSWORD_BYTES_MAX = 72;
 /**
  * Maximum length of a password that is compared, in characters. It exceeds bcrypt's limit because etcd used
@@ -49,7 +49,10 @@ interface QueuedTask {
   readonly task: PasswordTask;
   /** Identifies a comparison in the cache of results. Undefined if the task makes a new hash. */
   readonly digest: string | undefined;
-  /** The client's host, the user's hash and the client's connection. */
+  /**
+   * The task's groups in the round-robin queue: the client's host, the user's password hash and the client's
+   * connection.
+   */
   readonly path: readonly string[];
   readonly call: PasswordCall;
   readonly result: Deferred<PasswordResult>;
@@ -71,10 +74,13 @@ export class Passwords {
   readonly #queue = new FairQueue<QueuedTask>();
   #running: QueuedTask | undefined;
   readonly #secret = secretBytes(32);
-  /** Whether the password was right, by the digest of the comparison. */
+  /**
+   * Cached results of password comparisons (true for a match), keyed by an HMAC of the user name, hash and
+   * password.
+   */
   readonly #results = new Map<string, boolean>();
 
-  /** @param cost - The bcrypt cost of new hashes (--bcrypt-cost). */
+  /** Creates a password hasher. `cost` is the bcrypt cost of new hashes (--bcrypt-cost). */
   constructor(cost: number) {
     this.#cost = cost;
   }
@@ -143,7 +149,8 @@ export class Passwords {
     if (finished.digest !== undefined) this.#results.set(finished.digest, outcome.isRight);
     finished.result.resolve(outcome);
     this.#queue.endTurn(finished.path);
-    // Polled instead of using onCancel, which would also end the login of an HTTP client that half-closes and still reads.
+    // Cancellation is polled here because an onCancel listener would also abort the login of an HTTP client
+    // that has half-closed its connection but still reads.
     const cancelled = new StatusError(grpcCode.canceled, "context canceled");
     for (const { result } of this.#queue.remove(({ call }) => call.isCancelled)) result.reject(cancelled);
     this.#runNext();

@@ -53,10 +53,11 @@ export class SimpleTokens implements Tokens {
     );
     // A user without a password is never issued a token, and has no password that could be changed to revoke a forged one.
     if (!isSigned || key === EMPTY || passwordHash === "") return undefined;
-    // A future revision would keep a cached token, or an open stream, valid across the next password change.
+    // Reject a token that claims a future auth revision. Once cached, or used on an open stream, it would
+    // stay valid after the next password change.
     if (!(caller.checkedAt <= this.#users.revision)) return undefined;
     const ageMs = this.#clock.wallMs() - Number(issuedSeconds) * 1_000;
-    // The age can be negative if the clock of the issuing member is ahead.
+    // The token's age can be negative if the clock of the issuing member is ahead.
     if (Math.abs(ageMs) >= this.#ttlMs) return undefined;
     this.#cache.add(token, { caller, expiresAtMs: this.#clock.nowMs() + this.#ttlMs });
     return caller;

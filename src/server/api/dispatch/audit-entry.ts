@@ -13,7 +13,7 @@ export interface AuditSink {
  * executed and the user that was authorized, not a second interpretation of the client's bytes.
  */
 export class AuditEntry {
-  /** The user that authorization used. Empty if the request was not authenticated. */
+  /** Name of the user for whom permissions were checked. Empty if the request was not authenticated. */
   user = "";
   /** Details of a successful request, such as the revision of a write. */
   result: LogFields | undefined;
@@ -23,7 +23,10 @@ export class AuditEntry {
   readonly #clock: Clock;
   #startMs: number;
   #request: RequestDescription | undefined;
-  /** A transaction that does not fit in one line. If it is executed, its operations get lines of their own. */
+  /**
+   * Set if the request is a transaction that does not fit in one audit log line. If it is executed, its
+   * operations are logged on further lines.
+   */
   #longTxn: { readonly request: TxnRequest; isExecuted?: true; response?: TxnResponse } | undefined;
 
   constructor(method: string, peer: string, sink: AuditSink, clock: Clock) {
@@ -35,8 +38,8 @@ export class AuditEntry {
   }
 
   /**
-   * Records the decoded request, which must not contain a password. Only the first one counts: a Lock call, for example,
-   * also executes transactions of its own.
+   * Records the decoded request, which must not contain a password. Later requests of the same call are
+   * ignored, such as the transactions that a Lock call executes internally.
    */
   setRequest(request: object): void {
     if (this.#request !== undefined) return;
@@ -59,7 +62,7 @@ export class AuditEntry {
     return response;
   }
 
-  /** Writes the record with its outcome, then resets it for the next request of the same stream. */
+  /** Writes the audit record with its outcome, then resets it for the next request of the same stream. */
   finish(outcome: LogFields): void {
     const common = { msg: this.#method, user: clip(this.user), from: this.#peer };
     this.#sink.write({
@@ -73,7 +76,7 @@ export class AuditEntry {
     this.restart();
   }
 
-  /** Discards what was recorded and starts the timer again. */
+  /** Clears the audit record and restarts its timer. */
   restart(): void {
     this.user = "";
     this.result = undefined;

@@ -8,19 +8,26 @@ import { createHash } from "node:crypto";
 import type { TxnRequest, TxnResponse } from "../../../codec/index.ts";
 import { limits } from "../../../lib/limits.ts";
 
-/** Maximum size of the request in a line, as JSON. The rest of the line is at most 4 KiB. */
+/**
+ * Maximum size of the JSON description of a request in one audit log line, in bytes. The rest of the line is
+ * at most 4 KiB.
+ */
 const REQUEST_BYTES_MAX = limits.auditLineBytesMax / 2;
-/** Maximum number of bytes of a key that are shown. JSON escapes can make them six times as long. */
+/**
+ * Maximum number of bytes of a key that the audit log shows. JSON escapes can make them six times as long.
+ */
 const KEY_BYTES_MAX = 512;
 const TEXT_LENGTH_MAX = 256;
-/** Fields that hold stored values. `union` is the operand of a comparison. */
+/**
+ * Request fields that hold stored values, which the audit log omits. `union` is the operand of a comparison.
+ */
 const VALUE_FIELDS: ReadonlySet<string> = new Set(["value", "union"]);
 const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd"]);
 
 /** A decoded request as the audit log shows it. */
 export interface RequestDescription {
   readonly json: unknown;
-  /** True if fields were left out to keep the line within its limit. */
+  /** True if fields of the request were left out to keep the audit log line within its size limit. */
   readonly isTruncated: boolean;
 }
 
@@ -73,7 +80,7 @@ export function* describeOperations(
   if (group.length > 0) yield group;
 }
 
-/** Shortens text that a client controls. */
+/** Truncates client-controlled text so that it cannot inflate an audit log line. */
 export function clip(text: string): string {
   return text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}...` : text;
 }
@@ -92,7 +99,10 @@ function* operationsOf(
   }
 }
 
-/** Yields the fields to show. An operation `{ case: "put", request }` has the single field `put`. */
+/**
+ * Yields the fields of a request that the audit log shows. An operation `{ case: "put", request }` has the
+ * single field `put`.
+ */
 function* fieldsOf(value: object): Generator<[string, unknown]> {
   if (Array.isArray(value)) for (const element of value) yield ["", element];
   else if ("case" in value && "request" in value) yield [String(value.case), value.request];
@@ -110,7 +120,10 @@ function showScalar(value: unknown, isKey: boolean): unknown {
   return isKey ? showKey(Buffer.from(value, "latin1")) : clip(value);
 }
 
-/** Returns a form of the key that no other key has: text, base64 if it is not UTF-8, or a prefix and a digest if it is long. */
+/**
+ * Returns an unambiguous form of a key for the audit log: text, base64 if it is not UTF-8, or a prefix and a
+ * digest if it is long.
+ */
 function showKey(key: Buffer): unknown {
   if (key.length <= KEY_BYTES_MAX)
     return isUtf8(key) ? key.toString("utf8") : { base64: key.toString("base64") };

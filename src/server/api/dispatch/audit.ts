@@ -13,7 +13,8 @@ export function audited(path: string, handler: MethodHandler, sink: AuditSink, c
     const entry = new AuditEntry(path, call.peer, sink, clock);
     call.audit = entry;
     return (code) => {
-      // Watch writes a line for each watcher that it creates. Lease renewals would flood the log, so only failures appear.
+      // A bidirectional stream is logged here only if it fails. Watch writes its own line for each watcher
+      // that it creates, and lease renewals would flood the log.
       const isRoutine = handler.kind === "duplex" && (code === grpcCode.ok || code === grpcCode.canceled);
       if (!isRoutine) entry.finish({ code: codeNameOf(code) });
     };

@@ -42,7 +42,10 @@ export function observedCall(handler: MethodHandler, onStart: CallObserver): Met
   }
 }
 
-/** Reports how a unary call ends. The request is not in scope here, so it can be collected while the call waits. */
+/**
+ * Reports how a unary call ends. The request is not in scope here, so it can be garbage-collected while the
+ * call waits.
+ */
 async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode) => void): Promise<Buffer> {
   try {
     const response = await await pending;

@@ -6,7 +6,8 @@ import type { Logger } from "../../../lib/logger.ts";
 import type { TransportObserver } from "../transport/transport.ts";
 
 /**
- * Minimum interval between warnings. If all calls are slow, logging each one would slow them down further.
+ * Minimum interval between slow-request warnings. If all calls are slow, logging each one would slow them
+ * down further.
  */
 const PERIOD_MS = 100;
 

@@ -116,7 +116,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     return this.#reader?.isInMessage === true;
   }
 
-  override onData(source: Buffer, onStart: number, end: number, frameBytes: number): void {
+  override start(source: Buffer, onStart: number, end: number, frameBytes: number): void {
     if (this.isFinished || this.#isDiscardingInput) {
       this.host.consumed(this, frameBytes);
       return;
@@ -145,7 +145,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       this.#releaseDecompressed();
       this.#reportHandled(grpcCode.canceled);
     }
-    // Return the credit that a pause withheld, because the connection's window outlives the stream.
+    // Return the flow-control credit that was withheld while the call was paused, because the connection's
+    // window outlives the stream.
     if (this.#withheldCreditBytes > 0) this.#returnCredit(0);
     this.#cancel();
   }
@@ -178,8 +179,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Whether the handler uses the request until the call ends, so that a decompressed request keeps its share
-   * of the budget.
+   * Whether the handler uses the request until the call ends. If so, a decompressed request counts against
+   * the decompression memory budget until then.
    */
   protected get keepsRequest(): boolean {
     return false;
@@ -192,8 +193,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   /** Called when the client has half-closed the stream and all of its messages have been delivered. */
   protected abstract onRequestEnd(): void;
 
-  protected setPausedByHandler(isHeld: boolean): void {
-    this.#isPausedByHandler = isHeld;
+  protected setPausedByHandler(isPaused: boolean): void {
+    this.#isPausedByHandler = isPaused;
     this.#updatePause();
   }
 
@@ -286,7 +287,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
   }
 
-  /** Returns the decompressed request's bytes to the budget. */
+  /** Returns the decompressed request's bytes to the decompression memory budget. */
   #releaseDecompressed(): void {
     if (this.#decompressedBytes === 0) return;
     decompressionBudget.release(this.#decompressedBytes);
@@ -365,7 +366,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     const { sender } = this.host;
     if (!this.#hasSentHeaders) sender.endStream(this, trailersOnly(status));
     else sender.endStream(this, status.code === grpcCode.ok ? grpcOkFields : trailersOf(status));
-    // Credit is returned after the status, so that a stream that the status has closed gets no WINDOW_UPDATE.
+    // Flow-control credit is returned after the status is sent, so that no WINDOW_UPDATE is sent for a stream
+    // that is already closed.
     if (this.#withheldCreditBytes > 0) this.#returnCredit(0);
   }
 

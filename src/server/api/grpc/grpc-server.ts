@@ -31,12 +31,13 @@ import { UnaryCall } from "./unary-call.ts";
 const LATE_FLUSH_MS = 1;
 
 /**
- * Interval between checks for slow readers, which are disconnected while the response budget is exhausted.
+ * Interval between checks for clients that read their responses too slowly. They are disconnected while the
+ * memory budget for unread responses is exhausted.
  */
 const SLOW_READER_CHECK_MS = 1_000;
 /**
- * Number of consecutive checks with a response waiting for the budget, after which clients that read slowly
- * are disconnected too.
+ * Number of consecutive slow-reader checks for which responses may wait for memory. After that, clients that
+ * read slowly are disconnected as well as those that read nothing.
  */
 const CONTENDED_CHECKS_MAX = 10;
 
@@ -59,7 +60,10 @@ export class GrpcServer implements Transport, ConnectionHooks {
   #toFlushLate: Connection[] = [];
   #sweepTimer: Timer | undefined;
   #slowReaderTimer: Timer | undefined;
-  /** Number of consecutive slow-reader checks at which a response was waiting for the budget. */
+  /**
+   * Number of consecutive slow-reader checks at which a response was waiting for the memory budget for unread
+   * responses.
+   */
   #contendedChecks = 0;
   /** Bytes buffered for partially received messages, over all connections. */
   #partialMessageBytes = 0;
@@ -155,7 +159,8 @@ export class GrpcServer implements Transport, ConnectionHooks {
       return new HttpStream(host, id, head, options.onHttp1, options.clock, options.log);
     }
     const handler = this.#methods.get(head.path);
-    // The observer does not see this call, because the client-chosen path would become a metric label.
+    // A call to an unknown method is not reported to the metrics observer, because the client-chosen path
+    // would become a metric label.
     if (handler === undefined) {
       return RejectedCall.withStatus(host, id, head, {
         code: grpcCode.unimplemented,

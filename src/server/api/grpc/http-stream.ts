@@ -41,7 +41,7 @@ export class HttpStream extends Http2Stream {
   readonly #serve: (socket: Duplex) => void;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** Runs while the response is complete but its END_STREAM is delayed until the request ends. */
+  /** Timer that runs while the response is complete but its END_STREAM is delayed until the request ends. */
   #endTimer: Timer | undefined;
   #request: ClientRequest | undefined;
   #response: IncomingMessage | undefined;
@@ -52,8 +52,8 @@ export class HttpStream extends Http2Stream {
    */
   #withheldCreditBytes = 0;
   /**
-   * Data that waits for the previous write to finish, copied into one buffer. Keeping a view per frame would
-   * cost hundreds of bytes of shared memory for each one-byte frame.
+   * Request data that waits for the previous write to finish, copied into one buffer. Keeping a view per
+   * frame would cost hundreds of bytes of memory for each one-byte frame.
    */
   #gathered: Buffer = noBytes;
   #gatheredBytes = 0;
@@ -92,7 +92,7 @@ export class HttpStream extends Http2Stream {
   #dispatch(): void {
     const [client, server] = duplexPair();
     this.#halves = [client, server];
-    // Destroying one half of the pair does not close the other half.
+    // Destroying one half of the in-memory stream pair does not close the other half.
     server.once("close", () => client.destroy());
     server.once("authenticated", () => this.host.markAuthenticated());
     const { peer, commonName, isTls: encrypted } = this.host;
@@ -118,7 +118,7 @@ export class HttpStream extends Http2Stream {
     request.on("upgrade", (_response, socket) => socket.destroy());
   }
 
-  override onData(source: Buffer, start: number, end: number, frameBytes: number): void {
+  override start(source: Buffer, start: number, end: number, frameBytes: number): void {
     const request = this.#request;
     if (request === undefined || request.destroyed || request.writableEnded) {
       this.host.consumed(this, frameBytes);
@@ -182,7 +182,7 @@ export class HttpStream extends Http2Stream {
     this.#request?.destroy();
     this.#response?.destroy();
     for (const half of this.#halves) half.destroy();
-    // Return the withheld credit, because the connection's window outlives the stream.
+    // Return the withheld flow-control credit, because the connection's window outlives the stream.
     this.host.consumed(this, this.#withheldCreditBytes);
   }
 

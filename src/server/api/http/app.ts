@@ -141,8 +141,8 @@ function withCheckedTarget(app: RequestListener): RequestListener {
 }
 
 /**
- * Paths that the "keys" surface reserves for its own endpoints. Keys with these names are only reachable
- * under `/v1/keys/`.
+ * Paths that the HTTP key API's listener reserves for its own endpoints. Keys with these names are only
+ * reachable under `/v1/keys/`.
  */
 export const reservedPaths: readonly string[] = [
   "/health",

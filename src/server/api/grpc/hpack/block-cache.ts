@@ -11,11 +11,11 @@ export class BlockCache<Result> {
   readonly #bytes = new Uint8Array(SLOTS * BLOCK_BYTES_MAX);
   readonly #lengths = new Uint8Array(SLOTS);
   readonly #results: Result[] = [];
-  /** Number of filled slots. Slots are filled from index 0. */
+  /** Number of filled cache slots. Slots are filled from index 0. */
   #count = 0;
-  /** Slot that the next added block will use. */
+  /** Cache slot that the next added header block will use. */
   #next = 0;
-  /** Slot of the last hit, where the next search starts. */
+  /** Slot of the last cache hit, where the next search starts. */
   #recent = 0;
 
   find(source: Buffer, start: number, end: number): Result | undefined {

@@ -17,10 +17,13 @@ export class DynamicTable {
   #bytesMax: number;
   #sizeBytes = 0;
   #count = 0;
-  /** Slot of the next entry. */
+  /** Ring buffer slot that the next inserted entry will use. */
   #head = 0;
 
-  /** @param capacityBytes - The largest size that `resize` may be called with. */
+  /**
+   * Creates an empty dynamic table that is limited to `bytesMax`. `capacityBytes` is the largest size that
+   * `resize` may be called with.
+   */
   constructor(capacityBytes: number, bytesMax: number) {
     let slots = 1;
     while (slots * ENTRY_OVERHEAD_BYTES < capacityBytes) slots *= 2;

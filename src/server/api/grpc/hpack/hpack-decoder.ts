@@ -15,7 +15,7 @@ import { ENTRY_OVERHEAD_BYTES, STATIC_COUNT, staticNames, staticValues } from ".
 const TABLE_BYTES_INITIAL = 4_096;
 const TABLE_SIZE_UPDATES_MAX = 2;
 const INTEGER_MAX = 2 ** 31 - 1;
-/** Maximum number of continuation bytes of an integer. */
+/** Maximum number of continuation bytes of an HPACK integer. */
 const INTEGER_BYTES_MAX = 5;
 
 /**
@@ -86,8 +86,8 @@ export class HpackDecoder {
   #fields = noFields;
   #sizeBytes = 0;
   /**
-   * True once a field has exceeded a limit. No later field is added either, because the size and count only
-   * grow.
+   * True once the header list being decoded has exceeded its size or field limit. No later field is added
+   * either, because the size and count only grow.
    */
   #isTooLarge = false;
   /** Decoded length of the last string, even if its text was skipped. */
@@ -97,8 +97,8 @@ export class HpackDecoder {
     this.#tableBytesMax = options.tableBytesMax;
     this.#listBytesMax = options.listBytesMax;
     this.#entriesMax = options.fieldsMax * 2;
-    // The client uses the initial size until it has read our SETTINGS, and must signal any larger size with
-    // an update.
+    // The client uses the initial dynamic table size until it has read this server's SETTINGS, and must
+    // signal any larger size with a table size update.
     this.#table = new DynamicTable(Math.max(options.tableBytesMax, TABLE_BYTES_INITIAL), TABLE_BYTES_INITIAL);
   }
 

@@ -51,10 +51,12 @@ const contentType = new RepeatedField("content-type", "application/grpc");
 const grpcStatus = new RepeatedField("grpc-status", "0");
 const grpcMessage = new RepeatedField("grpc-message", "");
 
-/** Table size needed to hold all three repeated fields. */
+/** Size of the dynamic table, in bytes, that holds all three fields of a successful gRPC response. */
 const REPEATED_BYTES = contentType.sizeBytes + grpcStatus.sizeBytes + grpcMessage.sizeBytes;
 
-/** The position of a repeated field in the client's dynamic table. */
+/**
+ * The position in the client's dynamic table of a header field that every successful gRPC response contains.
+ */
 class TablePosition {
   readonly field: RepeatedField;
   /** The field's one-byte indexed representation, or 0 if the field is not in the table. */
@@ -100,7 +102,7 @@ export class ResponseHeaderEncoder {
       this.#tableBytesMax = bytes;
       return;
     }
-    // A table that is too small for all three fields is not used at all.
+    // A dynamic table that cannot hold all three fields of a successful gRPC response is not used at all.
     this.#tableBytesMax = 0;
     this.#isIndexing = false;
     this.#contentType.byte = 0;
@@ -126,8 +128,8 @@ export class ResponseHeaderEncoder {
   }
 
   /**
-   * Writes any other header list, given as alternating lower-case names and latin1 values. `target` must have
-   * `boundOf(fields)` bytes free.
+   * Writes an arbitrary header list, given as alternating lower-case names and latin1 values. `target` must
+   * have `boundOf(fields)` bytes free.
    */
   writeFields(target: Buffer, offset: number, fields: readonly string[]): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
@@ -165,7 +167,10 @@ export class ResponseHeaderEncoder {
   }
 }
 
-/** Returns an upper bound on the encoded size, allowing a length prefix and one more byte for each string. */
+/**
+ * Returns an upper bound on the encoded size of a header list, allowing a length prefix and one more byte for
+ * each string.
+ */
 function boundOf(fields: readonly string[]): number {
   let bytes = fields.length * (INTEGER_BYTES_MAX + 1);
   for (let i = 0; i < fields.length; i++) bytes += fields[i]!.length;

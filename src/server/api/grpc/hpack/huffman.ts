@@ -21,7 +21,7 @@ const codes = codesOf(lengths);
 
 /** Maximum length of the padding, which consists of the leading bits of EOS (all ones). */
 const PADDING_BITS_MAX = 7;
-/** Length of the shortest code. */
+/** Length of the shortest Huffman code, in bits. */
 const CODE_BITS_MIN = 5;
 
 /**

@@ -80,7 +80,7 @@ export const staticValues: readonly string[] = [
   ...rows.map((row, index) => row.slice(staticNames[index + 1]!.length + 1)),
 ];
 
-/** The lowest index of each name. */
+/** The lowest static table index of each header name. */
 export const staticIndexOf: ReadonlyMap<string, number> = new Map(
   staticNames.map((name, index) => [name, index] as const).reverse(),
 );

@@ -231,23 +231,24 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     if (this.#socket.destroyed || this.#shutdown.isClosed) return;
     this.sender.writeQueued();
     if (this.#streams.blocked.size > 0) this.#resumeBlockedStreams();
-    // While the reader is paused, its unprocessed input may contain the ends of these requests.
+    // Streams whose response ended early are not reset while the frame reader is paused, because its
+    // unprocessed input may contain the ends of their requests.
     if (!this.#reader.isPaused) this.#resetRespondedEarly();
     this.#output.flush();
-    // DATA stops at the congestion limit, so a backlog this large means that the client provokes other frames
-    // and does not read them.
+    // No DATA is written to a congested socket, so a backlog this large means that the client provokes
+    // control frames and does not read them.
     if (this.#socket.writableLength > limits.http2ControlBytesMax && !this.#shutdown.isClosed) {
       this.#isWaitingForDrain = true;
       this.#socket.pause();
     }
   }
 
-  /** Starts a graceful shutdown. See Shutdown.goAway. */
+  /** Starts a graceful shutdown of the connection by sending GOAWAY. */
   goAway(): void {
     this.#shutdown.goAway();
   }
 
-  /** See Shutdown.cancelUnfinishedCalls. */
+  /** Cancels the calls whose response is incomplete. Returns false if the socket can be closed now. */
   cancelUnfinishedCalls(): boolean {
     return this.#shutdown.cancelUnfinishedCalls();
   }
@@ -454,7 +455,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
       this.#streams.reset(stream, http2Error.protocolError);
       return;
     }
-    if (frameBytes > 0) stream.onData(source, dataStart, dataEnd, frameBytes);
+    if (frameBytes > 0) stream.start(source, dataStart, dataEnd, frameBytes);
     if (isEnd) this.#streams.onRemoteEnd(stream);
     else if (frameBytes > 0) this.#countTinyFrame(frameBytes < TINY_FRAME_BYTES_MAX && stream.isInMessage);
   }
@@ -481,8 +482,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Subscribes to the response budget. If other connections have exhausted it, no event on this connection
-   * signals that it is free again.
+   * Requests a flush once the process-wide memory budget for unread responses has capacity again. If other
+   * connections have exhausted it, no event on this connection would signal that.
    */
   #awaitBudget(): void {
     if (this.#isBudgetAwaited || !responseBudget.isFull) return;

@@ -106,8 +106,8 @@ export class ControlFrames {
     if (end - start !== 8) failConnection(http2Error.frameSizeError, "PING payload is not 8 bytes");
     if ((flags & frameFlag.ack) !== 0) return;
     this.#sender.pingAck(source.subarray(start, end));
-    // A larger backlog is flushed without delay, so queued acknowledgements are bounded by the input of one
-    // event-loop iteration.
+    // A PING acknowledgement is delayed only while little output is waiting, so queued acknowledgements are
+    // bounded by the input of one event-loop iteration.
     if (this.#output.waitingBytes > DELAYED_ACK_BYTES_MAX) this.#host.requestFlush();
     else this.#host.requestLateFlush();
     const nowMs = this.#clock.nowMs();

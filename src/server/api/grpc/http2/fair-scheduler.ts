@@ -2,8 +2,8 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Number of frames between readings of the clock. A client with only one or two small calls at a time is
- * never timed.
+ * Number of frames that a connection processes between checks of its time budget. A client with only one or
+ * two small calls at a time is never timed.
  */
 const FRAMES_BETWEEN_CHECKS = 16;
 
@@ -20,21 +20,21 @@ export class FairScheduler {
   #spentMs = 0;
   #isEndScheduled = false;
   /**
-   * Sequence number of the current iteration. Only iterations in which a connection was timed or paused are
-   * counted.
+   * Sequence number of the current event-loop iteration. Only iterations in which a connection was timed or
+   * paused are counted.
    */
   iteration = 0;
 
   /**
-   * @param onEnd - Runs at the end of an iteration, before paused connections resume, to flush the responses
-   *   of the other clients.
+   * Creates the scheduler. `onEnd` runs at the end of an event-loop iteration, before paused connections
+   * resume, to flush the responses of the other clients.
    */
   constructor(clock: Clock, onEnd: () => void) {
     this.#clock = clock;
     this.#onEnd = onEnd;
   }
 
-  /** Whether all connections together have used up this iteration's time budget. */
+  /** Whether all connections together have used up the time budget of this event-loop iteration. */
   get isSpent(): boolean {
     return this.#spentMs >= limits.http2TimeSliceTotalMsMax;
   }
@@ -48,7 +48,7 @@ export class FairScheduler {
     this.#spentMs += ms;
   }
 
-  /** Runs `resume` in a later iteration, after the connections that are already waiting. */
+  /** Runs `resume` in a later event-loop iteration, after the connections that are already waiting. */
   pause(resume: () => void): void {
     this.#paused.push(resume);
     this.#scheduleEnd();
@@ -93,7 +93,7 @@ export class ConnectionShare {
     this.#frames = 0;
   }
 
-  /** Charges extra work that costs about as much as `frames` frames. */
+  /** Charges the connection's time budget for extra work that costs about as much as `frames` frames. */
   add(frames: number): void {
     this.#frames += frames;
   }

@@ -1,10 +1,11 @@
 import { ConnectionError, http2Error } from "./frames.ts";
 
 /**
- * Maximum size of a compressed block, as a multiple of the header list limit. Larger blocks are not buffered.
+ * Maximum size of a compressed header block, as a multiple of the header list limit. Larger blocks are not
+ * buffered.
  */
 const COMPRESSED_FACTOR = 4;
-/** Maximum number of frames in one block. A header list within the size limit needs far fewer. */
+/** Maximum number of frames in one header block. A header list within the size limit needs far fewer. */
 const FRAMES_MAX = 64;
 
 /** The properties of a header block that come from its HEADERS frame. */

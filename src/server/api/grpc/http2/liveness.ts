@@ -15,12 +15,18 @@ export class PeerLiveness {
   #hasRead = true;
   #pingTimer: Timer | undefined;
   #workFramesAtLast = 0;
-  /** How long output has been waiting without progress. Undefined if it was not stalled at the last sweep. */
+  /**
+   * How long the connection's output has been waiting without progress, in milliseconds. Undefined if it was
+   * not stalled at the last periodic check.
+   */
   #stalledMs: number | undefined;
   #sweptAtMs: number;
   #lastCheck = { unreadBytes: 0, drainedBytes: 0, idleChecks: 0 };
 
-  /** @param onSilent - Called if nothing is received within `pingTimeoutMs` of a PING. */
+  /**
+   * Creates the liveness detector of one connection. `onSilent` is called if nothing is received within
+   * `pingTimeoutMs` of a PING.
+   */
   constructor(clock: Clock, pingTimeoutMs: number, onSilent: () => void) {
     this.#clock = clock;
     this.#pingTimeoutMs = pingTimeoutMs;
@@ -37,8 +43,8 @@ export class PeerLiveness {
   }
 
   /**
-   * Returns true, and starts the timeout, if nothing was received since the last sweep and no PING is in
-   * flight.
+   * Returns whether a keepalive PING is due, and if so starts its timeout. It is due if nothing was received
+   * since the last check and no PING is in flight.
    */
   needsPing(): boolean {
     const wasSilent = !this.#hasRead;

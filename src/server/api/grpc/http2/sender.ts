@@ -73,7 +73,7 @@ export abstract class SendState {
 export class Sender {
   /** The client's SETTINGS_INITIAL_WINDOW_SIZE, which is the send window of each new stream. */
   streamWindowBytes = WINDOW_BYTES_INITIAL;
-  /** Increases whenever headers or data are written, but not for control frames. Used to detect progress. */
+  /** Progress counter that increases whenever headers or data are written, but not for control frames. */
   workFrames = 0;
   /** Bytes that wait for flow-control credit or for the socket, over all streams. */
   queuedBytes = 0;
@@ -164,15 +164,15 @@ export class Sender {
   }
 
   /** Writes one gRPC message with its length prefix. Returns false if the message had to be queued. */
-  sendMessage(state: SendState, sendMessage: Buffer): boolean {
+  sendMessage(state: SendState, message: Buffer): boolean {
     if (state.isSendClosed) return true;
-    const { length } = sendMessage;
+    const { length } = message;
     const bytes = MESSAGE_PREFIX_BYTES + length;
     if (!this.#mayWriteNow(state, bytes)) {
       const prefix = Buffer.alloc(MESSAGE_PREFIX_BYTES);
       prefix.writeUInt32BE(length, 1);
       this.#enqueue(state, prefix, length === 0 ? 0 : undefined);
-      if (length > 0) this.#enqueue(state, sendMessage, length);
+      if (length > 0) this.#enqueue(state, message, length);
       return false;
     }
     this.#consumeWindows(state, bytes);
@@ -180,7 +180,7 @@ export class Sender {
     const { chunk } = this.#output;
     chunk[at] = 0;
     at = writeUint32(chunk, at + 1, length);
-    this.#finishFrameWith(at, sendMessage);
+    this.#finishFrameWith(at, message);
     this.workFrames++;
     return true;
   }
@@ -209,13 +209,13 @@ export class Sender {
    * Writes the headers, message and trailers of a successful unary call. A small response that fits in the
    * windows is written in one step.
    */
-  sendUnaryResponse(state: SendState, sendMessage: Buffer): void {
+  sendUnaryResponse(state: SendState, message: Buffer): void {
     if (state.isSendClosed) return;
-    const { length } = sendMessage;
+    const { length } = message;
     const bytes = MESSAGE_PREFIX_BYTES + length;
     if (length > COPIED_BYTES_MAX || !this.#mayWriteNow(state, bytes)) {
       this.sendHeaders(state, grpcOkFields);
-      this.sendMessage(state, sendMessage);
+      this.sendMessage(state, message);
       this.endStream(state, grpcOkFields);
       return;
     }
@@ -236,7 +236,7 @@ export class Sender {
     at = writeFrameHeader(chunk, at, bytes, frameType.data, 0, id);
     chunk[at] = 0;
     at = writeUint32(chunk, at + 1, length);
-    at += sendMessage.copy(chunk, at);
+    at += message.copy(chunk, at);
     const trailers = at;
     at = this.#encoder.writeOkTrailers(chunk, at + FRAME_HEADER_BYTES);
     writeFrameHeader(
@@ -266,7 +266,7 @@ export class Sender {
     return true;
   }
 
-  /** Applies a WINDOW_UPDATE for one stream, like `addConnectionWindow`. */
+  /** Applies a WINDOW_UPDATE for one stream. Returns false if the stream's window overflows. */
   addStreamWindow(state: SendState, bytes: number): boolean {
     state.windowBytes += bytes;
     if (state.windowBytes > WINDOW_BYTES_MAX) return false;
@@ -301,7 +301,7 @@ export class Sender {
   /** Writes queued data as far as the windows and the socket's backlog allow. */
   writeQueued(): void {
     if (this.#readyStreams.size === 0) return;
-    // A stream that is added again during the loop is visited after all others.
+    // A stream that still has data is added to the set again, so this loop visits it after all other streams.
     for (const state of this.#readyStreams) {
       if (this.#windowBytes <= 0 || this.#output.isCongested) return;
       this.#readyStreams.delete(state);

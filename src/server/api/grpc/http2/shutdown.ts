@@ -7,8 +7,8 @@ import type { StreamTable } from "./stream-table.ts";
 /** Time that a client gets to read the GOAWAY of a connection error before the socket is destroyed. */
 const LINGER_MS = 1_000;
 /**
- * Maximum number of bytes that are read and discarded during that time in order to see the client close its
- * side.
+ * Maximum number of bytes that are read and discarded after a connection error, while waiting for the client
+ * to close its side.
  */
 const LINGER_BYTES_MAX = 65_536;
 

@@ -12,7 +12,7 @@ import type { Http2Stream } from "./stream.ts";
 
 /** Secret seed for hashing stream ids. Clients choose the ids and could otherwise force collisions. */
 const STREAM_HASH_SECRET = secretUint32();
-/** Number of closed streams that are remembered. */
+/** Number of recently closed streams that a connection remembers in order to handle late frames. */
 const REMEMBERED = 256;
 
 /**
@@ -78,7 +78,7 @@ export class StreamTable {
     return this.#open.values();
   }
 
-  /** See ClosedStreams.find. */
+  /** Returns how a stream was closed, or undefined if it was never open or is no longer remembered. */
   findClosed(streamId: number): StreamEnd | undefined {
     return this.#closed.find(streamId);
   }

@@ -12,10 +12,10 @@ export interface StreamHost {
   readonly sender: Sender;
   /** Address of the client, for logs. */
   readonly peer: string;
-  /** See CallContext.commonName. */
+  /** Common name of the client's verified TLS certificate, if any. */
   readonly commonName: string | undefined;
   readonly isTls: boolean;
-  /** See CallContext.markAuthenticated. */
+  /** Records that the client on this connection has authenticated. See `CallContext.markAuthenticated`. */
   markAuthenticated(): void;
   /**
    * Reports that `bytes` of DATA have been processed, so that the client gets flow-control credit for them.
@@ -51,11 +51,14 @@ export abstract class Http2Stream extends SendState {
   /** The value of `content-length`, or -1 if it is absent. */
   readonly declaredBytes: number;
   receivedBytes = 0;
-  /** How many streams this one counts as toward the process-wide limit. */
+  /**
+   * Number of streams that this stream counts as toward the process-wide stream limit. Large request headers
+   * increase it.
+   */
   weight = 0;
   /**
-   * Created on the first DATA frame that does not end the stream. Most requests have a single DATA frame and
-   * need no window.
+   * The stream's receive window, created on the first DATA frame that does not end the stream. Most requests
+   * have a single DATA frame and need no window.
    */
   receiveWindow: ReceiveWindow | undefined;
 
@@ -89,7 +92,7 @@ export abstract class Http2Stream extends SendState {
    * Receives the data of a DATA frame as `source[start, end)`. Views of it stay valid. Once the data has been
    * processed, the stream must pass `frameBytes`, which includes padding, to `host.consumed`.
    */
-  abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;
+  abstract start(source: Buffer, start: number, end: number, frameBytes: number): void;
   /** Called after the last data, when the client's END_STREAM has arrived. */
   abstract onRemoteEnd(): void;
   /**

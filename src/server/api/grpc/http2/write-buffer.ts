@@ -5,7 +5,7 @@ import { responseBudget } from "../../transport/response-budget.ts";
 const CHUNK_BYTES = 16_384;
 /** Maximum number of free chunks in the pool (4 MiB). */
 const CHUNKS_KEPT_MAX = 256;
-/** Backlog above which no more DATA is written to the socket. */
+/** Number of unsent bytes above which a connection is congested and no more DATA is written to its socket. */
 const CONGESTED_BYTES = 1_048_576;
 
 const freeChunks: Buffer[] = [];
@@ -70,7 +70,7 @@ export class WriteBuffer {
     return this.#heldBytes;
   }
 
-  /** Total number of flushed bytes that are no longer held. */
+  /** Total number of bytes that were written to the socket and have left its write queue. */
   get drainedBytes(): number {
     return this.#flushedBytes - this.#heldBytes;
   }
