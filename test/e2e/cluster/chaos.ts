@@ -42,7 +42,7 @@ async function main(): Promise<number> {
   // wins.
   const originalArgs = process.argv.slice(2);
   let isKept = flags.keep;
-  const say = (text: string): void => {
+  const log = (text: string): void => {
     if (!flags.quiet) console.log(text);
   };
   for (let round = 0; round < rounds && performance.now() < endMs; round++) {
@@ -52,7 +52,7 @@ async function main(): Promise<number> {
     let report: ChaosReport | undefined;
     try {
       report = await chaosRound({
-        ...{ kind, folder: roundFolder, seed, log: say, areReadsStale: flags.canary },
+        ...{ kind, folder: roundFolder, seed, log: log, areReadsStale: flags.canary },
         seconds: Math.min(Number(flags.seconds), Math.max(5, (endMs - performance.now()) / 1_000)),
         ...(flags["acknowledged-min"] === undefined
           ? {}

@@ -106,11 +106,11 @@ async function upgrade(
 ): Promise<ScenarioResult> {
   mkdirSync(folder, { recursive: true });
   const beganMs = performance.now();
-  const say = (text: string): void =>
+  const log = (text: string): void =>
     console.log(`  ${((performance.now() - beganMs) / 1_000).toFixed(1)} s: ${text}`);
   try {
     return await rollingUpgrade({
-      ...{ kind: "metastore", folder, storage, log: say, before, after, finalVersion },
+      ...{ kind: "metastore", folder, storage, log: log, before, after, finalVersion },
       ...{ seed: Number(flags.seed), seconds: 60 * Number(flags.minutes) },
     });
   } catch (error) {

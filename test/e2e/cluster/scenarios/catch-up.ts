@@ -35,8 +35,8 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
   const more = snapshotCount === undefined ? {} : { snapshotCount };
   return withCluster(await Cluster.start(clusterOptions(options, 3, more)), async (cluster) => {
     const leader = await cluster.waitForLeader();
-    const late = cluster.members.find((member) => member !== leader)!;
-    await late.kill();
+    const follower = cluster.members.find((member) => member !== leader)!;
+    await follower.kill();
     const load = new Load(leader, writers);
     try {
       await until(
@@ -54,7 +54,7 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
       );
       const sentBefore = await snapshotsSent(cluster);
       const beganMs = performance.now();
-      late.spawn();
+      follower.spawn();
       let caughtUpMs = Number.NaN;
       const during = await load.rate(async () => {
         caughtUpMs = await until(
@@ -63,7 +63,7 @@ export async function catchUp(options: CatchUpOptions): Promise<ScenarioResult> 
           async () => {
             load.throwIfFailed();
             const [behind, ahead] = await Promise.all(
-              [late, leader].map((member) => member.admin.status(2_000).catch(() => undefined)),
+              [follower, leader].map((member) => member.admin.status(2_000).catch(() => undefined)),
             );
             if (behind === undefined || ahead === undefined) return undefined;
             const lag = ahead.raftAppliedIndex - behind.raftAppliedIndex;
