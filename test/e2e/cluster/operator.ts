@@ -38,7 +38,7 @@ async function runDrill(folder: string, storage: string): Promise<ScenarioResult
   const log = (text: string): void =>
     console.log(`  ${((performance.now() - startMs) / 1_000).toFixed(1)} s: ${text}`);
   try {
-    return await runIncidentDrill({ folder, storage, log: log });
+    return await runIncidentDrill({ folder, storage, log });
   } catch (error) {
     return resultFromError(error);
   }
