@@ -1,3 +1,5 @@
+/** Formats Readys, messages and entries exactly as the traces of etcd-io/raft show them. */
+
 import {
   asV2,
   type ConfChange,
@@ -17,8 +19,6 @@ import {
   type Ready,
   type Snapshot,
 } from "../../src/server/raft/index.ts";
-
-/** Formats Readys, messages and entries exactly as the traces of etcd-io/raft show them. */
 
 const entryNames = {
   [entryType.normal]: "EntryNormal",

@@ -1,3 +1,8 @@
+/**
+ * Formats Raft values for log lines, exactly as etcd-io/raft does. The trace tests compare this text byte for
+ * byte. Member ids are hexadecimal unless noted otherwise.
+ */
+
 import {
   type ConfChange,
   type ConfChangeV2,
@@ -9,10 +14,6 @@ import { type ProgressView, progressState } from "./tracker/progress.ts";
 import { isJoint, type TrackerConfig } from "./tracker/tracker.ts";
 import { type ConfState, type MessageType, messageType, type Role, role } from "./types.ts";
 
-/**
- * Formats Raft values for log lines, exactly as etcd-io/raft does. The trace tests compare this text byte for
- * byte. Member ids are hexadecimal unless noted otherwise.
- */
 const messageNames = new Map<MessageType, string>(
   Object.entries(messageType).map(([name, type]) => [type, `Msg${name[0]!.toUpperCase()}${name.slice(1)}`]),
 );

@@ -1,14 +1,14 @@
+/**
+ * Leader election: starting campaigns, casting votes and counting them (Raft paper, section 5.2). Includes
+ * the Pre-Vote phase (Raft dissertation, section 9.6).
+ */
+
 import { describeMessageType, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { votersOf } from "../tracker/tracker.ts";
 import { type Message, messageType, NONE, role } from "../types.ts";
 import { broadcastAppend } from "./replication.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
-
-/**
- * Leader election: starting campaigns, casting votes and counting them (Raft paper, section 5.2). Includes
- * the Pre-Vote phase (Raft dissertation, section 9.6).
- */
 
 /**
  * The kind of campaign. A `transfer` campaign is requested by the current leader, so voters disregard the

@@ -1,14 +1,14 @@
+/**
+ * The sending side of log replication: the appends, snapshots and heartbeats that a leader sends to its peers
+ * (Raft paper, sections 5.3 and 7).
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import { describeProgress, hex } from "../describe.ts";
 import { payloadBytes } from "../log/entry-buffer.ts";
 import type { RaftState } from "../state.ts";
 import { type Progress, progressState } from "../tracker/progress.ts";
 import { type Entry, messageType } from "../types.ts";
-
-/**
- * The sending side of log replication: the appends, snapshots and heartbeats that a leader sends to its peers
- * (Raft paper, sections 5.3 and 7).
- */
 
 /**
  * Sends the peer one append, or a snapshot if the entries it needs are compacted. Returns false if nothing

@@ -1,11 +1,11 @@
+/** Transitions between the follower, pre-candidate, candidate and leader roles (Raft paper, figure 4). */
+
 import { assert } from "../../../lib/assert.ts";
 import { hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { entryType, NONE, role } from "../types.ts";
 import { acknowledgeSelf, pushEntry } from "./append.ts";
 import { ReadRounds } from "./read-rounds.ts";
-
-/** Transitions between the follower, pre-candidate, candidate and leader roles (Raft paper, figure 4). */
 
 const NO_DATA = new Uint8Array(0);
 
