@@ -367,6 +367,6 @@ export class AuthClient {
       if (["name", "role", "user", "password"].includes(field)) checkText(`auth.${name}`, field, value);
     checkOptions(`auth.${name}`, options, callOptionKinds);
     const method: UnaryMethod<T, R> = { path: `/etcdserverpb.Auth/${name}`, isRead, encode, decode };
-    return this.#caller.call(method, request, options);
+    return this.#caller.callWithRetries(method, request, options);
   }
 }

@@ -83,7 +83,7 @@ export class ClusterClient {
   async memberList(options: MemberListOptions = {}): Promise<MemberList> {
     checkOptions("cluster.memberList", options, { ...callOptionKinds, serializable: kinds.flag });
     const request = { linearizable: options.serializable !== true };
-    return toMemberList(await this.#caller.call(methods.memberList, request, options));
+    return toMemberList(await this.#caller.callWithRetries(methods.memberList, request, options));
   }
 
   /**
@@ -103,7 +103,7 @@ export class ClusterClient {
     checkArgument("cluster.memberAdd", "the peer URLs", peerUrls, kinds.textList);
     checkOptions("cluster.memberAdd", options, { ...callOptionKinds, learner: kinds.flag });
     const request = { peerUrls: [...peerUrls], isLearner: options.learner === true };
-    const response = await this.#caller.call(methods.memberAdd, request, options);
+    const response = await this.#caller.callWithRetries(methods.memberAdd, request, options);
     const member = response.member ?? {
       id: 0n,
       name: "",
@@ -125,7 +125,7 @@ export class ClusterClient {
   async memberRemove(id: bigint, options: CallOptions = {}): Promise<MemberList> {
     checkArgument("cluster.memberRemove", "the id", id, kinds.memberId);
     checkOptions("cluster.memberRemove", options, callOptionKinds);
-    return toMemberList(await this.#caller.call(methods.memberRemove, { id }, options));
+    return toMemberList(await this.#caller.callWithRetries(methods.memberRemove, { id }, options));
   }
 
   /**
@@ -147,7 +147,7 @@ export class ClusterClient {
     checkArgument("cluster.memberUpdate", "the peer URLs", peerUrls, kinds.textList);
     checkOptions("cluster.memberUpdate", options, callOptionKinds);
     const request = { id, peerUrls: [...peerUrls] };
-    return toMemberList(await this.#caller.call(methods.memberUpdate, request, options));
+    return toMemberList(await this.#caller.callWithRetries(methods.memberUpdate, request, options));
   }
 
   /**
@@ -162,7 +162,7 @@ export class ClusterClient {
   async memberPromote(id: bigint, options: CallOptions = {}): Promise<MemberList> {
     checkArgument("cluster.memberPromote", "the id", id, kinds.memberId);
     checkOptions("cluster.memberPromote", options, callOptionKinds);
-    return toMemberList(await this.#caller.call(methods.memberPromote, { id }, options));
+    return toMemberList(await this.#caller.callWithRetries(methods.memberPromote, { id }, options));
   }
 }
 

@@ -169,7 +169,7 @@ export class MaintenanceClient {
   }
 
   async #status(options: CallOptions & CallTarget): Promise<StatusResponse> {
-    return toJsonable(await this.#caller.call(methods.status, undefined, options));
+    return toJsonable(await this.#caller.callWithRetries(methods.status, undefined, options));
   }
 
   /**
@@ -211,9 +211,11 @@ export class MaintenanceClient {
   async #healthOf(at: CallOptions & CallTarget, endpoint: string): Promise<EndpointHealth> {
     // This call opens the connection, so that `tookMs` measures only the read. If it fails, the read reports
     // the cause.
-    const status = await settled(this.#caller.call(methods.status, undefined, at));
+    const status = await settled(this.#caller.callWithRetries(methods.status, undefined, at));
     const startedMs = performance.now();
-    const read = await settled(this.#caller.call(methods.range, toRangeRequest(healthKey, { limit: 1 }), at));
+    const read = await settled(
+      this.#caller.callWithRetries(methods.range, toRangeRequest(healthKey, { limit: 1 }), at),
+    );
     const tookMs = performance.now() - startedMs;
     if (
       read instanceof MetaStoreError &&
@@ -245,7 +247,7 @@ export class MaintenanceClient {
   async moveLeader(target: bigint, options: MemberCallOptions = {}): Promise<void> {
     checkArgument("maintenance.moveLeader", "the target", target, kinds.memberId);
     const at = options.endpointIndex === undefined ? await this.#atLeader(options) : this.#at(options);
-    await this.#caller.call(methods.moveLeader, { targetId: target }, at);
+    await this.#caller.callWithRetries(methods.moveLeader, { targetId: target }, at);
   }
 
   async #atLeader(options: CallOptions): Promise<CallOptions & CallTarget> {
@@ -280,7 +282,7 @@ export class MaintenanceClient {
 
   async #alarms(options: CallOptions & CallTarget): Promise<Alarm[]> {
     const request = { action: alarmAction.get, memberId: 0n, alarm: alarmType.none };
-    const response = await this.#caller.call(methods.alarm, request, options, true);
+    const response = await this.#caller.callWithRetries(methods.alarm, request, options, true);
     return response.alarms.map(toAlarm);
   }
 
@@ -301,7 +303,7 @@ export class MaintenanceClient {
       memberId: alarm.memberId,
       alarm: alarmType[alarm.type],
     };
-    const response = await this.#caller.call(methods.alarm, request, this.#at(options));
+    const response = await this.#caller.callWithRetries(methods.alarm, request, this.#at(options));
     return response.alarms.map(toAlarm);
   }
 
@@ -317,7 +319,7 @@ export class MaintenanceClient {
    */
   async hashKv(revision: number, options: MemberCallOptions = {}): Promise<HashKvResponse> {
     checkArgument("maintenance.hashKv", "the revision", revision, kinds.whole);
-    return toJsonable(await this.#caller.call(methods.hashKv, { revision }, this.#at(options)));
+    return toJsonable(await this.#caller.callWithRetries(methods.hashKv, { revision }, this.#at(options)));
   }
 
   /**
@@ -355,7 +357,7 @@ export class MaintenanceClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async defragment(options: MemberCallOptions = {}): Promise<Header> {
-    const response = await this.#caller.call(methods.defragment, undefined, this.#at(options));
+    const response = await this.#caller.callWithRetries(methods.defragment, undefined, this.#at(options));
     return toHeader(response.header);
   }
 

@@ -88,7 +88,9 @@ export class KvClient {
    * ```
    */
   async range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
-    return toRangeResult(await this.#caller.call(methods.range, toRangeRequest(target, options), options));
+    return toRangeResult(
+      await this.#caller.callWithRetries(methods.range, toRangeRequest(target, options), options),
+    );
   }
 
   /**
@@ -97,7 +99,7 @@ export class KvClient {
    */
   async revisionAt(key: ByteString): Promise<number> {
     const request = toRangeRequest(new KeyRange(key, EMPTY), { limit: 1, keysOnly: true });
-    return toHeader((await this.#caller.call(methods.range, request)).header).revision;
+    return toHeader((await this.#caller.callWithRetries(methods.range, request)).header).revision;
   }
 
   /**
@@ -121,7 +123,9 @@ export class KvClient {
    * ```
    */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
-    return toPutResult(await this.#caller.call(methods.put, toPutRequest(key, value, options), options));
+    return toPutResult(
+      await this.#caller.callWithRetries(methods.put, toPutRequest(key, value, options), options),
+    );
   }
 
   /**
@@ -142,7 +146,7 @@ export class KvClient {
    */
   async delete(target: KeyTarget, options: DeleteOptions & CallOptions = {}): Promise<DeleteResult> {
     const request = toDeleteRangeRequest(target, options);
-    return toDeleteResult(await this.#caller.call(methods.deleteRange, request, options));
+    return toDeleteResult(await this.#caller.callWithRetries(methods.deleteRange, request, options));
   }
 
   /**
@@ -194,7 +198,7 @@ export class KvClient {
    */
   async rawTxn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
     checkOptions("txn", options, callOptionKinds);
-    return this.#caller.call(methods.txn, request, options, isReadOnlyTxn(request));
+    return this.#caller.callWithRetries(methods.txn, request, options, isReadOnlyTxn(request));
   }
 
   /**
@@ -212,7 +216,7 @@ export class KvClient {
     checkArgument("compact", "the revision", revision, kinds.whole);
     checkOptions("compact", options, { ...callOptionKinds, physical: kinds.flag });
     const request = { revision, physical: options.physical ?? false };
-    const response = await this.#caller.call(methods.compact, request, options);
+    const response = await this.#caller.callWithRetries(methods.compact, request, options);
     return toHeader(response.header);
   }
 }

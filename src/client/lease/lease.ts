@@ -108,7 +108,7 @@ export class LeaseClient {
       sentMs = performance.now();
     };
     const request = { ttl, id: options.id ?? 0n };
-    const response = await this.#caller.call(methods.leaseGrant, request, { ...options, onSend });
+    const response = await this.#caller.callWithRetries(methods.leaseGrant, request, { ...options, onSend });
     this.#keepAliveStream.granted(response.id, response.ttl, sentMs);
     return jsonable({ header: toHeader(response.header), id: response.id, ttl: response.ttl });
   }
@@ -124,7 +124,7 @@ export class LeaseClient {
   async revoke(id: bigint, options: CallOptions = {}): Promise<Header> {
     checkArgument("lease.revoke", "the id", id, kinds.id);
     checkOptions("lease.revoke", options, callOptionKinds);
-    const response = await this.#caller.call(methods.leaseRevoke, { id }, options);
+    const response = await this.#caller.callWithRetries(methods.leaseRevoke, { id }, options);
     this.#keepAliveStream.revoked(id);
     return toHeader(response.header);
   }
@@ -141,7 +141,7 @@ export class LeaseClient {
     checkArgument("lease.timeToLive", "the id", id, kinds.id);
     checkOptions("lease.timeToLive", options, { ...callOptionKinds, keys: kinds.flag });
     const request = { id, keys: options.keys ?? false };
-    const response = await this.#caller.call(methods.leaseTimeToLive, request, options);
+    const response = await this.#caller.callWithRetries(methods.leaseTimeToLive, request, options);
     if (response.ttl === -1 && response.grantedTtl === 0) return undefined;
     return jsonable({
       header: toHeader(response.header),
@@ -161,7 +161,7 @@ export class LeaseClient {
    */
   async list(options: CallOptions = {}): Promise<bigint[]> {
     checkOptions("lease.list", options, callOptionKinds);
-    const response = await this.#caller.call(methods.leaseLeases, undefined, options);
+    const response = await this.#caller.callWithRetries(methods.leaseLeases, undefined, options);
     return response.leases.map((lease) => lease.id);
   }
 

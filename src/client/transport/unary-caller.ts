@@ -57,7 +57,7 @@ export class UnaryCaller {
    * @param isRead - True if the request changes nothing. Defaults to the method's `isRead`.
    * @throws {@link MetaStoreError} if the call fails.
    */
-  async call<Request, Response>(
+  async callWithRetries<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
     options: CallOptions & CallTarget = {},

@@ -293,7 +293,7 @@ export class NodeParts {
     const applyNow = (committed: readonly Entry[]): MaybePromise<void> => {
       const bytesBefore = this.#state.sizeBytes;
       return andThen(this.applier.applyEntries(committed), () => {
-        this.reads.applied();
+        this.reads.completeRoundIfApplied();
         this.snapshotter.applied(committed);
         if (this.#state.sizeBytes > bytesBefore) this.#host.storeGrown();
       });
@@ -316,7 +316,8 @@ export class NodeParts {
           beforeApply === undefined
             ? apply
             : (committed) => andThen(beforeApply(committed), () => apply(committed)),
-        readIndexConfirmed: (states) => this.reads.confirmed(decodeOwnReads(this.#readNonce, states)),
+        readIndexConfirmed: (states) =>
+          this.reads.onReadIndexConfirmed(decodeOwnReads(this.#readNonce, states)),
         leaderChanged: () => this.#host.leaderChanged(),
         beforeCycle: () => this.#beforeCycle(),
         beforeReady,
@@ -336,7 +337,7 @@ export class NodeParts {
   /** Lets the disk engine persist a batch that was just applied, and completes the reads that waited for it. */
   #batchApplied(): void {
     this.#options.durable?.applied();
-    this.reads.applied();
+    this.reads.completeRoundIfApplied();
   }
 
   /**

@@ -475,7 +475,7 @@ export class MemberNode implements ServerNode {
     this.#options.durable?.applied();
     this.#membersChanged();
     this.#options.onRestored();
-    this.#parts.reads.applied();
+    this.#parts.reads.completeRoundIfApplied();
     // A snapshot of the current term contains the first entry of that term (see #emptyEntryApplied).
     if (this.#state.position.term === this.#raw.term) this.#requeueFromEarlierTerms();
   }

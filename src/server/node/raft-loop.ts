@@ -331,10 +331,10 @@ export class RaftLoop {
     }
     const applying = this.#sink.applyCommitted(message.entries);
     if (applying instanceof Promise) this.#applying = this.#whenApplied(applying, message);
-    else this.#applied(message);
+    else this.#finishApply(message);
   }
 
-  #applied(message: Message): void {
+  #finishApply(message: Message): void {
     for (const response of message.responses) this.#raw.step(response);
     this.#compactLog(message.entries[message.entries.length - 1]!.index);
   }
@@ -345,7 +345,7 @@ export class RaftLoop {
       await applying;
       this.#applying = undefined;
       if (this.#isStopped) return;
-      this.#applied(message);
+      this.#finishApply(message);
       while (this.#applying === undefined && this.#appliesWaiting.length > 0) {
         this.#applyOrQueue(this.#appliesWaiting.shift() as Message);
       }

@@ -91,13 +91,13 @@ export class ReadIndexQueue {
   }
 
   /** Handles Raft's responses to ReadIndex requests. */
-  confirmed(reads: readonly ConfirmedRead[]): void {
+  onReadIndexConfirmed(reads: readonly ConfirmedRead[]): void {
     const round = this.#current;
     if (round === undefined || round.index !== undefined) return;
     for (const read of reads) {
       if (round.contexts.has(read.context)) {
         round.index = read.index;
-        this.applied();
+        this.completeRoundIfApplied();
         return;
       }
     }
@@ -106,7 +106,7 @@ export class ReadIndexQueue {
   /**
    * Completes the current round if its read index is applied. Call this whenever the applied index advances.
    */
-  applied(): void {
+  completeRoundIfApplied(): void {
     const round = this.#current;
     if (round?.index === undefined || this.#appliedIndex() < round.index) return;
     this.#finish(round);

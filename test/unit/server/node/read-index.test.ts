@@ -38,7 +38,7 @@ describe("ReadIndexQueue", () => {
     const waiting = [reads.waitForReadIndex(), reads.waitForReadIndex(), reads.waitForReadIndex()];
     clock.runDeferred();
     assert.equal(fixture.requested.length, 1);
-    reads.confirmed([{ index: 5, context: fixture.requested[0]! }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[0]! }]);
     for (const each of waiting) assert.equal(await outcome(each), "done");
   });
 
@@ -47,12 +47,12 @@ describe("ReadIndexQueue", () => {
     const early = reads.waitForReadIndex();
     clock.runDeferred();
     const late = reads.waitForReadIndex();
-    reads.confirmed([{ index: 5, context: fixture.requested[0]! }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[0]! }]);
     assert.equal(await outcome(early), "done");
     assert.equal(await outcome(late), "pending");
     clock.runDeferred();
     assert.equal(fixture.requested.length, 2);
-    reads.confirmed([{ index: 5, context: fixture.requested[1]! }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[1]! }]);
     assert.equal(await outcome(late), "done");
   });
 
@@ -60,10 +60,10 @@ describe("ReadIndexQueue", () => {
     const { clock, fixture, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.runDeferred();
-    reads.confirmed([{ index: 8, context: fixture.requested[0]! }]);
+    reads.onReadIndexConfirmed([{ index: 8, context: fixture.requested[0]! }]);
     assert.equal(await outcome(read), "pending");
     fixture.applied = 8;
-    reads.applied();
+    reads.completeRoundIfApplied();
     assert.equal(await outcome(read), "done");
   });
 
@@ -72,9 +72,9 @@ describe("ReadIndexQueue", () => {
     const read = reads.waitForReadIndex();
     clock.advance(600);
     assert.deepEqual(fixture.requested, [1, 2]);
-    reads.confirmed([{ index: 1, context: 99 }]);
+    reads.onReadIndexConfirmed([{ index: 1, context: 99 }]);
     assert.equal(await outcome(read), "pending");
-    reads.confirmed([{ index: 5, context: 1 }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: 1 }]);
     assert.equal(await outcome(read), "done");
     assert.equal(reads.slowTotal, 1);
   });
@@ -83,11 +83,11 @@ describe("ReadIndexQueue", () => {
     const { clock, fixture, reads } = setUp();
     const first = reads.waitForReadIndex();
     clock.advance(600);
-    reads.confirmed([{ index: 5, context: fixture.requested[1]! }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[1]! }]);
     assert.equal(await outcome(first), "done");
     const second = reads.waitForReadIndex();
     clock.runDeferred();
-    reads.confirmed([{ index: 1, context: fixture.requested[0]! }]);
+    reads.onReadIndexConfirmed([{ index: 1, context: fixture.requested[0]! }]);
     assert.equal(await outcome(second), "pending");
   });
 
@@ -110,7 +110,7 @@ describe("ReadIndexQueue", () => {
     clock.runDeferred();
     fixture.hasLeader = true;
     reads.leaderChanged();
-    reads.confirmed([{ index: 5, context: fixture.requested[fixture.requested.length - 1]! }]);
+    reads.onReadIndexConfirmed([{ index: 5, context: fixture.requested[fixture.requested.length - 1]! }]);
     assert.equal(await outcome(early), "done");
   });
 

@@ -32,11 +32,11 @@ export class KvReads {
   range(request: RangeRequest, call: CallContext): MaybePromise<Buffer> {
     const encoder = this.#encoder;
     const { limit, countOnly, rangeEnd } = request;
-    if (countOnly) return andThen(this.#read(request), (counted) => encoder.encode(counted, call));
+    if (countOnly) return andThen(this.#readFromStore(request), (counted) => encoder.encode(counted, call));
     const mayBeLong = rangeEnd !== EMPTY && (limit <= 0 || limit > IMMEDIATE_KEYS_MAX);
     const firstPage = mayBeLong ? { ...request, limit: IMMEDIATE_KEYS_MAX } : request;
-    const read = (loadedBytesMax?: number) => this.#read(firstPage, !mayBeLong, loadedBytesMax);
-    const readAlone = () => encoder.readAndEncode(() => this.#read(request), call);
+    const read = (loadedBytesMax?: number) => this.#readFromStore(firstPage, !mayBeLong, loadedBytesMax);
+    const readAlone = () => encoder.readAndEncode(() => this.#readFromStore(request), call);
     const encode = (response: RangeResponse): MaybePromise<Buffer> =>
       mayBeLong && response.more ? readAlone() : encoder.encode(response, call);
     if (this.#node.kv.isInMemory) return andThen(read(), encode);
@@ -55,7 +55,11 @@ export class KvReads {
     return respondFromDisk({ keyCount: unseenKeysOfTxn(request), valueBytesMax, read, encode, readAlone });
   }
 
-  #read(request: RangeRequest, isCounted = true, loadedBytesMax?: number): MaybePromise<RangeResponse> {
+  #readFromStore(
+    request: RangeRequest,
+    isCounted = true,
+    loadedBytesMax?: number,
+  ): MaybePromise<RangeResponse> {
     return andThen(this.#node.kv.range(request, isCounted, loadedBytesMax), this.#complete);
   }
 }
