@@ -53,7 +53,9 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
   /** Receives the handler's error and sends it as the call's status. */
   onError(error: unknown): void {
     this.fail(error);
-  } /** Marks the handler as finished before the status is sent. */
+  }
+
+  /** Marks the handler as finished before the status is sent. */
   override fail(error: unknown): void {
     this.#markHandlerDone();
     super.fail(error);
