@@ -5,7 +5,7 @@ import { DecodeError, isDiskFull } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import type { PeerHandler } from "../../node/index.ts";
 import { hexId, readCount, SNAPSHOT_BYTES_HEADER } from "../http/headers.ts";
-import { send, textResponse } from "../http/responses.ts";
+import { type BufferedResponse, send, textResponse } from "../http/responses.ts";
 import type { PeerLimits } from "../limits.ts";
 import type { PeerObserver } from "../types.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -22,6 +22,7 @@ const diskFullLogMessage =
   "not enough disk space for the leader's snapshot; this member cannot catch up until you free space or enlarge the disk";
 const diskFullResponseText =
   "the receiver does not have enough disk space for the snapshot; free space on it or enlarge its disk";
+const busyResponse = textResponse(503, "this member is receiving too many snapshots; try again later");
 
 /**
  * Handles POST /raft/snapshot. Each peer can have one transfer in flight, and a new transfer aborts the
@@ -42,15 +43,10 @@ export class SnapshotHandler {
     request: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
-    const { self, clock, limits, log, observer } = this.#options;
+    const { self, clock, limits, observer } = this.#options;
     this.abort((each) => each === peer, "the peer started another snapshot transfer");
     if (this.#inFlight.size >= limits.snapshotReceptionsMax) {
-      send(
-        request,
-        response,
-        textResponse(503, "this member is receiving too many snapshots; try again later"),
-        clock,
-      );
+      send(request, response, busyResponse, clock);
       return;
     }
     const receiver = new SnapshotReceiver({
@@ -86,6 +82,12 @@ export class SnapshotHandler {
       send(request, response, { status: 204, headers: {}, body: "" }, clock);
       return;
     }
+    send(request, response, this.#reportFailure(peer, receiver, failure), clock);
+  }
+
+  /** Counts and logs a failed transfer, and returns the response for the sender. */
+  #reportFailure(peer: bigint, receiver: SnapshotReceiver, failure: Error): BufferedResponse {
+    const { log, observer } = this.#options;
     observer.receiveFailed(peer);
     const isOutOfSpace = isDiskFull(failure);
     log.warn(isOutOfSpace ? diskFullLogMessage : "failed to receive a snapshot from a peer", {
@@ -93,15 +95,9 @@ export class SnapshotHandler {
       reason: failure.message,
     });
     const isSendersFault = receiver.error !== undefined || failure instanceof DecodeError;
-    if (isSendersFault) send(request, response, textResponse(400, failure.message), clock);
-    else if (isOutOfSpace) send(request, response, textResponse(507, diskFullResponseText), clock);
-    else
-      send(
-        request,
-        response,
-        textResponse(500, "the receiver could not store the snapshot; see its log"),
-        clock,
-      );
+    if (isSendersFault) return textResponse(400, failure.message);
+    if (isOutOfSpace) return textResponse(507, diskFullResponseText);
+    return textResponse(500, "the receiver could not store the snapshot; see its log");
   }
 
   /** Aborts the transfers in flight from the peers for which `matches` returns true. */

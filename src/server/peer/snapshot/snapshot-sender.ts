@@ -101,19 +101,9 @@ export class SnapshotSender {
   /** Sends the request headers, and resolves when the peer responds with "100 Continue". */
   async #connect(url: string): Promise<void> {
     this.#throwIfFailed();
-    const { dialer, headers, limits } = this.#options;
+    const { limits } = this.#options;
     let connectionError: Error | undefined;
-    let request: ClientRequest;
-    try {
-      request = dialer.request({
-        url,
-        method: "POST",
-        path: paths.snapshot,
-        headers: { ...headers, Expect: "100-continue", "Content-Type": "application/octet-stream" },
-      });
-    } catch (error) {
-      throw new UnreachableError(error instanceof Error ? error.message : String(error));
-    }
+    const request = this.#openRequest(url);
     this.#request = request;
     request.on("continue", () => {
       this.#hasContinue = true;
@@ -157,6 +147,21 @@ export class SnapshotSender {
     throw new UnreachableError(
       isTimely ? (connectionError?.message ?? "") : "timed out waiting for a response",
     );
+  }
+
+  /** Creates the HTTP request. Throws UnreachableError if the URL is invalid. */
+  #openRequest(url: string): ClientRequest {
+    const { dialer, headers } = this.#options;
+    try {
+      return dialer.request({
+        url,
+        method: "POST",
+        path: paths.snapshot,
+        headers: { ...headers, Expect: "100-continue", "Content-Type": "application/octet-stream" },
+      });
+    } catch (error) {
+      throw new UnreachableError(error instanceof Error ? error.message : String(error));
+    }
   }
 
   async #sendAll(): Promise<void> {
