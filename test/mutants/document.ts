@@ -1,7 +1,7 @@
 import { areas } from "./mutant.ts";
 import { describeScore, type Verdict } from "./verdict.ts";
 
-/** docs/reports/mutation-testing.md. */
+/** Returns the text of docs/reports/mutation-testing.md. */
 export function describeRun(verdicts: readonly Verdict[], tookMs: number): string {
   const equivalent = verdicts.filter(({ mutant }) => mutant.equivalent !== undefined);
   const tables = areas.flatMap((area) => {
@@ -10,7 +10,7 @@ export function describeRun(verdicts: readonly Verdict[], tookMs: number): strin
     return [
       `## src/server/${area}`,
       "",
-      "| # | file | rule that was broken | found by | s |",
+      "| # | file | rule that the mutant breaks | killed by | seconds |",
       "|---|---|---|---|---|",
       ...rows.map(describeRow),
       "",
@@ -30,18 +30,20 @@ export function describeRun(verdicts: readonly Verdict[], tookMs: number): strin
     `**${describeScore(verdicts)}**, in ${(tookMs / 60_000).toFixed(1)} minutes on one core.`,
     "",
     ...tables,
-    ...(equivalent.length === 0 ? [] : ["## Equivalent", "", ...equivalent.map(describeArgument), ""]),
+    ...(equivalent.length === 0
+      ? []
+      : ["## Equivalent mutants", "", ...equivalent.map(describeEquivalence), ""]),
   ].join("\n");
 }
 
 function describeRow({ mutant, outcome }: Verdict): string {
   const seconds = (outcome.tookMs / 1000).toFixed(1);
   const by =
-    outcome.kind === "killed" ? outcome.by : mutant.equivalent === undefined ? "nobody" : "equivalent";
+    outcome.kind === "killed" ? outcome.by : mutant.equivalent === undefined ? "survived" : "equivalent";
   const cells = [mutant.number, mutant.file, mutant.rule, by.replaceAll("|", "\\|"), seconds];
   return `| ${cells.join(" | ")} |`;
 }
 
-function describeArgument({ mutant }: Verdict): string {
+function describeEquivalence({ mutant }: Verdict): string {
   return `- **${mutant.number}** (${mutant.rule}): ${mutant.equivalent}`;
 }

@@ -1,8 +1,12 @@
 /**
- * Breaks one rule after the other in a copy of the tree, and sees who notices: npm run test:mutants [-- --only 7,101]
- * [--area raft,node] [--public DIR] [--write]. `--public` adds etcd's public traces to ours; `--write` writes
- * docs/reports/mutation-testing.md. Ends with 1 when a mutant survives that is not known to be equivalent, with 2 when the tree is
- * red without a mutant, with 64 when called wrongly.
+ * Entry point of the mutation tests. Applies one mutant at a time to a copy of the repository and reports
+ * which test kills it.
+ *
+ * Usage: `npm run test:mutants -- [--only 7,101] [--area raft,node] [--public DIR] [--write]`. See README.md
+ * in this folder.
+ *
+ * Exits with 1 if a mutant survives unexpectedly or is invalid, with 2 if the tests fail without a mutant,
+ * and with 64 on a usage error.
  */
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -17,7 +21,10 @@ import { abandonTrial, runTrial } from "./trial-process.ts";
 import { describeScore, describeVerdict, judge, type Verdict } from "./verdict.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
-/** The baseline of an area; then each mutant has this many times as long, and some more. */
+/**
+ * Timeout of a run without a mutant. A mutant's timeout is the measured baseline times LIMIT_FACTOR, plus
+ * LIMIT_EXTRA_MS.
+ */
 const BASELINE_LIMIT_MS = 600_000;
 const LIMIT_FACTOR = 3;
 const LIMIT_EXTRA_MS = 30_000;
@@ -28,7 +35,7 @@ interface Options {
   readonly isWritten: boolean;
 }
 
-/** Throws Error when called wrongly. */
+/** Parses the command line. Throws Error on a usage error. */
 function parseOptions(args: readonly string[]): Options {
   const { values } = parseArgs({
     args: [...args],
@@ -40,47 +47,52 @@ function parseOptions(args: readonly string[]): Options {
     },
   });
   const isPartial = values.only !== undefined || values.area !== undefined;
-  if (values.write && isPartial) throw new Error("--write needs all mutants");
+  if (values.write && isPartial)
+    throw new Error("--write runs all mutants and cannot be combined with --only or --area");
   const named = values.area?.split(",") ?? [...areas];
   for (const name of named) {
-    if (!areas.includes(name as Area)) throw new Error(`there is no area ${name}: ${areas.join(", ")}`);
+    if (!areas.includes(name as Area))
+      throw new Error(`unknown area ${name}: expected one of ${areas.join(", ")}`);
   }
-  const wanted = values.only?.split(",").map(Number);
+  const requested = values.only?.split(",").map(Number);
   const all = new Set(areas.flatMap((area) => mutantsOf[area].map(({ number }) => number)));
-  for (const number of wanted ?? []) if (!all.has(number)) throw new Error(`there is no mutant ${number}`);
+  for (const number of requested ?? []) if (!all.has(number)) throw new Error(`unknown mutant ${number}`);
   const chosen = new Map<Area, ReadonlySet<number>>();
   for (const area of areas) {
     if (!named.includes(area)) continue;
     const numbers = mutantsOf[area].map(({ number }) => number);
-    const left = numbers.filter((number) => wanted?.includes(number) ?? true);
+    const left = numbers.filter((number) => requested?.includes(number) ?? true);
     if (left.length > 0) chosen.set(area, new Set(left));
   }
   const publicTraces = values.public === undefined ? undefined : resolve(values.public);
   return { chosen, publicTraces, isWritten: values.write };
 }
 
-/** How long the plan takes on the tree as it is; undefined when it fails there. */
-async function measure(sandbox: Sandbox, what: string, plan: TrialPlan): Promise<number | undefined> {
+/** Runs the plan without a mutant and returns its duration, or undefined if it fails. */
+async function measureBaseline(sandbox: Sandbox, what: string, plan: TrialPlan): Promise<number | undefined> {
   const outcome = await runTrial(sandbox.root, plan, BASELINE_LIMIT_MS);
   const seconds = (outcome.tookMs / 1000).toFixed(1);
   if (outcome.kind === "survived") {
-    console.log(`${what}: green without a mutant (${seconds} s)`);
+    console.log(`${what}: passes without a mutant (${seconds} s)`);
     return outcome.tookMs;
   }
   const by = outcome.kind === "killed" ? `${outcome.by}\n    ` : "";
-  console.log(`${what}: RED without a mutant (${seconds} s)\n    ${by}${outcome.why}`);
+  console.log(`${what}: FAILS without a mutant (${seconds} s)\n    ${by}${outcome.why}`);
   return undefined;
 }
 
-/** Undefined when the area is red without any mutant. `seedsMs`: what the simulated worlds take. */
-async function tryArea(
+/**
+ * Runs the selected mutants of one area. Returns undefined if the area's tests fail without a mutant.
+ * `seedsMs` is the baseline duration of the simulations.
+ */
+async function runArea(
   sandbox: Sandbox,
   area: Area,
   { chosen, publicTraces }: Options,
   seedsMs: number,
 ): Promise<Verdict[] | undefined> {
   const plan = planTrial(sandbox.root, area, undefined, publicTraces);
-  const baselineMs = await measure(sandbox, area, withoutSeeds(plan));
+  const baselineMs = await measureBaseline(sandbox, area, withoutSeeds(plan));
   if (baselineMs === undefined) return undefined;
   const limitMs = (baselineMs + seedsMs) * LIMIT_FACTOR + LIMIT_EXTRA_MS;
   const verdicts: Verdict[] = [];
@@ -105,11 +117,11 @@ async function main(options: Options): Promise<number> {
   for (const area of options.chosen.keys()) {
     for (const mutant of mutantsOf[area]) sandbox.check(area, mutant);
   }
-  const seedsMs = await measure(sandbox, "simulated worlds", seedsPlan);
+  const seedsMs = await measureBaseline(sandbox, "simulations", seedsPlan);
   if (seedsMs === undefined) return 2;
   const verdicts: Verdict[] = [];
   for (const area of options.chosen.keys()) {
-    const found = await tryArea(sandbox, area, options, seedsMs);
+    const found = await runArea(sandbox, area, options, seedsMs);
     if (found === undefined) return 2;
     verdicts.push(...found);
   }

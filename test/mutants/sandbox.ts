@@ -1,14 +1,14 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, sep } from "node:path";
-import { type Area, breakRule, type Mutant } from "./mutant.ts";
+import { type Area, applyMutant, type Mutant } from "./mutant.ts";
 import { sourceOf } from "./trial-plan.ts";
 
-/** A copy of the tree in which rules are broken, one at a time. */
+/** A temporary copy of the repository to which mutants are applied, one at a time. */
 export class Sandbox {
   readonly root: string;
 
-  /** Copies what the trials need of the tree at `origin`; its packages are shared. */
+  /** Copies the files that trials need from `origin`. node_modules is shared through a symbolic link. */
   constructor(origin: string) {
     this.root = mkdtempSync(join(tmpdir(), "metastore-mutants-"));
     const filter = (path: string): boolean => !path.split(sep).includes("node_modules");
@@ -18,20 +18,20 @@ export class Sandbox {
     symlinkSync(join(origin, "node_modules"), join(this.root, "node_modules"));
   }
 
-  /** Throws Error when the text to change is not there exactly once. */
+  /** Throws Error unless the mutant's `from` text occurs exactly once. */
   check(area: Area, mutant: Mutant): void {
-    breakRule(mutant, readFileSync(join(this.root, sourceOf(area, mutant)), "utf8"));
+    applyMutant(mutant, readFileSync(join(this.root, sourceOf(area, mutant)), "utf8"));
   }
 
-  /** Does `work` while the rule is broken. */
+  /** Applies the mutant, runs `work`, and restores the file. */
   async with<T>(area: Area, mutant: Mutant, work: () => Promise<T>): Promise<T> {
     const path = join(this.root, sourceOf(area, mutant));
-    const whole = readFileSync(path, "utf8");
-    writeFileSync(path, breakRule(mutant, whole));
+    const original = readFileSync(path, "utf8");
+    writeFileSync(path, applyMutant(mutant, original));
     try {
       return await work();
     } finally {
-      writeFileSync(path, whole);
+      writeFileSync(path, original);
     }
   }
 

@@ -2,28 +2,31 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Area, Mutant } from "./mutant.ts";
 
-/** Who tries to find a mutant, the cheapest first. Paths below the root of the tree. */
+/**
+ * The tests of one trial (a run against one mutant), cheapest first. Paths are relative to the repository
+ * root.
+ */
 export interface TrialPlan {
-  /** Loaded before all else: a mutant that cannot be loaded proves nothing. */
+  /** Imported first, because a mutant that fails to load proves nothing about the tests. */
   readonly mutatedFile: string | undefined;
   /** Folders of data-driven traces. */
   readonly traceFolders: readonly string[];
   /** Test files for mocha. */
   readonly testFiles: readonly string[];
-  /** Simulated worlds: of the core alone, and of whole clusters. */
+  /** Number of simulator seeds for the Raft core alone. The next field is the number for whole clusters. */
   readonly coreSeeds: number;
-  readonly worldSeeds: number;
+  readonly clusterSeeds: number;
 }
 
 const OWN_TRACES = "test/raft-traces/testdata";
-/** The traces run on their own, before the tests. */
+/** Excluded from the test files, because the trial runs the traces directly. */
 const TRACES_TEST = "traces.test.ts";
-/** A member that crashes at one operation of its disk after the other. */
+/** Crashes a member at each of its disk operations, one per run. */
 const CRASH_TEST = "test/simulation/scenarios/member-crash.test.ts";
 const CORE_SEEDS = 60;
-const WORLD_SEEDS = 25;
+const CLUSTER_SEEDS = 25;
 
-/** The plan for one mutant of `area`; without a mutant all that a mutant may meet. */
+/** Returns the plan for one mutant of `area`. Without a mutant, returns the area's baseline plan. */
 export function planTrial(
   root: string,
   area: Area,
@@ -46,13 +49,13 @@ export function planTrial(
     traceFolders: area === "raft" ? [OWN_TRACES, ...publicFolders] : [],
     testFiles,
     coreSeeds: area === "raft" ? CORE_SEEDS : 0,
-    worldSeeds: WORLD_SEEDS,
+    clusterSeeds: CLUSTER_SEEDS,
   };
 }
 
-/** Of a plan, what is of its area alone; the simulated worlds are the same for all. */
+/** Returns the plan without the simulations, whose baseline is measured once for all areas. */
 export function withoutSeeds(plan: TrialPlan): TrialPlan {
-  return { ...plan, coreSeeds: 0, worldSeeds: 0 };
+  return { ...plan, coreSeeds: 0, clusterSeeds: 0 };
 }
 
 export const seedsPlan: TrialPlan = {
@@ -60,7 +63,7 @@ export const seedsPlan: TrialPlan = {
   traceFolders: [],
   testFiles: [],
   coreSeeds: CORE_SEEDS,
-  worldSeeds: WORLD_SEEDS,
+  clusterSeeds: CLUSTER_SEEDS,
 };
 
 export function sourceOf(area: Area, { file }: Mutant): string {

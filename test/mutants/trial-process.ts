@@ -1,27 +1,32 @@
+/**
+ * Runs a trial (trial.ts) in a child process, so that a mutant that hangs or crashes cannot stop the whole
+ * run.
+ */
+
 import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";
 import type { TrialReport } from "./trial.ts";
 import type { TrialPlan } from "./trial-plan.ts";
 
-/** How a trial ended. */
-type Ending =
+/** The result of a trial. "broken" means that the mutant itself is invalid. */
+type TrialResult =
   | { readonly kind: "killed"; readonly by: string; readonly why: string }
   | { readonly kind: "survived" }
   | { readonly kind: "broken"; readonly why: string };
 
-export type TrialOutcome = Ending & { readonly tookMs: number };
+export type TrialOutcome = TrialResult & { readonly tookMs: number };
 
 const STDERR_CHARS_MAX = 2_000;
 let running: ChildProcess | undefined;
 
-/** Ends the trial that is under way, when this process ends before it. */
+/** Kills the running trial. Called when the parent process exits. */
 export function abandonTrial(): void {
   running?.kill("SIGKILL");
 }
 
 /**
- * Runs the plan on the tree at `root`, in one process of its own. One that takes longer than `limitMs` has hung, or
- * slowed down beyond measure; that, and the end of the process, kills the mutant too.
+ * Runs the plan in a child process on the copy at `root`. The mutant also counts as killed if the child
+ * crashes or takes longer than `limitMs`.
  */
 export function runTrial(root: string, plan: TrialPlan, limitMs: number): Promise<TrialOutcome> {
   const startMs = performance.now();
@@ -31,20 +36,20 @@ export function runTrial(root: string, plan: TrialPlan, limitMs: number): Promis
     stdio: ["ignore", "ignore", "pipe", "ipc"],
   });
   running = child;
-  let trying = "the start";
-  let said = "";
-  let outcome: Ending | undefined;
+  let currentTest = "startup";
+  let stderrTail = "";
+  let outcome: TrialResult | undefined;
   const limit = setTimeout(() => {
-    const why = `it did not end within ${Math.round(limitMs / 1000)} s`;
-    outcome ??= { kind: "killed", by: `time-out in ${trying}`, why } as const;
+    const why = `the trial did not finish within ${Math.round(limitMs / 1000)} s`;
+    outcome ??= { kind: "killed", by: `timeout in ${currentTest}`, why } as const;
     child.kill("SIGKILL");
   }, limitMs);
   child.stderr!.on("data", (chunk: Buffer) => {
-    said = (said + chunk.toString("utf8")).slice(-STDERR_CHARS_MAX);
+    stderrTail = (stderrTail + chunk.toString("utf8")).slice(-STDERR_CHARS_MAX);
   });
   child.on("message", (message) => {
     const report = message as TrialReport;
-    if (report.kind === "trying") trying = report.what;
+    if (report.kind === "trying") currentTest = report.what;
     else outcome ??= report;
   });
   child.send(plan);
@@ -53,9 +58,13 @@ export function runTrial(root: string, plan: TrialPlan, limitMs: number): Promis
     child.on("close", (code, signal) => {
       clearTimeout(limit);
       running = undefined;
-      const by = `the end of the process in ${trying}`;
-      const ended = { kind: "killed", by, why: `it ended with ${code ?? signal}: ${said.trim()}` } as const;
-      resolve({ ...(outcome ?? ended), tookMs: performance.now() - startMs } as TrialOutcome);
+      const by = `process exit in ${currentTest}`;
+      const exited = {
+        kind: "killed",
+        by,
+        why: `the trial exited with ${code ?? signal}: ${stderrTail.trim()}`,
+      } as const;
+      resolve({ ...(outcome ?? exited), tookMs: performance.now() - startMs } as TrialOutcome);
     });
   });
 }

@@ -1,3 +1,8 @@
+/**
+ * The child process of a trial. Receives a plan over IPC, runs its tests until one fails, and reports the
+ * result.
+ */
+
 import { relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import Mocha from "mocha";
@@ -8,27 +13,27 @@ import { runWorld } from "../simulation/simulation.ts";
 import { mochaHooks } from "../support/root-hooks.ts";
 import type { TrialPlan } from "./trial-plan.ts";
 
-/** What the process of a trial tells the one that started it. */
+/** A message from the trial process to its parent. */
 export type TrialReport =
-  /** What it begins to do: told beforehand, for it may never end. */
+  /** Sent before each test starts, so that the parent can name a test that hangs. */
   | { readonly kind: "trying"; readonly what: string }
   | { readonly kind: "killed"; readonly by: string; readonly why: string }
   | { readonly kind: "survived" }
-  /** The mutant is no program, which says nothing of the tests. */
+  /** The mutant is invalid code, so the trial says nothing about the tests. */
   | { readonly kind: "broken"; readonly why: string };
 
-/** Virtual time with faults in each simulated world. */
+/** Simulated time during which faults are injected, per seed. */
 const CORE_SAFETY_MS = 10_000;
-const WORLD_SAFETY_MS = 15_000;
+const CLUSTER_SAFETY_MS = 15_000;
 const TEST_TIMEOUT_MS = 20_000;
 
-/** Who found a mutant, and what it said. */
+/** The test that killed a mutant, and its failure message. */
 interface Finding {
   readonly by: string;
   readonly why: string;
 }
 
-function say(report: TrialReport): void {
+function sendReport(report: TrialReport): void {
   process.send!(report);
 }
 
@@ -41,7 +46,7 @@ function findByTraces(folders: readonly string[]): Finding | undefined {
   for (const folder of folders) {
     for (const path of traceFilesBelow(folder)) {
       const by = `trace ${relative(folder, path).replace(/\.txt$/, "")}`;
-      say({ kind: "trying", what: by });
+      sendReport({ kind: "trying", what: by });
       const { difference } = runTraceFile(path);
       if (difference === undefined) continue;
       const { line, head } = difference.directive;
@@ -51,12 +56,12 @@ function findByTraces(folders: readonly string[]): Finding | undefined {
   return undefined;
 }
 
-/** Prints nothing: the process tells what there is to tell. */
+/** Suppresses Mocha's output. Results are sent over IPC instead. */
 class SilentReporter extends Mocha.reporters.Base {
   override epilogue(): void {}
 }
 
-/** Runs one file up to the first test that fails. */
+/** Runs one test file and stops at the first failure. */
 async function findByTests(file: string): Promise<Finding | undefined> {
   const mocha = new Mocha({
     ...{ bail: true, timeout: TEST_TIMEOUT_MS, reporter: SilentReporter },
@@ -68,7 +73,7 @@ async function findByTests(file: string): Promise<Finding | undefined> {
     let found: Finding | undefined;
     const name = file.replace(/^test\/(unit\/server\/)?/, "").replace(/\.test\.ts$/, ".test");
     const runner = mocha.run(() => done(found));
-    runner.on("test", (test) => say({ kind: "trying", what: `${name}: ${test.fullTitle()}` }));
+    runner.on("test", (test) => sendReport({ kind: "trying", what: `${name}: ${test.fullTitle()}` }));
     runner.on("fail", (test, error) => {
       found ??= { by: `${name}: ${test.fullTitle()}`, why: reasonOf(error) };
     });
@@ -82,7 +87,7 @@ async function findBySeeds(
 ): Promise<Finding | undefined> {
   for (let seed = 1; seed <= seeds; seed++) {
     const by = `${name}, seed ${seed}`;
-    say({ kind: "trying", what: by });
+    sendReport({ kind: "trying", what: by });
     try {
       await run(seed);
     } catch (error) {
@@ -96,7 +101,7 @@ async function find({
   traceFolders,
   testFiles,
   coreSeeds,
-  worldSeeds,
+  clusterSeeds,
 }: TrialPlan): Promise<Finding | undefined> {
   const traced = findByTraces(traceFolders);
   if (traced !== undefined) return traced;
@@ -105,10 +110,10 @@ async function find({
     if (tested !== undefined) return tested;
   }
   const core = (seed: number) => runCoreWorld({ seed, safetyMs: CORE_SAFETY_MS });
-  const world = (seed: number) => runWorld({ seed, safetyMs: WORLD_SAFETY_MS });
+  const cluster = (seed: number) => runWorld({ seed, safetyMs: CLUSTER_SAFETY_MS });
   return (
-    (await findBySeeds("simulator of the core", coreSeeds, core)) ??
-    (await findBySeeds("simulator", worldSeeds, world))
+    (await findBySeeds("Raft core simulator", coreSeeds, core)) ??
+    (await findBySeeds("simulator", clusterSeeds, cluster))
   );
 }
 
@@ -122,7 +127,7 @@ async function run(plan: TrialPlan): Promise<TrialReport> {
   }
   const found = await find(plan);
   if (found === undefined) return { kind: "survived" };
-  // A name that is not defined is a slip in the mutant, not a rule that the tests know.
+  // An undefined name is a mistake in the mutant and does not count as a kill.
   if (/\bReferenceError\b/.test(found.why)) return { kind: "broken", why: found.why };
   return { kind: "killed", ...found };
 }

@@ -1,14 +1,16 @@
+/** Classifies the outcome of each trial and formats it for the console. */
+
 import type { Area, Mutant } from "./mutant.ts";
 import type { TrialOutcome } from "./trial-process.ts";
 
-/** How the trial of one mutant ended. */
+/** A mutant and the outcome of its trial. */
 export interface Verdict {
   readonly area: Area;
   readonly mutant: Mutant;
   readonly outcome: TrialOutcome;
 }
 
-/** "wrong": it survived without an argument, was killed in spite of one, or is no program. */
+/** "wrong" means that the mutant is invalid code, or was killed although it is declared equivalent. */
 export type Judgement = "killed" | "survived" | "equivalent" | "wrong";
 
 export function judge({ mutant, outcome }: Verdict): Judgement {
@@ -22,14 +24,14 @@ export function describeVerdict(verdict: Verdict): string {
   const seconds = (outcome.tookMs / 1000).toFixed(1).padStart(6);
   const line = `${judge(verdict).padEnd(10)} ${seconds} s  ${String(mutant.number).padStart(3)} ${mutant.rule}`;
   if (outcome.kind === "survived") return line;
-  if (outcome.kind === "broken") return `${line}\n    the mutant is no program: ${outcome.why}`;
-  const surprise = mutant.equivalent === undefined ? "" : "; it was said to be equivalent";
+  if (outcome.kind === "broken") return `${line}\n    invalid mutant: ${outcome.why}`;
+  const surprise = mutant.equivalent === undefined ? "" : `; the mutant is declared equivalent`;
   return `${line}\n    ${outcome.by}${surprise}\n    ${outcome.why}`;
 }
 
-/** The last line: "N killed, N survived, N equivalent: N.N %". */
+/** Returns the summary line, such as "9 killed, 1 survived, 0 equivalent: score 90.0 %". */
 export function describeScore(verdicts: readonly Verdict[]): string {
-  const count = (wanted: Judgement): number => verdicts.filter((each) => judge(each) === wanted).length;
+  const count = (judgement: Judgement): number => verdicts.filter((each) => judge(each) === judgement).length;
   const [killed, survived, equivalent, wrong] = [
     count("killed"),
     count("survived"),
@@ -37,6 +39,6 @@ export function describeScore(verdicts: readonly Verdict[]): string {
     count("wrong"),
   ];
   const score = (100 * killed) / Math.max(1, killed + survived + wrong);
-  const rest = wrong === 0 ? "" : `, ${wrong} not as its row says`;
+  const rest = wrong === 0 ? "" : `, ${wrong} invalid or wrongly declared equivalent`;
   return `${killed} killed, ${survived} survived, ${equivalent} equivalent${rest}: score ${score.toFixed(1)} %`;
 }
