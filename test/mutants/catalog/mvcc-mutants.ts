@@ -1,31 +1,31 @@
 import type { Mutant } from "../mutant.ts";
 
-/** The store: what is read is what was written. */
+/** Mutants of the MVCC store: interaction with compaction, and time slicing. */
 export const mvccMutants: readonly Mutant[] = [
   {
     number: 513,
-    rule: "while a snapshot is read, nothing is removed that it has",
-    file: "store.ts",
-    from: "const release = hold?.release ?? this.#compactor.pin(compactRevision);",
+    rule: "compaction does not remove records that an open snapshot needs",
+    file: "store-snapshot.ts",
+    from: "const release = hold?.release ?? compactor.pin(compactRevision);",
     to: "const release = hold?.release ?? (() => {});",
   },
   {
     number: 518,
-    rule: "the keys of a lease are deleted over many turns",
+    rule: "the keys of a lease are deleted in time slices",
     file: "store.ts",
     from: "if (keys.length <= perSlice) for",
     to: "if (keys.length > 0) for",
   },
   {
     number: 519,
-    rule: "many records are sorted over many turns",
+    rule: "a large result is sorted in time slices",
     file: "range/sort.ts",
     from: "if (records.length <= perSliceMax) return",
     to: "if (records.length > 0) return",
   },
   {
     number: 520,
-    rule: "who takes the records as they are waits for the bite of a compaction that is under way",
+    rule: "a reader that pauses compaction waits for the compaction batch in progress",
     file: "compaction.ts",
     from: "return { begun: this.#lastBatch, release };",
     to: "return { begun: Promise.resolve(), release };",
