@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "
 import { join } from "node:path";
 
 /** The files and folders that determine the build's output. */
-const inputs = [
+export const buildInputs = [
   "src",
   "scripts",
   "package.json",
@@ -23,7 +23,7 @@ export function hashSources(root) {
     if (statSync(fullPath).isFile()) hash.update(`${path}\0`).update(readFileSync(fullPath));
     else for (const name of readdirSync(fullPath).sort()) add(`${path}/${name}`);
   };
-  for (const path of inputs) add(path);
+  for (const path of buildInputs) add(path);
   return hash.digest("hex");
 }
 

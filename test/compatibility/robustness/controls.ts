@@ -3,9 +3,9 @@
  * validator must detect.
  */
 
-import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { build, repositoryRoot } from "../../support/harness/index.ts";
+import { build, copySources, repositoryRoot } from "../../support/harness/index.ts";
 import { type Run, steadyCluster } from "./plan.ts";
 import type { Validator } from "./verdict.ts";
 
@@ -66,19 +66,7 @@ export function patchedSource({ name, file, from, to }: Control): string {
 
 /** Builds MetaStore with the bug in the directory `root`, and returns the path of its program. */
 export function buildControl(control: Control, root: string): string {
-  for (const name of [
-    "bin",
-    "proto",
-    "scripts",
-    "src",
-    "package.json",
-    "package-lock.json",
-    "tsconfig.json",
-    "tsconfig.build.json",
-  ]) {
-    cpSync(join(repositoryRoot, name), join(root, name), { recursive: true });
-  }
-  symlinkSync(join(repositoryRoot, "node_modules"), join(root, "node_modules"));
+  copySources(root);
   writeFileSync(join(root, control.file), patchedSource(control));
   build(root);
   return join(root, "bin", "run.js");

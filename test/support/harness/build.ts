@@ -1,8 +1,9 @@
 /** Builds MetaStore, and checks that a build exists before a test or benchmark starts the program. */
 
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, statSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { buildInputs } from "../../../scripts/build-stamp.js";
 import { repositoryRoot } from "./programs.ts";
 
 /**
@@ -15,6 +16,14 @@ export function checkBuild(): void {
   if (newestMs(join(repositoryRoot, "src")) > statSync(built).mtimeMs) {
     console.log("warning: dist/ is older than src/; run npm run build to test the current source");
   }
+}
+
+/** Copies the files needed to build and run MetaStore into `folder`, and links node_modules there. */
+export function copySources(folder: string): void {
+  for (const name of [...buildInputs, "bin", "proto"]) {
+    cpSync(join(repositoryRoot, name), join(folder, name), { recursive: true });
+  }
+  symlinkSync(join(repositoryRoot, "node_modules"), join(folder, "node_modules"));
 }
 
 /** Runs `npm run build` in a folder that holds a copy of this project. */

@@ -2,7 +2,7 @@
  * Helpers shared by the compatibility tests, the crash tests and the benchmarks: servers as child processes,
  * and a minimal gRPC client.
  */
-export { build, checkBuild } from "./build.ts";
+export { build, checkBuild, copySources } from "./build.ts";
 export { buildNextVersion, nextVersionText } from "./next-version.ts";
 export { freePorts } from "./ports.ts";
 export { findProgram, repositoryRoot, versionOf } from "./programs.ts";

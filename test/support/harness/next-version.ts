@@ -1,23 +1,11 @@
 /** Builds a simulated future release of MetaStore, for tests of rolling upgrades. */
 
-import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { build } from "./build.ts";
-import { repositoryRoot } from "./programs.ts";
+import { build, copySources } from "./build.ts";
 
 /** The name of the cluster version that `buildNextVersion` adds. */
 export const nextVersionText = "3.99.0";
-
-const BUILD_INPUTS = [
-  "bin",
-  "proto",
-  "scripts",
-  "src",
-  "package.json",
-  "package-lock.json",
-  "tsconfig.build.json",
-  "tsconfig.json",
-];
 
 /**
  * Builds a copy of the working tree that supports one more cluster version, and returns the path of its bin/run.js.
@@ -25,8 +13,7 @@ const BUILD_INPUTS = [
  */
 export function buildNextVersion(folder: string): string {
   const root = join(folder, "next-version");
-  for (const name of BUILD_INPUTS) cpSync(join(repositoryRoot, name), join(root, name), { recursive: true });
-  symlinkSync(join(repositoryRoot, "node_modules"), join(root, "node_modules"));
+  copySources(root);
   replaceInFile(
     join(root, "src/server/state/cluster-version.ts"),
     /(?<=const clusterVersions\b.* = \[)[^\]]+/,

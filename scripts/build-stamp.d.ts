@@ -1,0 +1,4 @@
+// Types of the exports of build-stamp.js that TypeScript code imports.
+
+/** The files and folders that determine the build's output, relative to the repository's root. */
+export const buildInputs: readonly string[];
