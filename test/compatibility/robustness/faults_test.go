@@ -37,7 +37,7 @@ type fault struct {
 	compactsItself bool
 }
 
-// faults must have the same names as the list in test/compatibility/robustness/plan.ts.
+// faults must have the same names as the list in plan.ts.
 var faults = map[string]fault{
 	"isolate-leader":          {inject: isolateLeader(deliverLate, resetConnections), proxy: isolatingProxy},
 	"isolate-leader-snapshot": {inject: isolateLeader(resetConnections), proxy: isolatingProxy, forcesSnapshot: true},
@@ -65,7 +65,7 @@ var faults = map[string]fault{
 // 2 * catchUpEntriesFew entries that a leader may retain.
 const outageRevisions = 6 * catchUpEntriesFew
 
-// isolateLeader cuts the leader off from its peers, but not from its clients, until the others have taken writes without it.
+// isolateLeader cuts the leader off from its peers, but not from its clients, until the others have committed writes without it.
 func isolateLeader(healings ...healing) func(context.Context, *testing.T, *cluster) error {
 	return func(ctx context.Context, _ *testing.T, c *cluster) error {
 		leader, err := c.awaitLeader(ctx, -1)
@@ -115,7 +115,7 @@ func (c *cluster) awaitWritesWithout(ctx context.Context, member int) error {
 	return c.awaitRevisions(ctx, leader, outageRevisions)
 }
 
-// pauseLeader stops the leader's process until the others have taken writes. It then resumes, still believing that it leads.
+// pauseLeader stops the leader's process until the others have committed writes. It then resumes, still believing that it leads.
 func pauseLeader(ctx context.Context, _ *testing.T, c *cluster) error {
 	leader, err := c.awaitLeader(ctx, -1)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package robustness runs one scenario of etcd's robustness suite against MetaStore. test/compatibility/robustness/run.ts compiles it and starts it once for
+// Package robustness runs one scenario of etcd's robustness suite against MetaStore. run.ts compiles it and starts it once for
 // each run. It is a test binary because etcd's packages require a *testing.T.
 package robustness
 
@@ -67,7 +67,7 @@ var traffics = map[string]workload{
 	"kubernetes-low":  {traffic.Kubernetes, traffic.KeyValueMedium},
 }
 
-// result is written to result.json for test/compatibility/robustness/run.ts. A validator that did not run has an empty verdict.
+// result is written to result.json for run.ts. A validator that did not run has an empty verdict.
 type result struct {
 	Operations       int    `json:"operations"`
 	HistoricalReads  int    `json:"historicalReads"`
@@ -88,7 +88,7 @@ func TestRobustness(t *testing.T) {
 	require.Truef(t, isKnown, "unknown traffic %q", *trafficFlag)
 	fault, isKnown := faults[*faultFlag]
 	require.Truef(t, isKnown, "unknown fault %q", *faultFlag)
-	rand.Seed(*seedFlag) // This takes effect only with GODEBUG=randseednop=0, which test/compatibility/robustness/run.ts sets.
+	rand.Seed(*seedFlag) // This takes effect only with GODEBUG=randseednop=0, which driver.ts sets.
 	lg := zaptest.NewLogger(t)
 
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)

@@ -267,7 +267,7 @@ func TestLeaseExpiryDeletesAttachedKeys(t *testing.T) {
 	begin := time.Now()
 	f.put("a", "1", clientv3.WithLease(lease))
 	f.put("b", "1")
-	f.eventually("the key is gone", 8*time.Second, func() bool { return f.get("a").Count == 0 })
+	f.eventually("the key is deleted", 8*time.Second, func() bool { return f.get("a").Count == 0 })
 	if waited := time.Since(begin); waited < 1800*time.Millisecond {
 		f.Fatalf("the key was deleted after %s, before its lease expired", waited)
 	}

@@ -104,7 +104,7 @@ func main() {
 		targets[1].credentials = credentials.NewTLS(&tls.Config{RootCAs: ca()})
 	}
 	passed, failed := 0, 0
-	for _, d := range targets {
+	for _, t := range targets {
 		if t.endpoint == "" {
 			continue
 		}
