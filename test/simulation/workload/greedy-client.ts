@@ -1,3 +1,8 @@
+/**
+ * A client that sends requests at and beyond the size limits, to check that members bound their memory, log
+ * size and time per event-loop iteration.
+ */
+
 import { type RequestOp, sortOrder, sortTarget, type TxnRequest } from "../../../src/codec/index.ts";
 import { assert } from "../../../src/lib/assert.ts";
 import type { ModelRequest, WriteOrRead } from "../../support/checkers/index.ts";
@@ -11,9 +16,9 @@ import { CALL_TIMEOUT_MS, perform, type Recorder, recorded } from "./kv-client.t
 import { rangeRequest, txnRequest, txnResponse } from "./requests.ts";
 
 const CLIENT = 2_000;
-/** About as much as a request may have: a chunk of a snapshot must hold it. */
+/** A value close to the request size limit. A snapshot chunk must be able to hold it. */
 const VALUE_BYTES = 1_500_000;
-/** To look for an interval counts as ten keys at least. */
+/** Enough ranges to exceed `TXN_KEYS_MAX`, because each range counts as at least ten keys. */
 const RANGES = TXN_KEYS_MAX / 10 + 1;
 const LEASE_FIRST = 0x7000_0000;
 const LEASE_KEYS = 12;
@@ -30,7 +35,7 @@ interface GreedyContext {
   readonly random: Random;
 }
 
-/** Asks for as much as a request may, and for more. */
+/** Sends the most expensive requests that the limits allow, and some that exceed them. */
 export class GreedyClient {
   readonly #context: GreedyContext;
   readonly #random: Random;
@@ -42,7 +47,7 @@ export class GreedyClient {
     this.#random = context.random;
   }
 
-  /** The first transaction of an empty store has a past too. */
+  /** Checks that a historical read is also correct in the first transaction on an empty store. */
   async begin(): Promise<void> {
     while (this.#context.door.pick(this.#random) === undefined) await this.#context.door.sleep(1);
     await this.#writeAndReadPast();
@@ -68,12 +73,12 @@ export class GreedyClient {
     return recorded(this.#context, CLIENT, this.#random, request, performed);
   }
 
-  /** What is refused is in the log all the same. */
+  /** Sends large puts that are rejected at apply time. They still take up space in the log. */
   async #writeInVain(): Promise<void> {
     for (let i = 0; i < REFUSED_PUTS; i++) await this.#write([{ ...this.#largePut("v"), lease: NO_LEASE }]);
   }
 
-  /** Together they are more than a member loads at once. */
+  /** Writes and then deletes values whose total size exceeds what a member may load at a time. */
   async #deleteLargeValues(): Promise<void> {
     for (let i = 0; i < LARGE_VALUES; i++) await this.#write([this.#largePut(`w${i}`)]);
     await this.#write([{ kind: "delete", key: "w", rangeEnd: "x" }]);
@@ -90,11 +95,11 @@ export class GreedyClient {
     await ask({ kind: "leaseRevoke", lease });
   }
 
-  /** A transaction sees the past as it was, whatever it has written itself. */
+  /** Writes a key and reads an older revision in the same transaction. The read must not see the write. */
   async #writeAndReadPast(): Promise<void> {
     const put: WriteOrRead = { kind: "put", key: "p", value: `${this.#values++}`, lease: "" };
     await this.#write([put], async (node, request) => {
-      assert(request.kind === "txn", "it is a put");
+      assert(request.kind === "txn", "expected a transaction");
       const { success, ...rest } = txnRequest(request);
       const past: RequestOp = { case: "range", request: rangeRequest("p", "q", node.kv.currentRevision) };
       const asked = { kind: "txn" as const, request: { ...rest, success: [...success, past] } };
@@ -102,14 +107,14 @@ export class GreedyClient {
         const { responses, ...answer } = await node.propose<"txn">(asked);
         return txnResponse({ ...answer, responses: responses.slice(0, success.length) });
       } catch (error) {
-        // Others compact, and then nothing was written.
+        // Another client compacted the revision. Nothing was written, so retry with the put alone.
         if ((error as { code?: string }).code !== "compacted") throw error;
         return await perform(node, request);
       }
     });
   }
 
-  /** A long read ends a turn now and then, and again while what it has found is sorted. */
+  /** Checks that a large read yields to the event loop regularly, both while scanning and while sorting. */
   async #readAll(isSorted: boolean): Promise<void> {
     const { door, tripwire } = this.#context;
     const member = door.pick(this.#random);
@@ -129,11 +134,14 @@ export class GreedyClient {
     if (outcome.kind !== "answered") return;
     const { keys, ended } = outcome.value;
     if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerSlice) - 1)) return;
-    const detail = `member ${member.id} has read ${keys} keys${isSorted ? " and sorted them" : ""} in ${ended + 1} turns`;
-    tripwire.guard(() => tripwire.fail("long work lets others have a turn", detail));
+    const detail = `member ${member.id} read ${keys} keys${isSorted ? " and sorted them" : ""} in only ${ended + 1} event-loop iterations`;
+    tripwire.guard(() => tripwire.fail("long work yields to the event loop", detail));
   }
 
-  /** As one that no server has looked at first: what is in the log is refused by the state. */
+  /**
+   * Proposes a transaction with too many ranges, bypassing request validation. The state machine must reject
+   * it.
+   */
   async #readAllOverAndOver(): Promise<void> {
     const { door, tripwire, counts } = this.#context;
     const member = door.pick(this.#random);
@@ -147,9 +155,9 @@ export class GreedyClient {
       (node) => node.propose<"txn">({ kind: "txn", request }),
       CALL_TIMEOUT_MS,
     );
-    if (outcome.kind === "refused") counts.add("greedy transactions refused");
+    if (outcome.kind === "refused") counts.add("greedy transactions rejected");
     if (outcome.kind !== "answered") return;
-    const detail = `member ${member.id} has answered ${RANGES} ranges of one transaction`;
-    tripwire.guard(() => tripwire.fail("no transaction looks at more keys than it may", detail));
+    const detail = `member ${member.id} executed ${RANGES} ranges in one transaction`;
+    tripwire.guard(() => tripwire.fail("no transaction examines more keys than the limit", detail));
   }
 }

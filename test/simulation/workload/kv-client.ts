@@ -1,3 +1,5 @@
+/** The key-value workload of the simulation, and helpers that record operations for the history checkers. */
+
 import type {
   KeyValueSeen,
   ModelRequest,
@@ -16,13 +18,13 @@ import { keyValueSeen, leaseId, rangeRequest, txnRequest, txnResponse } from "./
 export const CALL_TIMEOUT_MS = 9_000;
 const LARGE_KEYS = 30;
 
-/** What clients saw, for the checkers. */
+/** The history that the clients observed, as input for the checkers. */
 export interface Recorder {
   readonly operations: Operation[];
   readonly serializable: SerializableRead[];
 }
 
-/** Does a request on a member, and says it as checkers read it. */
+/** Executes a request on a member and returns the response in the checkers' format. */
 export async function perform(node: ClientSide, request: ModelRequest): Promise<ModelResponse> {
   switch (request.kind) {
     case "range": {
@@ -60,7 +62,7 @@ interface RecordedContext {
   readonly recorder: Recorder;
 }
 
-/** One operation of one client, recorded. */
+/** Executes one operation on a random serving member and records it in the history. */
 export async function recorded(
   context: RecordedContext,
   client: number,
@@ -72,7 +74,7 @@ export async function recorded(
   return member && (await recordedAt(context, member, client, request, performed));
 }
 
-/** The same, asked of this member. */
+/** Executes one operation on the given member and records it in the history. */
 export async function recordedAt(
   { door, time, recorder }: RecordedContext,
   member: WorldMember,
@@ -94,7 +96,10 @@ function responseOf(outcome: CallOutcome<ModelResponse>): ModelResponse | undefi
   return outcome.kind === "refused" ? { kind: "refused", error: outcome.error.message } : undefined;
 }
 
-/** A client that does one thing after the other, of all kinds, with few keys and values of its own. */
+/**
+ * A client that runs random operations sequentially. It uses few keys, to cause conflicts, and writes unique
+ * values.
+ */
 export class KvClient {
   readonly #id: number;
   readonly #context: {
@@ -137,7 +142,7 @@ export class KvClient {
     }
   }
 
-  /** Whatever one member has, at once. */
+  /** Performs a serializable read, which returns the member's local state without contacting a quorum. */
   async #readSerializable(): Promise<void> {
     const { door, time, recorder } = this.#context;
     const member = door.pick(this.#random);
@@ -165,7 +170,10 @@ export class KvClient {
     for (const kv of lists.flat()) this.#seen.set(kv.key, kv);
   }
 
-  /** So many keys at once that a member takes turns for them. */
+  /**
+   * Draws a transaction that writes or deletes many keys. Such a deletion spans several event-loop
+   * iterations.
+   */
   #drawLarge(): ModelRequest {
     const keys = Array.from({ length: LARGE_KEYS }, (_, i) => `m${i}`);
     const fill = keys.map((key): WriteOrRead => {

@@ -1,3 +1,5 @@
+/** The lease workload of the simulation. Its histories are checked by test/support/checkers/lease.ts. */
+
 import type {
   LeaseHistory,
   LeaseObservation,
@@ -23,8 +25,8 @@ interface OpenLease {
 }
 
 /**
- * Holds one lease after the other: grants it, hangs a key on it, renews it for a while, looks whether the key is
- * there, then lets it go or revokes it.
+ * A client that holds one lease at a time. It grants the lease, attaches a key, renews the lease and checks
+ * the key for a while, and then revokes the lease or lets it expire.
  */
 export class LeaseClient {
   readonly #id: number;
@@ -59,7 +61,7 @@ export class LeaseClient {
     }
   }
 
-  /** Looks at all keys once more; to be called when things are quiet. */
+  /** Checks the keys of all leases once more. Call this after healing. */
   async lookAtAll(): Promise<void> {
     for (const lease of this.leases) await this.#look(lease);
   }
@@ -121,7 +123,7 @@ export class LeaseClient {
     const outcome = await door.call(member, work, CALL_TIMEOUT_MS);
     if (outcome.kind !== "answered") return;
     const { ttl, grantedTtl } = outcome.value;
-    // Below zero it is over, and its revoke is on its way, which may fail.
+    // A negative TTL means that the lease has expired, but its pending revocation may still fail.
     if (grantedTtl === 0) open.observations.push({ kind: "gone", atMs: time.nowMs });
     else open.told.push({ callMs, ttlSeconds: Math.max(0, ttl) });
   }
@@ -130,7 +132,7 @@ export class LeaseClient {
     const callMs = this.#context.time.nowMs;
     const seen = await this.#do({ kind: "range", key: open.key, rangeEnd: "", revision: 0 });
     if (seen?.kind !== "range") return;
-    // That it is not there says nothing unless it was: its put may have failed.
+    // A missing key proves nothing, because its put may have failed.
     if (seen.kvs.length > 0) open.observations.push({ kind: "alive", atMs: callMs });
   }
 

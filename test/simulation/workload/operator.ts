@@ -1,3 +1,8 @@
+/**
+ * A simulated operator that makes mistakes with data directories and flags. It checks that members either
+ * reject each mistake with a specific error or are unharmed by it.
+ */
+
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import type { MemberIdentity } from "../../../src/server/storage/index.ts";
 import { flagsOf, peerUrlOf } from "../flags.ts";
@@ -15,7 +20,7 @@ export const mistakes = [
 ] as const;
 export type Mistake = (typeof mistakes)[number];
 
-/** By what the member says when it refuses, the operator knows what to do. */
+/** The errors by which the operator recognizes each mistake. */
 const refusals = {
   startedBefore: /has already been bootstrapped, and the data directory does not hold its data/,
   directoryOfOther: /is the data directory of .*, but the flags describe/,
@@ -23,27 +28,33 @@ const refusals = {
   olderCopy: /this member has lost entries of its log/,
 } as const;
 
-/** What is answered to a change that has been made. */
+/** Error codes which mean that a retried membership change has already been made. */
 const doneBefore: ReadonlySet<string> = new Set([
   ...["memberNotFound", "memberExists", "memberNotLearner", "peerUrlExists"],
 ]);
 
 const CALL_TIMEOUT_MS = 9_000;
 const RETRY_MS = 500;
-/** Until the operator looks at a member that serves nobody. */
+/** Mean time until the operator notices a member that has formed a different cluster. */
 const LOOK_MS = 2_000;
 
-/** Somebody who gets it wrong now and then, reads what the member says, and does what docs/operations/troubleshooting.md tells. */
+/**
+ * Makes occasional mistakes, reads the member's error, and repairs the mistake as
+ * docs/operations/troubleshooting.md describes.
+ */
 export class Operator implements Caretaker {
   readonly #world: World;
   readonly #random: Random;
-  /** What is not put right yet: one mistake at a time, or a majority might forget. */
+  /**
+   * The mistake that is not repaired yet. There is at most one, because otherwise a majority could lose its
+   * data.
+   */
   #wrong:
     | { readonly mistake: Mistake; readonly places: readonly Place[]; readonly disks?: readonly Disk[] }
     | undefined;
 
   #isFirstWrong = false;
-  /** Of members and leaders, by others. */
+  /** Number of membership changes and leadership transfers that the nemesis has in flight. */
   changesUnderWay = 0;
 
   constructor(world: World, random: Random) {
@@ -55,14 +66,18 @@ export class Operator implements Caretaker {
     return this.#wrong !== undefined;
   }
 
-  /** Nobody may be left to tell a member that it was removed meanwhile: it is stopped. */
+  /**
+   * Drops the current mistake if its members have been removed meanwhile. No peer may be left to notify them
+   * of the removal.
+   */
   stopRemoved(): void {
     const named = this.#world.cluster.namedIds();
     if (this.#wrong?.places.every(({ id }) => !named.includes(id))) this.#wrong = undefined;
   }
 
   blunder(mistake: Mistake): void {
-    // Members that look at nothing may remove one while another loses its disk: of three one would be left.
+    // Without strict reconfiguration checks, a removal could coincide with a disk loss and leave only one of
+    // three members.
     const isUnguarded = !this.#world.settings.isStrictReconfiguration && this.changesUnderWay > 0;
     if (this.isBusy || isUnguarded) return;
     const places = this.#random.shuffled(this.#sure());
@@ -70,7 +85,8 @@ export class Operator implements Caretaker {
     if (place === undefined || other === undefined) return;
     switch (mistake) {
       case "disks lost":
-        // By flags that name it alone it would be a cluster of its own until another member comes to it (peer/admission/admission.ts).
+        // With flags that list only itself, the member would form its own cluster until a peer connects
+        // (src/server/peer/admission/admission.ts).
         if (place.flags.members.length === 1) return;
         this.#begin(mistake, [place]);
         this.#loseDisk(place);
@@ -95,12 +111,15 @@ export class Operator implements Caretaker {
     }
   }
 
-  /** What a member is started with for the first time: with some of them it makes another cluster. */
+  /**
+   * Returns the flags for a member's first start. They are sometimes wrong, which can make the member
+   * bootstrap a different cluster.
+   */
   firstFlags(flags: InitialMembers): InitialMembers {
     const { settings, isAtPeace } = this.#world;
     if (!settings.faults.includes("operator mistake") || isAtPeace || this.#isFirstWrong) return flags;
     if (flags.members.length < 3 || !this.#random.chance(0.3)) return flags;
-    // One at most: the others form the cluster meanwhile.
+    // At most one member gets wrong flags, so that the others can form the cluster.
     this.#isFirstWrong = true;
     this.#world.counts.add("wrong flags at a first start");
     const others = flags.members.filter((member) => member !== flags.self);
@@ -115,8 +134,9 @@ export class Operator implements Caretaker {
   }
 
   /**
-   * Members that serve, in a cluster that can do without any of them: all others know that it has served. Where one has not
-   * heard of that yet, nobody could tell who has lost its data.
+   * Returns the members on which a mistake is detectable: they are serving, and all members know that they
+   * have served. Otherwise a lost disk would look like a first start. Returns none if there are fewer than
+   * three voters.
    */
   #sure(): Place[] {
     const { cluster } = this.#world;
@@ -132,7 +152,10 @@ export class Operator implements Caretaker {
     return voters.length < 3 ? [] : named.filter(isSure);
   }
 
-  /** As who has applied most knows them: a change that the others have not heard of counts. */
+  /**
+   * Returns the voters according to the member with the highest applied index, which includes changes that
+   * others have not applied yet.
+   */
   #voters(): bigint[] {
     const nodes = this.#world.cluster.members().flatMap(({ node }) => node ?? []);
     const [newest] = nodes.sort((left, right) => right.appliedIndex - left.appliedIndex);
@@ -145,7 +168,10 @@ export class Operator implements Caretaker {
     this.#wrong = { mistake, places, disks };
   }
 
-  /** As often as not the power fails too, for the others, which come back later: nobody can be asked at the start. */
+  /**
+   * Restarts a member on an empty disk. Half of the time the other members lose power too, so the member
+   * cannot query them when it starts.
+   */
   #loseDisk(place: Place): void {
     const { cluster, counts } = this.#world;
     const voters = this.#voters();
@@ -177,7 +203,7 @@ export class Operator implements Caretaker {
     });
   }
 
-  /** A further member is made of the directory of one that runs. */
+  /** Starts an additional process on a copy of a running member's data directory. */
   #copy(place: Place): void {
     const { cluster, tripwire } = this.#world;
     const { member } = place;
@@ -185,26 +211,35 @@ export class Operator implements Caretaker {
     const onOpened = (): void => {
       const isStill = !member!.process.isKilled && member!.process.pauses === pauses;
       if (isStill)
-        tripwire.fail("a member runs once", `a copy of the directory of member ${place.id} is started`);
-      throw new Error("the operator has noticed");
+        tripwire.fail(
+          "a member runs only once",
+          `a copy of the data directory of member ${place.id} was allowed to start`,
+        );
+      throw new Error("the operator stopped the copy");
     };
     cluster.startCopy(place, onOpened).then(
       () => {},
       (error: Error) => {
         this.#wrong = undefined;
-        if (refusals.runsElsewhere.test(error.message)) this.#world.counts.add("refused: a copy");
+        if (refusals.runsElsewhere.test(error.message)) this.#world.counts.add("rejected: a copy");
       },
     );
   }
 
-  /** The backup is one by cp: made today, it is an older copy the next time. */
+  /**
+   * Starts a member on an earlier copy of its data directory. If there is no copy yet, makes copies for the
+   * next time.
+   */
   #restoreBackup(places: readonly Place[]): void {
     const saved = places.find(({ backup }) => backup !== undefined);
     if (saved?.backup !== undefined) this.#startOldCopy(saved, saved.backup);
     else for (const place of places) this.#world.cluster.backUp(place);
   }
 
-  /** Only while the others have all that it has forgotten: nobody but a leader could tell. */
+  /**
+   * Starts a member on an old copy, but only if the other members hold everything that the copy lacks. Only a
+   * leader could detect the rollback.
+   */
   #startOldCopy(place: Place, backup: Disk): void {
     const { cluster } = this.#world;
     this.#begin("old copies started", [place]);
@@ -240,19 +275,21 @@ export class Operator implements Caretaker {
     }
     if (memberId === place.id) return;
     const detail = `the directory of member ${memberId} is started as member ${place.id}`;
-    this.#world.tripwire.fail("a directory is its member's", detail);
+    this.#world.tripwire.fail("a data directory is used only by its own member", detail);
   }
 
   serves(place: Place): void {
     const { tripwire } = this.#world;
     if (place.isStray)
-      tripwire.guard(() => tripwire.fail("wrong flags serve nobody", `member ${place.id} serves`));
+      tripwire.guard(() =>
+        tripwire.fail("a member with wrong flags serves no clients", `member ${place.id} serves`),
+      );
     if (this.#wrong?.places.includes(place) !== true) return;
     if (this.#wrong.mistake === "disks lost") {
-      const detail = `member ${place.id} has lost its data, and serves`;
-      tripwire.guard(() => tripwire.fail("who has forgotten is replaced", detail));
+      const detail = `member ${place.id} lost its data but serves clients`;
+      tripwire.guard(() => tripwire.fail("a member that lost its data never serves", detail));
     }
-    // An older copy has caught up, or the flags do not count.
+    // Either the old copy has caught up, or the wrong flags were ignored.
     this.#wrong = undefined;
   }
 
@@ -264,27 +301,28 @@ export class Operator implements Caretaker {
       wrong?.mistake === "old copies started" &&
       refusals.olderCopy.test(message)
     ) {
-      counts.add("refused: an older copy");
+      counts.add("rejected: an older copy");
       this.#replace(place);
       return true;
     }
     if (name !== "UsageError") return false;
     if (refusals.startedBefore.test(message)) {
       if (wrong?.mistake !== "disks lost") return false;
-      counts.add("refused: lost its data");
+      counts.add("rejected: lost its data");
       this.#replace(place);
       return true;
     }
     if (refusals.directoryOfOther.test(message)) {
       if (wrong === undefined) return false;
-      counts.add("refused: another's directory");
+      counts.add("rejected: another member's directory");
       this.#putBack(place);
       return true;
     }
-    // Nothing runs beside a member whose disk is where it belongs.
+    // A member on its own disk has no running duplicate, so that error would be a bug.
     if (place.member?.node !== undefined || refusals.runsElsewhere.test(message)) return false;
-    counts.add("refused: wrong flags");
-    // It is started as the members are by now, on the same disk: what a start with other flags has left must not matter.
+    counts.add("rejected: wrong flags");
+    // Restart with correct, current flags on the same disk. Whatever the failed start left there must not
+    // matter.
     const disk = cluster.hold(place);
     this.#after(RETRY_MS, () => {
       if (place.flags.state === "existing") place.flags = flagsOf(place.id, cluster.namedIds(), "existing");
@@ -308,7 +346,10 @@ export class Operator implements Caretaker {
     });
   }
 
-  /** metastore member replace: out with it, and a new one in, which votes once it has caught up. */
+  /**
+   * Replaces a member like `metastore member replace`: removes it, adds a learner, and promotes the learner
+   * once it has caught up.
+   */
   #replace(place: Place): void {
     const { cluster, counts } = this.#world;
     cluster.hold(place);
@@ -329,7 +370,10 @@ export class Operator implements Caretaker {
     );
   }
 
-  /** What nobody has answered may have been done: then it is refused the next time. */
+  /**
+   * Retries a membership change until it succeeds. An attempt without a response may have succeeded, so an
+   * "already done" error counts as success.
+   */
   #askUntilDone(work: (node: ClientSide) => Promise<unknown>, then = (): void => {}): void {
     const { door } = this.#world;
     const again = (): void => this.#after(RETRY_MS, () => this.#askUntilDone(work, then));

@@ -1,3 +1,5 @@
+/** Generates random Raft logs for comparing the memory engine with the disk engine. */
+
 import {
   alarmAction,
   alarmType,
@@ -25,28 +27,34 @@ import {
 } from "../../../src/server/state/index.ts";
 import { Random } from "../random.ts";
 
-/** How large what the log holds is. */
+/** Size parameters of a random log. */
 export interface LogShape {
   readonly keys: number;
   readonly valueBytesMax: number;
-  /** Keys that are put or deleted one by one in one transaction. */
+  /** Maximum number of keys that one transaction puts or deletes individually. */
   readonly operationsMax: number;
-  /** All keys are there from the beginning on, and some transactions look at each of them a thousand times. */
+  /**
+   * Whether the log first writes all keys, and then includes transactions that examine each key about a
+   * thousand times.
+   */
   readonly isFull: boolean;
 }
 
 type Run = Omit<CommandId, "sequence">;
 
 const OPERATIONS_MAX = 128;
-/** Of a transaction, and of each in it: with a thousand keys they look at as many as limits.txnKeysMax. */
+/**
+ * Number of whole-keyspace comparisons in a costly transaction and in each of its nested ones. With a
+ * thousand keys, the total reaches `limits.txnKeysMax`.
+ */
 const COMPARES_OF_ALL = 32;
 const LEASES = 4;
 const MEMBERS = 6;
 const TERM = 1;
 
 /**
- * A log with commands of every kind, as proposers may write them: the same seed and the same revisions give the same
- * entries. Some of its commands come twice, and some are those of a run that is over.
+ * A random log with commands of every kind, including duplicates and commands from outdated incarnations. The
+ * same seed and store revisions give the same entries.
  */
 export class RandomLog {
   readonly entries: Entry[] = [];
@@ -54,11 +62,14 @@ export class RandomLog {
   readonly #shape: LogShape;
   readonly #sequences = new Map<string, number>();
   #leaseTimeMs = 0;
-  /** For a while nothing but single keys are touched: members on disk load for many such commands at once. */
+  /**
+   * Whether commands currently touch only single keys. The disk engine prefetches for many such commands
+   * together.
+   */
   #isOfKeys = false;
-  /** Keys that have been put to begin with. */
+  /** Number of keys written so far by the initial fill. */
   #filled = 0;
-  /** What often comes right behind the last command, for what it touches is another thing then. */
+  /** A command that often follows the previous one, because the previous one changes what it touches. */
   #next: (() => Command) | undefined;
   #state!: StateMachine;
 
@@ -67,7 +78,10 @@ export class RandomLog {
     this.#shape = shape;
   }
 
-  /** One more entry, of the run or of another member. `state`: what its proposer knows. */
+  /**
+   * Appends one entry, proposed by the given incarnation or by another member. `state` is the proposer's view
+   * of the state.
+   */
   write(run: Run, state: StateMachine): void {
     const random = this.#random;
     this.#state = state;
@@ -114,7 +128,7 @@ export class RandomLog {
   #command(): Command {
     const random = this.#random;
     if (this.#shape.isFull && this.#filled < this.#shape.keys) return { kind: "txn", request: this.#fill() };
-    // Next to nothing is applied while there is one.
+    // Clear alarms soon, because most commands are rejected while one is active.
     const [alarm] = this.#state.alarms.list();
     if (alarm !== undefined && random.chance(0.2))
       return { kind: "alarm", request: { action: alarmAction.deactivate, ...alarm } };
@@ -165,7 +179,9 @@ export class RandomLog {
     return random.chance(0.5) ? 1n : BigInt(random.between(1, LEASES));
   }
 
-  /** One that there is, most of the time: a transaction with any other is refused. */
+  /**
+   * Draws the lease for a put. It usually exists, because an unknown lease makes the whole transaction fail.
+   */
   #leaseOfPut(): bigint {
     const id = this.#lease();
     if (!this.#state.lessor.has(id) && !this.#random.chance(0.03)) return 0n;
@@ -177,7 +193,7 @@ export class RandomLog {
     return fromUtf8(`k${String(number).padStart(4, "0")}`);
   }
 
-  /** One key, a few, many or all; now and then an interval without any. */
+  /** Draws a key range that covers one, a few, many or all keys, or sometimes none. */
   #interval(): { key: ByteString; rangeEnd: ByteString } {
     const random = this.#random;
     if (this.#isOfKeys) return { key: this.#key(), rangeEnd: EMPTY };
@@ -186,7 +202,7 @@ export class RandomLog {
     return { key, rangeEnd };
   }
 
-  /** About the newest one, or in the past, or compacted. */
+  /** Draws a revision that is near the current one, historical, or compacted. */
   #revision(): number {
     const random = this.#random;
     const { currentRevision, compactRevision } = this.#state.store;
@@ -194,7 +210,10 @@ export class RandomLog {
     return random.pick([past, past, currentRevision, currentRevision + random.below(3), compactRevision]);
   }
 
-  /** `isKeeping`: it may be refused where there is no such key. */
+  /**
+   * Draws a put. With `isKeeping`, it may keep the existing value or lease, and is then rejected if the key
+   * does not exist.
+   */
   #put(key = this.#key(), isKeeping = this.#random.chance(0.1)): PutRequest {
     const random = this.#random;
     const ignoreValue = isKeeping && random.chance(0.6);
@@ -209,7 +228,7 @@ export class RandomLog {
     return { ...this.#interval(), prevKv: this.#random.chance(0.3) };
   }
 
-  /** Also for who reads beside the log. */
+  /** Draws a range request. It is public so that tests can also read while the log is applied. */
   range(): RangeRequest {
     const random = this.#random;
     const bound = (): number => (random.chance(0.05) ? random.below(this.#state.store.currentRevision) : 0);
@@ -263,7 +282,7 @@ export class RandomLog {
     return { compare, success, failure: [] };
   }
 
-  /** Many keys one by one, most of them with the same lease. */
+  /** Draws a transaction that puts or deletes many keys individually, usually with the same lease. */
   #longTxn(): TxnRequest {
     const random = this.#random;
     const count = random.between(1, this.#shape.operationsMax);

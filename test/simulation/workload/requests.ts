@@ -1,3 +1,8 @@
+/**
+ * Converts between the checkers' model types and the requests and responses of members. The checkers write
+ * lease ids in hexadecimal.
+ */
+
 import {
   type Compare,
   compareResult,
@@ -21,7 +26,6 @@ import type {
   WriteOrRead,
 } from "../../support/checkers/index.ts";
 
-/** Between what checkers read and what members take and answer. Leases are hexadecimal text there. */
 type TxnModel = Extract<ModelRequest, { kind: "txn" }>;
 
 export function leaseText(id: bigint): string {
@@ -66,7 +70,7 @@ export function txnResponse(response: TxnResponse): ModelResponse {
     results: response.responses.map((result) => {
       if (result.case === "put") return { kind: "put" };
       if (result.case === "deleteRange") return { kind: "delete", deleted: result.response.deleted };
-      assert(result.case === "range", "nobody nests transactions here");
+      assert(result.case === "range", "the workload does not use nested transactions");
       return { kind: "range", kvs: result.response.kvs.map(keyValueSeen) };
     }),
   };

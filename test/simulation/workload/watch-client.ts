@@ -1,3 +1,5 @@
+/** The watch workload of the simulation. Its histories are checked by test/support/checkers/watch.ts. */
+
 import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { WatchDelivery, WatchStream } from "../../../src/server/mvcc/index.ts";
 import type { WatchHistory, WatchSeen } from "../../support/checkers/index.ts";
@@ -8,8 +10,8 @@ import type { ClientDoor } from "./client-transport.ts";
 import { eventSeen } from "./requests.ts";
 
 /**
- * A watch that is never given up: when its stream breaks or its client tires of the member, it goes on at another
- * where it was. Sometimes it reads slowly.
+ * A client with one long-lived watch. When the stream breaks, or at random, it resumes from its last revision
+ * on a random member. It sometimes reads slowly, to cause backpressure.
  */
 export class WatchClient {
   readonly #id: number;
@@ -22,12 +24,15 @@ export class WatchClient {
   readonly #prevKv: boolean;
   readonly #startRevision: number;
   readonly #responses: WatchSeen[] = [];
-  /** The next revision to ask for; 0 while nothing is known. */
+  /** The next revision to request, or 0 if it is not known yet. */
   #next: number;
   #stream: { readonly member: WorldMember; readonly stream: WatchStream } | undefined;
   #epoch = 0;
   #isOpened = false;
-  /** It has everything, as it was told, unless the member's state is replaced: how often that had been then. */
+  /**
+   * Set while the watch is known to be up to date. It holds the member's snapshot restore count at that time,
+   * because a later restore invalidates the knowledge.
+   */
   #upToDateAt: number | undefined;
   #isAtPeace = false;
 
@@ -69,7 +74,7 @@ export class WatchClient {
     };
   }
 
-  /** Up to there nothing more can come: everything before it was delivered. */
+  /** The next revision that the watch expects. All earlier revisions have been delivered. */
   get nextRevision(): number {
     return this.#next;
   }
@@ -84,12 +89,12 @@ export class WatchClient {
     this.#close();
   }
 
-  /** Stays where it is from now on, and reads as fast as it can. */
+  /** Stops switching members and stops reading slowly. */
   settle(): void {
     this.#isAtPeace = true;
   }
 
-  /** At the end: it must have seen all there is. */
+  /** Records a final progress notification, so that the checker requires all events up to `revision`. */
   finish(revision: number): void {
     if (this.#responses.length > 0) this.#see({ kind: "progress", atMs: this.#time.nowMs, revision });
   }
@@ -135,7 +140,7 @@ export class WatchClient {
     });
   }
 
-  /** Sometimes the client takes nothing for a while. */
+  /** Occasionally applies backpressure for a while. Returns true if it does. */
   #isTooFast(member: WorldMember, resume: () => void): boolean {
     if (!this.#random.chance(0.02)) return false;
     this.#upToDateAt = undefined;

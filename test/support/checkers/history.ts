@@ -1,22 +1,31 @@
 /**
- * What clients saw, in a form that checkers read: recorded by the simulator and by the runs against real processes.
- * Keys and values are text; values are unique, so that a value names the write it came from.
+ * The format of the client histories that the checkers read. The simulator and the tests against real
+ * processes both record it. Keys and values are strings. Values are unique, so each value identifies the
+ * write that produced it.
  */
+
+/** One client request and its outcome. */
 export interface Operation {
-  /** Each client has one operation outstanding at a time. */
+  /** The client's id. Each client has at most one operation outstanding. */
   readonly client: number;
-  /** On one clock for all clients. */
+  /** The time of the call, on a clock that all clients share. */
   readonly callMs: number;
-  /** Infinity: the outcome is unknown, it may have happened at any time after the call, or never. */
+  /**
+   * The time of the response. Infinity means that the outcome is unknown: the operation may take effect at
+   * any time after the call, or never.
+   */
   readonly returnMs: number;
   readonly request: ModelRequest;
-  /** undefined when the outcome is unknown. A failure that surely had no effect is not recorded. */
+  /** Undefined if the outcome is unknown. Failures that definitely had no effect are not recorded. */
   readonly response: ModelResponse | undefined;
 }
 
 export type ModelRequest =
   | { readonly kind: "range"; readonly key: string; readonly rangeEnd: string; readonly revision: number }
-  /** Branches without compares take `success`. Puts and deletes are transactions of one operation. */
+  /**
+   * A transaction without comparisons runs `success`. Puts and deletes are recorded as transactions of one
+   * operation.
+   */
   | {
       readonly kind: "txn";
       readonly compares: readonly Compare[];
@@ -44,11 +53,11 @@ export interface KeyValueSeen {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** "" when it has none. */
+  /** The lease id, or "" if the key has no lease. */
   readonly lease: string;
 }
 
-/** `revision` is the header's. */
+/** A response. `revision` is the revision in the response header. */
 export type ModelResponse =
   | { readonly kind: "range"; readonly revision: number; readonly kvs: readonly KeyValueSeen[] }
   | {
@@ -62,15 +71,18 @@ export type ModelResponse =
       )[];
     }
   | { readonly kind: "done"; readonly revision: number }
-  /** Refused by the state, with etcd's text; no effect. */
+  /** The state machine rejected the request with this etcd error text. The request had no effect. */
   | { readonly kind: "refused"; readonly error: string };
 
-/** One watch of one client, from its creation to its end or the end of the run; a resumed watch is one watch. */
+/**
+ * One watch of one client, from its creation until it or the run ends. A resumed watch counts as the same
+ * watch.
+ */
 export interface WatchHistory {
   readonly client: number;
   readonly key: string;
   readonly rangeEnd: string;
-  /** 0: from the next event on. */
+  /** The first revision to watch, or 0 to start with the next event. */
   readonly startRevision: number;
   readonly prevKv: boolean;
   readonly responses: readonly WatchSeen[];
@@ -83,15 +95,15 @@ export type WatchSeen =
       readonly kind: "compacted";
       readonly atMs: number;
       readonly compactRevision: number;
-      /** It had been told that it has everything, and has taken all that came since at once. */
+      /** Whether the watch was known to be up to date and had applied no backpressure since. */
       readonly wasUpToDate?: boolean;
     }
-  /** The stream broke; it was opened again from `fromRevision`. */
+  /** The stream broke and was reopened from `fromRevision`. */
   | { readonly kind: "resumed"; readonly atMs: number; readonly fromRevision: number }
   | {
       readonly kind: "events";
       readonly atMs: number;
-      /** The header's. */
+      /** The revision in the response header. */
       readonly revision: number;
       readonly events: readonly EventSeen[];
     };

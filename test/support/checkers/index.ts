@@ -1,4 +1,7 @@
-/** Checks of what clients saw, for the simulator and for the runs against real processes. */
+/**
+ * Checkers for client histories: linearizability, watch guarantees and lease guarantees. The simulator and
+ * the tests against real processes both use them.
+ */
 export * from "./history.ts";
 export * from "./lease.ts";
 export * from "./linearizability.ts";

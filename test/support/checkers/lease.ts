@@ -1,16 +1,21 @@
+/** Checks the timing guarantees of leases against the history that clients observed. */
+
 import type { Violation } from "./violation.ts";
 
-/** Everything that was asked of one lease, and when it was seen alive or gone. Times on one clock. */
+/**
+ * All calls concerning one lease, and the times at which it was observed alive or gone. All times are on one
+ * clock.
+ */
 export interface LeaseHistory {
   readonly lease: string;
-  /** What the server granted. */
+  /** The TTL that the server granted. */
   readonly ttlSeconds: number;
   readonly grant: LeaseCall;
   readonly renewals: readonly (LeaseCall & { readonly outcome: "renewed" | "gone" | "unknown" })[];
-  /** Also those of unknown outcome; not those that were surely refused. */
+  /** The revocations, including those with an unknown outcome but not those that were definitely rejected. */
   readonly revokes: readonly LeaseCall[];
   readonly observations: readonly LeaseObservation[];
-  /** What members have said that it has left. */
+  /** The remaining TTLs that members reported. */
   readonly told?: readonly ToldTime[];
 }
 
@@ -21,13 +26,13 @@ export interface ToldTime {
 
 export interface LeaseCall {
   readonly callMs: number;
-  /** Infinity: unknown. */
+  /** Infinity if the outcome is unknown. */
   readonly returnMs: number;
 }
 
 /**
- * The lease or a key attached to it, which nothing else deletes or overwrites. "gone": by `atMs` it was not there any
- * more. "alive": at some moment not before `atMs` it was still there, as a linearizable read saw it.
+ * An observation of the lease, or of an attached key that nothing else deletes or overwrites. "gone" means
+ * that it no longer existed by `atMs`. "alive" means that a linearizable read saw it at or after `atMs`.
  */
 export interface LeaseObservation {
   readonly kind: "gone" | "alive";
@@ -35,17 +40,23 @@ export interface LeaseObservation {
 }
 
 export interface LeaseCheckOptions {
-  /** How much faster or slower than the observer's the members' clocks may run: 0.05 for five per cent. */
+  /** Maximum drift of the members' clocks relative to the observer's. 0.05 means 5 %. */
   readonly driftMax: number;
-  /** From here on there is a leader and nothing fails: what is over must go. Infinity: not looked at. */
+  /**
+   * The time from which the cluster has a leader and no faults, so that expired leases must be removed.
+   * Infinity disables that check.
+   */
   readonly quietFromMs: number;
-  /** How long after its time a lease may still be there in quiet. */
+  /** Maximum time that an expired lease may remain in a fault-free cluster, in milliseconds. */
   readonly boundMs: number;
 }
 
 /**
- * Never early: a lease stays for its whole TTL after each renewal that was answered, and for what it is said to have left. Not for
- * ever: it is gone some time after the last that can have come through; a new leader gives a renewed lease its whole TTL once more.
+ * Checks that leases neither expire early nor live forever.
+ *
+ * A lease must last for its full TTL after each acknowledged renewal, and for any remaining TTL that a member
+ * reported. It must be gone within a bound after the last renewal that may have succeeded, allowing for a new
+ * leader that restarts its TTL.
  */
 export function checkLeases(leases: readonly LeaseHistory[], options: LeaseCheckOptions): Violation[] {
   return leases.flatMap((lease) => checkLease(lease, options));
@@ -70,14 +81,14 @@ function checkLease(history: LeaseHistory, options: LeaseCheckOptions): Violatio
   ];
   const goneByMs = Math.min(...gone);
   if (goneByMs < revokedFromMs) {
-    // The server counted from some moment after the call; its clock may have run fast.
+    // The server started counting at some time after the call, and its clock may have run fast.
     const starts = [grant, ...renewed].filter((call) => call.returnMs !== Number.POSITIVE_INFINITY);
     const safeUntilMs = Math.max(
       ...starts.map((call) => call.callMs + ttlMs / (1 + options.driftMax)),
       ...told.map((time) => time.callMs + (time.ttlSeconds * 1000) / (1 + options.driftMax)),
     );
     if (goneByMs < safeUntilMs) {
-      violate("never early", `gone by ${goneByMs} ms, promised until ${Math.floor(safeUntilMs)} ms`);
+      violate("never early", `gone by ${goneByMs} ms, but guaranteed until ${Math.floor(safeUntilMs)} ms`);
     }
   }
   for (const renewal of renewed) {
@@ -95,11 +106,14 @@ function checkLease(history: LeaseHistory, options: LeaseCheckOptions): Violatio
   const overMs = Math.max(lastMs, options.quietFromMs) + ttlMs * (1 + options.driftMax) + options.boundMs;
   const late = observations.find((seen) => seen.kind === "alive" && seen.atMs > overMs);
   if (late !== undefined)
-    violate("not for ever", `alive at ${late.atMs} ms, over since ${Math.ceil(overMs)} ms`);
+    violate("not for ever", `alive at ${late.atMs} ms, but due to be gone by ${Math.ceil(overMs)} ms`);
   return violations;
 }
 
-/** When the call can have had its effect at the latest: one that nobody answered has it before things are quiet. */
+/**
+ * Returns the latest time at which a call can have taken effect. A call without a response takes effect
+ * before the fault-free period starts.
+ */
 function lastMoment(call: LeaseCall, options: LeaseCheckOptions): number {
   return call.returnMs === Number.POSITIVE_INFINITY
     ? Math.max(call.callMs, options.quietFromMs)

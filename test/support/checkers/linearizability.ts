@@ -1,39 +1,51 @@
 /**
- * Is there one order of the operations that agrees with real time and that a sequential model accepts? The search of
- * Wing and Gong with Lowe's memory of what was tried (invariants-and-simulation 4.2), iterative.
+ * A generic linearizability checker. It searches for an order of the operations that respects real time and
+ * that a sequential model accepts. It is an iterative version of the algorithm of Wing and Gong, with Lowe's
+ * memoization of visited states.
  */
+
+/** The sequential specification against which a history is checked. */
 export interface SequentialModel<State, Request, Response> {
   readonly init: State;
   /**
-   * The state after `request` answered with `response`, or undefined when the model answers something else. A
-   * response of undefined means that the outcome is not known: whatever the model does is right.
+   * Returns the state after `request`, or undefined if the model would not produce `response`. An undefined
+   * response means that the outcome is unknown, so any result is accepted.
    */
   step(state: State, request: Request, response: Response | undefined): State | undefined;
-  /** Equal for equal states only. */
+  /** Returns a key that is equal only for equal states. */
   stateKey(state: State): string;
 }
 
 export interface TimedOperation<Request, Response> {
   readonly callMs: number;
-  /** Infinity: it may have happened at any time after the call, or never; `response` is undefined then. */
+  /**
+   * Infinity if the outcome is unknown: the operation may take effect at any time after the call, or never.
+   * `response` is then undefined.
+   */
   readonly returnMs: number;
   readonly request: Request;
   readonly response: Response | undefined;
 }
 
-/** "unknown": the search was given up after `stepsMax`; never to be counted as a pass. */
+/**
+ * The result of a search. "unknown" means that the search gave up after `stepsMax` steps, and must never
+ * count as a pass.
+ */
 export interface LinearizabilityVerdict<State, Op> {
   readonly kind: "linearizable" | "violation" | "unknown";
   readonly steps: number;
-  /** The order found, or the longest that was. */
+  /** The linearization or, if none was found, the longest valid partial order. */
   readonly order: readonly Op[];
-  /** Where the longest order leads. */
+  /** The state after `order`. */
   readonly state: State;
-  /** The operations one of which would have to come next; empty when linearizable. */
+  /** The candidates for the operation after `order`. Empty if the history is linearizable. */
   readonly stuckAt: readonly Op[];
 }
 
-/** Steps of the model rather than time, so that the same history always gets the same verdict. */
+/**
+ * Default search limit. It counts model steps instead of time, so that a history always gets the same
+ * verdict.
+ */
 export const stepsMaxDefault = 300_000;
 
 interface Item<Op> {
@@ -60,7 +72,7 @@ export function checkLinearizable<State, Request, Response, Op extends TimedOper
     ...{ op, index, callMs: op.callMs, returnMs: op.returnMs },
     ...{ previous: undefined, next: undefined },
   }));
-  // Pending operations are tried after the others: most of them explain nothing.
+  // Try operations with an unknown outcome last, because most of them explain nothing.
   const answered = new OpenItems<Op>(items.filter((item) => item.returnMs !== Number.POSITIVE_INFINITY));
   const pending = new OpenItems<Op>(items.filter((item) => item.returnMs === Number.POSITIVE_INFINITY));
   const seen = new SeenStates(items.length);
@@ -113,7 +125,10 @@ export function checkLinearizable<State, Request, Response, Op extends TimedOper
   }
 }
 
-/** Operations without a place in the order so far, by call time; removed ones come back in reverse order. */
+/**
+ * A linked list of the operations that are not linearized yet, by call time. Items must be restored in the
+ * reverse order of their removal.
+ */
 class OpenItems<Op> {
   first: Item<Op> | undefined;
 
@@ -144,7 +159,10 @@ class OpenItems<Op> {
   }
 }
 
-/** Until when an operation must have been called to be next: the earliest return of those that have none. */
+/**
+ * Returns the earliest return time among the operations not yet linearized. The next operation must have been
+ * called by then.
+ */
 function deadlineMs<Op>(answered: OpenItems<Op>): number {
   let deadline = Number.POSITIVE_INFINITY;
   for (let item = answered.first; item !== undefined && item.callMs <= deadline; item = item.next) {
@@ -175,10 +193,10 @@ function* candidates<Op>(answered: OpenItems<Op>, pending: OpenItems<Op>): Gener
   for (; item !== undefined; item = nextCandidate(answered, pending, item)) yield item;
 }
 
-/** Sets of operations together with the state they led to. */
+/** The visited search states. Each is a set of linearized operations and the model state that they led to. */
 class SeenStates {
   readonly #marked: Uint32Array;
-  /** By state and hash of the set: many states belong to one set, and many sets to one state. */
+  /** Keyed by the hash of the set together with the model state, because neither determines the other. */
   readonly #seen = new Map<string, Uint32Array[]>();
   #hash = 0;
 
@@ -194,7 +212,7 @@ class SeenStates {
     this.#toggle(index);
   }
 
-  /** False when the marked set was here with this state before. */
+  /** Records the marked set with this state. Returns false if the combination was already visited. */
   add(state: string): boolean {
     const key = `${this.#hash} ${state}`;
     const known = this.#seen.get(key);

@@ -1,3 +1,8 @@
+/**
+ * Checks the parts of a history that the order of revisions does not cover: lease existence, and errors about
+ * compacted or future revisions.
+ */
+
 import type { ModelRequest, Operation } from "./history.ts";
 import { describe } from "./revision-order.ts";
 import { refusal } from "./store-state.ts";
@@ -14,8 +19,10 @@ interface LeaseLife {
 }
 
 /**
- * What revisions do not order: whether leases existed when they were said to, and whether what was refused as
- * compacted, or as in the future, could be. `rateMax`: how much faster than the clients' a member's clock may run.
+ * Checks that every "lease not found", "lease exists", "compacted" and "future revision" error is justified,
+ * and that requests which should have failed that way did.
+ *
+ * @param rateMax - Maximum speed of a member's clock relative to the clients' clock.
  */
 export function checkRefusals(operations: readonly Operation[], rateMax = 1): Violation[] {
   return [...checkLeases(operations, rateMax), ...checkRevisions(operations)];
@@ -25,7 +32,7 @@ function checkLeases(operations: readonly Operation[], rateMax: number): Violati
   const violations: Violation[] = [];
   const lives = leaseLives(operations);
   const violate = (operation: Operation, why: string): void => {
-    violations.push({ promise: "leases that exist", detail: `${describe(operation)}, but ${why}` });
+    violations.push({ promise: "lease existence", detail: `${describe(operation)}, but ${why}` });
   };
   for (const operation of operations) {
     const { request, response, callMs, returnMs } = operation;
@@ -40,11 +47,11 @@ function checkLeases(operations: readonly Operation[], rateMax: number): Violati
           return true;
         return life.grants.some((grant) => grant.callMs + (grant.ttlSeconds * 1000) / rateMax <= returnMs);
       });
-      if (!explained) violate(operation, "the lease was granted and had no end yet");
+      if (!explained) violate(operation, "the lease was granted and had neither expired nor been revoked");
     } else if (refused === refusal.leaseExists) {
       const others = lives.get(leases[0]!)?.grants ?? [];
       if (!others.some((grant) => grant.callMs <= returnMs && !isSelf(grant, operation))) {
-        violate(operation, "nobody else asked for it");
+        violate(operation, "no other client granted it");
       }
     } else if (refused === undefined && request.kind !== "leaseGrant") {
       for (const lease of leases) {
@@ -93,7 +100,7 @@ function checkRevisions(operations: readonly Operation[]): Violation[] {
       if (before !== undefined) violate(operation, `${before.revision} was compacted by then`);
     } else if (response.error === refusal.compacted) {
       const cause = others.some((other) => other.operation.callMs <= returnMs && isBeyond(other.revision));
-      if (!cause) violate(operation, "nobody compacted that");
+      if (!cause) violate(operation, "no client compacted that revision");
     } else if (response.error === refusal.futureRevision) {
       const seen = operations.find(
         (other) => other.returnMs < callMs && other.response !== undefined && revisionOf(other) >= asked,

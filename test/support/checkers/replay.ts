@@ -1,8 +1,10 @@
+/** Reconstructs the state of the store at any revision from the log of its events. */
+
 import type { EventSeen, WatchHistory } from "./history.ts";
 import { applyEvents, emptyStore, isSameKeyValue, type StoreState } from "./store-state.ts";
 import type { Violation } from "./violation.ts";
 
-/** What one revision changed, in order. */
+/** The events of one revision, in order. */
 export interface RevisionEvents {
   readonly revision: number;
   readonly events: readonly EventSeen[];
@@ -11,17 +13,17 @@ export interface RevisionEvents {
 const CHECKPOINT_REVISIONS = 64;
 
 /**
- * The history of the store from its first revision on, and with it the state at each revision: what the members kept,
- * against which everything that clients saw is held. Leases and compaction are not in it.
+ * The history of the store and its state at each revision. It is the reference against which the clients'
+ * observations are checked. It does not model leases or compaction.
  */
 export class Replay {
-  /** What in the log itself cannot be: a gap, a version that does not follow. */
+  /** Inconsistencies within the log itself, such as a missing revision or a wrong version. */
   readonly problems: Violation[] = [];
   readonly #log: readonly RevisionEvents[];
   readonly #checkpoints: StoreState[] = [];
   #cursor: StoreState;
 
-  /** `log`: every revision from 2 on, ascending. */
+  /** @param log - Every revision from 2 on, in ascending order. */
   constructor(log: readonly RevisionEvents[]) {
     this.#log = log;
     let state: StoreState = { ...emptyStore, leases: undefined };
@@ -34,7 +36,7 @@ export class Replay {
     }
   }
 
-  /** 1 when nothing was ever written. */
+  /** The latest revision, which is 1 if nothing was ever written. */
   get lastRevision(): number {
     return this.#log.length + 1;
   }
@@ -43,11 +45,14 @@ export class Replay {
     return this.#log[revision - 2]?.events ?? [];
   }
 
-  /** The state after `revision`, which must be between 1 and lastRevision. Fast when asked in ascending order. */
+  /**
+   * Returns the state after `revision`, which must be between 1 and `lastRevision`. Calls in ascending order
+   * are fast.
+   */
   stateAt(revision: number): StoreState {
     const checkpoint = this.#checkpoints[Math.floor((revision - 1) / CHECKPOINT_REVISIONS)];
     if (checkpoint === undefined || revision > this.lastRevision) {
-      throw new RangeError(`revision ${revision} of ${this.lastRevision}`);
+      throw new RangeError(`revision ${revision} is outside the range 1 to ${this.lastRevision}`);
     }
     let state = this.#cursor;
     if (state.revision > revision || state.revision < checkpoint.revision) state = checkpoint;
@@ -65,9 +70,9 @@ export class Replay {
     const keys = new Map(state.keys);
     for (const { type, kv } of events) {
       const before = keys.get(kv.key);
-      if (kv.modRevision !== revision) report(`holds an event of ${kv.modRevision}`);
+      if (kv.modRevision !== revision) report(`contains an event of revision ${kv.modRevision}`);
       if (type === "delete") {
-        if (before === undefined) report(`deletes ${kv.key}, which is not there`);
+        if (before === undefined) report(`deletes ${kv.key}, which does not exist`);
         keys.delete(kv.key);
         continue;
       }
@@ -75,7 +80,7 @@ export class Replay {
       const createRevision = before?.createRevision ?? revision;
       if (!isSameKeyValue(kv, { ...kv, version, createRevision })) {
         report(
-          `${kv.key} has version ${kv.version} of ${kv.createRevision}, not ${version} of ${createRevision}`,
+          `${kv.key} has version ${kv.version} and create revision ${kv.createRevision}, expected ${version} and ${createRevision}`,
         );
       }
       keys.set(kv.key, kv);
@@ -83,7 +88,7 @@ export class Replay {
   }
 }
 
-/** The log as a watch of all keys from revision 1 on has seen it. */
+/** Builds the revision log from a watch of all keys that started at revision 1. */
 export function eventLogOf(watch: WatchHistory): RevisionEvents[] {
   const byRevision = new Map<number, EventSeen[]>();
   for (const seen of watch.responses) {

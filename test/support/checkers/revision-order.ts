@@ -1,39 +1,52 @@
+/**
+ * A fast linearizability check that uses revisions to order the operations, instead of searching for an
+ * order.
+ */
+
 import type { EventSeen, ModelRequest, Operation, WriteOrRead } from "./history.ts";
 import type { Replay } from "./replay.ts";
 import { applyRequest, isSameEvents, isSameResponse, type StoreState } from "./store-state.ts";
 import type { Violation } from "./violation.ts";
 
-/** What holding the operations against the log of revisions found. */
+/** The result of checking operations against the revision log. */
 export interface RevisionOrder {
   readonly violations: readonly Violation[];
-  /** Operations of unknown outcome that did happen: where. */
+  /** Operations with an unknown outcome that did take effect, with the revision that each created. */
   readonly pinned: ReadonlyMap<Operation, number>;
-  /** Revisions that no client made: a lease ended. */
+  /** Revisions that were created by a lease expiry instead of a client. */
   readonly expiries: readonly { readonly revision: number; readonly lease: string }[];
-  /** False: two ways to explain a revision were open and the one taken did not work out. Search then. */
+  /**
+   * False if a revision had several possible explanations and the chosen one led to a violation. The caller
+   * must then fall back to a search.
+   */
   readonly isDetermined: boolean;
 }
 
 /**
- * Responses carry revisions and values are unique, so the log of revisions is the one order that all operations can
- * have: each is held against its place in it, and the places against real time. O(n log n). What refusals and leases
- * say beyond revisions is in test/support/checkers/refusals.ts.
+ * Checks linearizability in O(n log n).
+ *
+ * Responses carry revisions and values are unique, so the revision log determines the only possible order.
+ * Each operation is checked against its position in the log, and the positions are checked against real time.
+ * Errors and lease existence are checked in test/support/checkers/refusals.ts.
  */
 export function checkRevisionOrder(operations: readonly Operation[], replay: Replay): RevisionOrder {
   return new OrderCheck(operations, replay).run();
 }
 
-/** A write of revision r is at 2r, a read that saw it at 2r + 1. */
+/**
+ * An operation's position in the order. The write of revision r is at 2r, and a read at that revision is at
+ * 2r + 1.
+ */
 interface Placed {
   readonly operation: Operation;
   readonly position: number;
 }
 
-/** What may have made a revision whose client does not know, if a client made it. */
+/** The possible causes of a revision that no completed operation accounts for. */
 interface Makers {
-  /** The likeliest first. */
+  /** Operations with an unknown outcome that fit the revision, most likely first. */
   readonly operations: readonly Operation[];
-  /** Whose end would explain it too. */
+  /** A lease whose expiry would also explain the revision. */
   readonly lease: string | undefined;
   readonly isDoubtful: boolean;
 }
@@ -46,9 +59,9 @@ class OrderCheck {
   readonly #claims = new Map<number, Operation>();
   readonly #pinned = new Map<Operation, number>();
   readonly #expiries: { revision: number; lease: string }[] = [];
-  /** Operations that may have their place elsewhere: another could have made the revision they were given. */
+  /** Operations whose position is uncertain, because another operation could have created their revision. */
   readonly #doubtful = new Set<Operation>();
-  /** Violations that no other explanation of a revision could mend. */
+  /** Number of violations that hold under every explanation of the revisions. */
   #firmCount = 0;
 
   constructor(operations: readonly Operation[], replay: Replay) {
@@ -88,16 +101,14 @@ class OrderCheck {
     for (const revision of [...answered.keys()].sort((left, right) => left - right)) {
       if (revision > this.#replay.lastRevision || revision < 1) {
         const operation = describe(answered.get(revision)![0]!);
-        this.#violate(
-          "lost write",
-          `${operation} was answered at revision ${revision}, which is not in the log`,
-        );
+        this.#violate("lost write", `${operation} returned revision ${revision}, which is not in the log`);
         continue;
       }
       const before = revision > 1 ? this.#replay.stateAt(revision - 1) : undefined;
       const made = this.#replay.eventsAt(revision);
       const readers: Operation[] = [];
-      // A revoke answers the same whether it deleted keys or had none, so it goes last, and did not make what was there.
+      // A revoke returns the same response whether or not it deleted keys. Consider it last, and never credit
+      // it with a revision seen before its call.
       for (const operation of answered.get(revision)!.sort((a, b) => isRevoke(a) - isRevoke(b))) {
         const isTaken = this.#claims.has(revision) || seenBefore(operation.callMs) >= revision;
         if (isRevoke(operation) && isTaken) readers.push(operation);
@@ -128,15 +139,15 @@ class OrderCheck {
       const outcome = applyRequest(state, request);
       if (outcome.events.length > 0 || !isSameResponse(outcome.response, response!)) {
         const expected = JSON.stringify(outcome.response);
-        const detail = `${describe(operation)}, but at revision ${state.revision} the answer is ${expected}`;
-        this.#violate("right answers", detail);
+        const detail = `${describe(operation)}, but the expected response at revision ${state.revision} is ${expected}`;
+        this.#violate("correct responses", detail);
         return;
       }
     }
     this.#placed.push({ operation, position: 2 * state.revision + 1 });
   }
 
-  /** Every other revision was made by an operation whose client does not know, or by the end of a lease. */
+  /** Attributes each remaining revision to an operation with an unknown outcome or to a lease expiry. */
   #explainRest(): void {
     const pending = this.#operations.filter((operation) => operation.response === undefined);
     const byValue = new Map<string, Operation>();
@@ -166,7 +177,7 @@ class OrderCheck {
       );
       const lease = expiredLease(before, events);
       makers.set(revision, {
-        // A revoke may have found no keys at any time, so what else fits goes first.
+        // Prefer other operations, because a revoke may have run at any time without deleting keys.
         operations: fitting
           .filter(({ callMs }) => earliest(callMs) < 2 * revision)
           .sort((left, right) => isRevoke(left) - isRevoke(right)),
@@ -176,7 +187,11 @@ class OrderCheck {
       if (this.#pin(revision, makers, new Set())) continue;
       const detail = `revision ${revision} (${describeEvents(events)}) was made by no operation`;
       const isFirm = written !== undefined || fitting.length === 0;
-      this.#violate("nothing from nowhere", isFirm ? detail : `${detail} that was not taken already`, isFirm);
+      this.#violate(
+        "no phantom values",
+        isFirm ? detail : `${detail} that is not already assigned to another revision`,
+        isFirm,
+      );
     }
     for (const [operation, revision] of this.#pinned) {
       if (makers.get(revision)?.isDoubtful === true) this.#doubtful.add(operation);
@@ -185,8 +200,8 @@ class OrderCheck {
   }
 
   /**
-   * Finds who made the revision. Where all who may have are taken for others, one of those gets another maker (Kuhn's
-   * matching); `tried` are revisions that are being looked after.
+   * Assigns a cause to a revision. If all candidates are assigned to other revisions, tries to reassign one
+   * of those revisions (Kuhn's bipartite matching). `tried` holds the revisions already visited.
    */
   #pin(revision: number, makers: ReadonlyMap<number, Makers>, tried: Set<number>): boolean {
     tried.add(revision);
@@ -209,18 +224,27 @@ class OrderCheck {
     return false;
   }
 
-  /** The highest position of an operation that had returned before a moment: nothing called then comes earlier. */
+  /**
+   * Returns a function that gives the earliest possible position of an operation from its call time. That is
+   * the highest position among the operations that had returned by then.
+   */
   #earliestPositions(): (callMs: number) => number {
     return highestBefore(this.#placed.map(({ operation, position }) => [operation.returnMs, position]));
   }
 
-  /** Those in their place for sure are held against each other first: what they show needs no search. */
+  /**
+   * Checks the positions against real time. Operations with a certain position go first, because a violation
+   * among them needs no search.
+   */
   #compareWithTime(): void {
     const sure = this.#placed.filter(({ operation }) => !this.#doubtful.has(operation));
     if (this.#violateOutOfTime(sure, true) === 0) this.#violateOutOfTime(this.#placed, false);
   }
 
-  /** @returns how many come before one that had returned when they were called. */
+  /**
+   * Reports each operation that is positioned before one that had returned before its call. Returns the
+   * number of such operations.
+   */
   #violateOutOfTime(placed: readonly Placed[], isFirm: boolean): number {
     const byCall = [...placed].sort((left, right) => left.operation.callMs - right.operation.callMs);
     const byReturn = [...placed].sort((left, right) => left.operation.returnMs - right.operation.returnMs);
@@ -247,7 +271,10 @@ class OrderCheck {
 
 const isRevoke = ({ request }: Operation): number => Number(request.kind === "leaseRevoke");
 
-/** Whether the operation makes just these events of the state, and answers what its client saw, if it saw anything. */
+/**
+ * Returns whether the operation, applied to `before`, produces exactly these events and the response that its
+ * client saw, if any.
+ */
 function makes(before: StoreState, { request, response }: Operation, events: readonly EventSeen[]): boolean {
   if (request.kind !== "txn" && request.kind !== "leaseRevoke") return false;
   const outcome = applyRequest(before, request);
@@ -271,7 +298,7 @@ export function canDeleteOnly(request: ModelRequest): boolean {
   );
 }
 
-/** The lease whose end explains the events: all its keys are deleted and nothing else. */
+/** Returns the lease whose expiry explains the events, which must delete all of its keys and nothing else. */
 function expiredLease(before: StoreState, events: readonly EventSeen[]): string | undefined {
   const first = events[0] === undefined ? undefined : before.keys.get(events[0].kv.key);
   if (first === undefined || first.lease === "") return undefined;
@@ -279,7 +306,10 @@ function expiredLease(before: StoreState, events: readonly EventSeen[]): string 
   return isSameEvents(outcome.events, events) ? first.lease : undefined;
 }
 
-/** From moments and numbers, a function that tells the highest number of those before a moment; 0 when there is none. */
+/**
+ * Takes timestamped values, and returns a function that gives the highest value before a given time, or 0 if
+ * there is none.
+ */
 function highestBefore(numbers: readonly (readonly [atMs: number, value: number])[]): (ms: number) => number {
   const ascending = numbers
     .filter(([atMs]) => atMs !== Number.POSITIVE_INFINITY)
@@ -290,7 +320,7 @@ function highestBefore(numbers: readonly (readonly [atMs: number, value: number]
   return (ms) => highest[lowerBound(times, ms) - 1] ?? 0;
 }
 
-/** How many of the ascending `values` are below `bound`. */
+/** Returns how many of the ascending `values` are below `bound`. */
 export function lowerBound(values: readonly number[], bound: number): number {
   let low = 0;
   let high = values.length;

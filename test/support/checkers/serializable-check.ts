@@ -1,21 +1,28 @@
+/** Checks serializable reads and reads at old revisions against the revision log. */
+
 import type { KeyValueSeen, Operation } from "./history.ts";
 import type { Replay } from "./replay.ts";
 import { isSameList, keysInRange } from "./store-state.ts";
 import type { Violation } from "./violation.ts";
 
-/** A read of one member's own state: as old as that member is, but of one revision and never of another history. */
+/**
+ * A read of one member's local state. It may be stale, but it must match exactly one revision of the
+ * cluster's history.
+ */
 export interface SerializableRead {
   readonly client: number;
   readonly callMs: number;
   readonly returnMs: number;
   readonly key: string;
   readonly rangeEnd: string;
-  /** The header's. */
+  /** The revision in the response header. */
   readonly revision: number;
   readonly kvs: readonly KeyValueSeen[];
 }
 
-/** Whether each serializable read, and each range at an old revision, saw the keys of its revision. */
+/**
+ * Checks that each serializable read, and each read at an old revision, returned the keys of its revision.
+ */
 export function checkOldReads(
   replay: Replay,
   serializable: readonly SerializableRead[],

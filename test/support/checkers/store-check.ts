@@ -1,3 +1,8 @@
+/**
+ * The entry point for checking key-value histories. It combines the revision-order check with the general
+ * linearizability search.
+ */
+
 import type { KeyValueSeen, ModelResponse, Operation, WatchHistory } from "./history.ts";
 import { checkLinearizable, stepsMaxDefault, type TimedOperation } from "./linearizability.ts";
 import { checkRefusals } from "./refusals.ts";
@@ -9,35 +14,43 @@ import { applyEvents, applyRequest, emptyStore, isSameResponse, type StoreState 
 import type { Violation } from "./violation.ts";
 
 export interface StoreHistory {
-  /** On a store that was empty before the first. */
+  /** All operations. The store must have been empty before the first one. */
   readonly operations: readonly Operation[];
   readonly serializable?: readonly SerializableRead[];
   readonly watches?: readonly WatchHistory[];
-  /** Every revision from 2 on as the members kept it; without it the responses must show it. */
+  /**
+   * Every revision from 2 on, as the members stored it. If absent, the log is inferred from the responses.
+   */
   readonly log?: readonly RevisionEvents[] | undefined;
 }
 
 export interface StoreCheckOptions {
-  /** Operations from the beginning that the search looks at too, as a second opinion. */
+  /** Number of initial operations that the search also checks, as a cross-check of the revision order. */
   readonly searchedMax?: number;
   readonly stepsMax?: number;
-  /** How much faster than the clients' a member's clock may run. */
+  /** Maximum speed of a member's clock relative to the clients' clock. */
   readonly rateMax?: number;
 }
 
 export interface StoreVerdict {
-  /** "unknown" is never a pass: neither the revisions nor the search could tell. */
+  /**
+   * "unknown" means that neither the revision order nor the search reached a verdict. It never counts as a
+   * pass.
+   */
   readonly kind: "linearizable" | "violation" | "unknown";
   readonly violations: readonly Violation[];
   readonly operationsChecked: number;
   readonly operationsSearched: number;
-  /** The log of revisions that everything was held against; undefined when only the search could tell. */
+  /** The revision log used for the checks, or undefined if it could not be inferred. */
   readonly replay: Replay | undefined;
 }
 
 const SEARCHED_MAX = 400;
 
-/** Whether all clients together saw one store: by the order of revisions, and by search where that is not enough. */
+/**
+ * Checks that a history is linearizable. Uses the order of revisions, and falls back to a search if that
+ * order is ambiguous.
+ */
 export function checkStoreHistory(history: StoreHistory, options: StoreCheckOptions = {}): StoreVerdict {
   const { operations } = history;
   const log = history.log ?? logFromResponses(operations, history.watches ?? []);
@@ -49,7 +62,7 @@ export function checkStoreHistory(history: StoreHistory, options: StoreCheckOpti
     order = checkRevisionOrder(operations, replay);
     if (order.isDetermined) violations.push(...order.violations);
     const { lastRevision } = replay;
-    // The responses of others say nothing of what only a serializable read saw.
+    // An inferred log does not cover revisions that only a serializable read saw.
     const reads = (history.serializable ?? []).filter(
       ({ revision }) => history.log !== undefined || revision <= lastRevision,
     );
@@ -57,12 +70,12 @@ export function checkStoreHistory(history: StoreHistory, options: StoreCheckOpti
   }
   const isOrdered = order?.isDetermined === true;
   const searchedMax = isOrdered ? (options.searchedMax ?? SEARCHED_MAX) : Number.POSITIVE_INFINITY;
-  // What is known to be wrong needs no second opinion, and would make the search go everywhere.
+  // Skip the cross-check if a violation is already known, because the search would be exhaustive.
   const searched = isOrdered && violations.length > 0 ? [] : prepare(operations, order, searchedMax);
   const search = checkLinearizable(storeModel, searched, options.stepsMax ?? stepsMaxDefault);
   if (search.kind === "violation") {
     const stuck = search.stuckAt.map((prepared) => describe(prepared.operation)).slice(0, 5);
-    const detail = `no order goes beyond ${search.order.length} operations; revision ${search.state.revision}, next: ${stuck.join(" ")}`;
+    const detail = `no valid order extends beyond ${search.order.length} operations; revision ${search.state.revision}, next: ${stuck.join(" ")}`;
     violations.push({ promise: "linearizability", detail });
   }
   const isKnown = isOrdered || search.kind !== "unknown";
@@ -79,7 +92,10 @@ interface PreparedOperation extends TimedOperation<StoreRequest, ModelResponse> 
   readonly operation: Operation;
 }
 
-/** The first operations by call time; those that return after the last of them was called are cut off: pending. */
+/**
+ * Returns the first `countMax` operations by call time. Those still running when the next operation is called
+ * are treated as having an unknown outcome.
+ */
 function prepare(
   operations: readonly Operation[],
   order: RevisionOrder | undefined,
@@ -103,7 +119,7 @@ function prepare(
   return prepared;
 }
 
-/** The revision an operation without an answer is known to have made; -1 for the end of a lease that had no keys. */
+/** Returns the revision that an operation without a response is known to have created, if any. */
 function pinOf(
   operation: Operation,
   response: ModelResponse | undefined,
@@ -114,7 +130,10 @@ function pinOf(
   return order?.pinned.get(operation);
 }
 
-/** Reads that nobody saw the answer of, and writes that are known not to have happened. */
+/**
+ * Returns whether the search can ignore an operation without a response: a read, or a write that is known not
+ * to have taken effect.
+ */
 function cannotMatter(
   operation: Operation,
   pinned: number | undefined,
@@ -129,7 +148,7 @@ function cannotMatter(
   );
 }
 
-/** The end of a lease as an operation of nobody, which may have happened. */
+/** A lease expiry, modelled as a revocation with an unknown outcome that no client issued. */
 class Expiry implements Operation {
   readonly client = -1;
   readonly callMs: number;
@@ -149,12 +168,15 @@ function expiriesOf(operations: readonly Operation[], order: RevisionOrder | und
   const known = new Map(order?.expiries.map(({ lease, revision }) => [lease, revision]));
   return operations.flatMap(({ request, response, callMs }) => {
     if (request.kind !== "leaseGrant" || response?.kind === "refused") return [];
-    // Whether it came too early is for test/support/checkers/lease.ts to say.
+    // Early expiry is checked separately, in test/support/checkers/lease.ts.
     return [new Expiry(request.lease, callMs, known.get(request.lease))];
   });
 }
 
-/** Every revision from the responses alone; undefined when one of them is nobody's for sure. */
+/**
+ * Infers the revision log from the responses. Returns undefined if some revision cannot be attributed with
+ * certainty.
+ */
 export function logFromResponses(
   operations: readonly Operation[],
   watches: readonly WatchHistory[],
@@ -183,7 +205,7 @@ export function logFromResponses(
   for (let revision = 2; revision <= last; revision++) {
     const candidates = answered.get(revision) ?? [];
     const unknown = pending.get(revision);
-    // A revoke answers the same whether it deleted keys or had none: what else made the revision goes first.
+    // A revoke returns the same response whether or not it deleted keys, so prefer other explanations.
     const isRevoke = (operation: Operation): number => Number(operation.request.kind === "leaseRevoke");
     const outcomes = (unknown === undefined ? candidates : [...candidates, unknown])
       .sort((left, right) => isRevoke(left) - isRevoke(right))
@@ -194,7 +216,7 @@ export function logFromResponses(
       );
     const first = outcomes[0];
     if (first === undefined) return undefined;
-    // Its lease may have lost its keys before, to a delete that nobody knows the outcome of.
+    // A delete with an unknown outcome may have removed the lease's keys before the revoke.
     const isDoubtful =
       first.request.kind === "leaseRevoke" &&
       pendingDeletes.some(({ request }) => applyRequest(state, request).events.length > 0);

@@ -1,15 +1,20 @@
+/** Adapts the sequential store of store-state.ts to the linearizability search. */
+
 import type { ModelRequest, ModelResponse } from "./history.ts";
 import type { SequentialModel } from "./linearizability.ts";
 import { applyRequest, emptyStore, isSameResponse, keysInRange, type StoreState } from "./store-state.ts";
 
-/** A request as the search sees it. */
+/** A request as input to the search. */
 export interface StoreRequest {
   readonly request: ModelRequest;
-  /** Where an unknown outcome is known to have its effect, from what others saw of it (test/support/checkers/revision-order.ts). */
+  /**
+   * The revision that an operation with an unknown outcome is known to have created (see
+   * test/support/checkers/revision-order.ts).
+   */
   readonly pinnedRevision: number | undefined;
 }
 
-/** The whole store as one object: revisions span keys, so histories cannot be cut by key. */
+/** Models the whole store as one object. Revisions span keys, so a history cannot be partitioned by key. */
 export const storeModel: SequentialModel<StoreState, StoreRequest, ModelResponse> = {
   init: emptyStore,
   step(state, { request, pinnedRevision }, response) {
@@ -18,7 +23,7 @@ export const storeModel: SequentialModel<StoreState, StoreRequest, ModelResponse
       const { state: after, events } = applyRequest(state, request);
       return pinnedRevision !== undefined && events.length === 0 ? undefined : after;
     }
-    // Most wrong guesses are seen without working the request out.
+    // The revision alone rules out most candidates, without applying the request.
     if (response.kind !== "refused") {
       const ahead = response.revision - state.revision;
       if (ahead !== 0 && ahead !== 1) return undefined;
@@ -34,7 +39,10 @@ export const storeModel: SequentialModel<StoreState, StoreRequest, ModelResponse
 };
 
 const keysOfStates = new WeakMap<StoreState, string>();
-/** Thousands of states may hold one value: their keys name a long one by its number here. */
+/**
+ * Values longer than this are replaced by a number in state keys, because thousands of states may contain the
+ * same value.
+ */
 const LONG_CHARS = 1_000;
 const longValues = new Map<string, number>();
 

@@ -1,3 +1,5 @@
+/** A sequential reference model of etcd's key-value store, leases and compaction. */
+
 import type {
   Compare,
   EventSeen,
@@ -7,14 +9,14 @@ import type {
   WriteOrRead,
 } from "./history.ts";
 
-/** etcd's store as a sequential machine (invariants-and-simulation 4.4). Never changed: each write makes a new one. */
+/** The state of the model. It is immutable: each write returns a new state. */
 export interface StoreState {
-  /** 1 on an empty store. */
+  /** The current revision, which is 1 for an empty store. */
   readonly revision: number;
-  /** -1 when never compacted. */
+  /** The compaction revision, or -1 if the store was never compacted. */
   readonly compactRevision: number;
   readonly keys: ReadonlyMap<string, KeyValueSeen>;
-  /** undefined: leases are not looked at, every one named exists. */
+  /** The existing leases. If undefined, leases are not tracked and every lease is assumed to exist. */
   readonly leases: ReadonlySet<string> | undefined;
 }
 
@@ -35,15 +37,15 @@ export const refusal = {
 export interface Outcome {
   readonly state: StoreState;
   readonly response: ModelResponse;
-  /** What the request changed, in order; all of one revision. */
+  /** The changes that the request made, in order. They all have the same revision. */
   readonly events: readonly EventSeen[];
 }
 
 type TxnResult = Extract<ModelResponse, { kind: "txn" }>["results"][number];
 
 /**
- * What the store does with a request. A range at an old revision is answered without its keys, which this state does
- * not have (test/support/checkers/serializable-check.ts looks at them).
+ * Applies a request to the model. A range at an old revision returns no keys, because the state has no
+ * history; test/support/checkers/serializable-check.ts checks those keys.
  */
 export function applyRequest(state: StoreState, request: ModelRequest): Outcome {
   switch (request.kind) {
@@ -65,7 +67,7 @@ export function applyRequest(state: StoreState, request: ModelRequest): Outcome 
   }
 }
 
-/** The keys that a range names in etcd's notation, ascending. */
+/** Returns the key-value pairs in a range given in etcd's notation, sorted by key. */
 export function keysInRange(
   keys: ReadonlyMap<string, KeyValueSeen>,
   key: string,
@@ -85,7 +87,7 @@ export function isInRange(key: string, start: string, rangeEnd: string): boolean
   return key >= start && (rangeEnd === "\0" || key < rangeEnd);
 }
 
-/** A store after the events of one revision; leases as before. */
+/** Returns the state after the events of one revision. The set of leases is unchanged. */
 export function applyEvents(state: StoreState, events: readonly EventSeen[]): StoreState {
   const keys = new Map(state.keys);
   for (const { type, kv } of events) {
@@ -171,7 +173,7 @@ class Transaction {
   }
 }
 
-/** What a delete event carries of its key. */
+/** Returns the key-value pair that a delete event carries. */
 export function deletedKey(key: string, modRevision: number): KeyValueSeen {
   return { key, value: "", createRevision: 0, modRevision, version: 0, lease: "" };
 }
@@ -223,7 +225,7 @@ export function isSameList(left: readonly KeyValueSeen[], right: readonly KeyVal
   return left.length === right.length && left.every((kv, i) => isSameKeyValue(kv, right[i]!));
 }
 
-/** Equal but for `prev`, which not every watch asks for. */
+/** Compares events, ignoring `prev`, which not every watch requests. */
 export function isSameEvents(left: readonly EventSeen[], right: readonly EventSeen[]): boolean {
   return (
     left.length === right.length &&

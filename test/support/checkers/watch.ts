@@ -1,3 +1,5 @@
+/** Checks watch histories against the revision log. */
+
 import type { EventSeen, WatchHistory, WatchSeen } from "./history.ts";
 import type { Replay } from "./replay.ts";
 import { describeRange } from "./serializable-check.ts";
@@ -5,8 +7,8 @@ import { isInRange, isSameEvents, isSameKeyValue } from "./store-state.ts";
 import type { Violation } from "./violation.ts";
 
 /**
- * The promises of a watch (invariants-and-simulation 5), against the log of revisions. `filter`, `ordered`, `unique`,
- * `atomic`, `bookmarkable`, `resumable`, `reliable`, `prevKv`, `isCreate` are etcd's nine; the others are ours.
+ * The guarantees of a watch. The first nine are the ones that etcd's robustness tests check; the others are
+ * specific to this project.
  */
 export type WatchPromise =
   | "filter"
@@ -18,13 +20,18 @@ export type WatchPromise =
   | "reliable"
   | "prevKv"
   | "isCreate"
-  /** The header's revision is not behind the events under it. */
+  /** The revision in a response header is not lower than the revisions of its events. */
   | "header"
-  /** Created first, nothing after a compaction until it is opened again. */
+  /**
+   * The "created" response comes first, and nothing follows a compaction error until the watch is reopened.
+   */
   | "protocol"
-  /** A watch is refused as compacted only below the compact revision, and told which that is; never while it is up to date. */
+  /**
+   * A watch is cancelled as compacted only if it is behind the compaction revision, and never while it is up
+   * to date. The response names that revision.
+   */
   | "compaction"
-  /** Nothing before the revision that was asked for. */
+  /** No event precedes the requested start revision. */
   | "future";
 
 export function checkWatches(watches: readonly WatchHistory[], replay: Replay): Violation[] {
@@ -46,13 +53,13 @@ class WatchCheck {
   readonly #name: string;
   readonly #replay: Replay;
   readonly #violations: Violation[] = [];
-  /** The next revision whose events are due; undefined before the watch is created. */
+  /** The next revision whose events are expected, or undefined before the watch is created. */
   #due: number | undefined;
   #lastEvent = 0;
   #lastProgress = 0;
   #seen = new Set<string>();
   #isEnded = false;
-  /** From which revision on the present stream was asked for. */
+  /** The start revision of the current stream. */
   #start = 0;
 
   constructor(watch: WatchHistory, index: number, replay: Replay) {
@@ -77,7 +84,7 @@ class WatchCheck {
           if (seen.wasUpToDate === true) {
             this.#violate(
               "compaction",
-              `an up-to-date watch is refused as compacted at ${seen.compactRevision}`,
+              `an up-to-date watch was cancelled as compacted at ${seen.compactRevision}`,
               seen.atMs,
             );
           }
@@ -96,7 +103,7 @@ class WatchCheck {
 
   #created(revision: number, atMs: number): void {
     if (revision < 1) this.#violate("header", `created at revision ${revision}`, atMs);
-    // It is said again after each resumption.
+    // The "created" response is repeated after each resumption.
     if (this.#due !== undefined) return;
     this.#start = this.#watch.startRevision === 0 ? revision + 1 : this.#watch.startRevision;
     this.#due = this.#start;
@@ -115,7 +122,7 @@ class WatchCheck {
     this.#isEnded = true;
     const next = this.#due ?? this.#watch.startRevision;
     if (compactRevision <= 0 || next > compactRevision) {
-      this.#violate("compaction", `refused at ${next} as compacted at ${compactRevision}`, atMs);
+      this.#violate("compaction", `cancelled at revision ${next} as compacted at ${compactRevision}`, atMs);
     }
   }
 
@@ -131,7 +138,7 @@ class WatchCheck {
     if (revision > this.#replay.lastRevision) {
       this.#violate("header", `progress ${revision} of ${this.#replay.lastRevision} revisions`, atMs);
     }
-    // Everything up to there must have come.
+    // All events up to this revision must have been delivered.
     this.#expectNothingBetween(revision + 1, "bookmarkable", `progress ${revision}`, atMs);
     this.#lastProgress = Math.max(this.#lastProgress, revision);
   }
@@ -146,7 +153,7 @@ class WatchCheck {
       return;
     }
     if (first.kv.modRevision === this.#lastEvent) {
-      this.#violate("atomic", `revision ${this.#lastEvent} goes on in a second response`, atMs);
+      this.#violate("atomic", `revision ${this.#lastEvent} continues in a second response`, atMs);
     }
     if (last.kv.modRevision > revision) {
       this.#violate("header", `header ${revision} with an event of ${last.kv.modRevision}`, atMs);
@@ -160,7 +167,7 @@ class WatchCheck {
     }
   }
 
-  /** The events of one revision in one response. */
+  /** Checks the events that one response contains for one revision. */
   #revision(revision: number, events: readonly EventSeen[], atMs: number): void {
     for (const event of events) this.#event(revision, event, atMs);
     if (revision < this.#start) {
@@ -178,7 +185,7 @@ class WatchCheck {
     if (!isSameEvents(expected, events)) {
       this.#violate(
         "reliable",
-        `revision ${revision} has ${list(expected)}, seen were ${list(events)}`,
+        `revision ${revision} has ${list(expected)}, but the watch received ${list(events)}`,
         atMs,
       );
     }
@@ -217,7 +224,7 @@ class WatchCheck {
     for (let revision = Math.max(2, this.#due!); revision <= last; revision++) {
       const missed = this.#matching(revision);
       if (missed.length === 0) continue;
-      this.#violate(promise, `${before} came, ${list(missed)} of ${revision} did not`, atMs);
+      this.#violate(promise, `received ${before}, but missed ${list(missed)} of revision ${revision}`, atMs);
       break;
     }
     this.#due = Math.max(this.#due!, end);

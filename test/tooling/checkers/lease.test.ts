@@ -19,39 +19,39 @@ const alive = (atMs: number) => ({ kind: "alive" as const, atMs });
 const promises = (history: LeaseHistory, changed: Partial<typeof options> = {}): string[] =>
   checkLeases([history], { ...options, ...changed }).map(({ promise }) => promise.replace("lease: ", ""));
 
-describe("The check of leases", () => {
-  it("accepts a lease that lives its time and ends", () => {
+describe("checkLeases", () => {
+  it("accepts a lease that lasts for its TTL and then expires", () => {
     const observations = [alive(9_000), gone(10_500)];
     assert.deepEqual(promises(lease({ observations }), { quietFromMs: 0 }), []);
   });
 
-  it("finds a lease that went before its time", () => {
+  it("detects a lease that expires early", () => {
     assert.deepEqual(promises(lease({ observations: [gone(9_000)] })), ["never early"]);
   });
 
-  it("counts from the last renewal that was answered", () => {
+  it("counts the TTL from the last acknowledged renewal", () => {
     const renewals = [renewed(8_000, 8_010)];
     assert.deepEqual(promises(lease({ renewals, observations: [gone(17_000)] })), ["never early"]);
     assert.deepEqual(promises(lease({ renewals, observations: [gone(18_000)] })), []);
   });
 
-  it("promises nothing for a renewal that nobody answered", () => {
+  it("does not extend the guarantee for a renewal with an unknown outcome", () => {
     const renewals = [{ callMs: 8_000, returnMs: never, outcome: "unknown" as const }];
     assert.deepEqual(promises(lease({ renewals, observations: [gone(10_001)] })), []);
   });
 
-  it("takes a renewal that found no lease for its end", () => {
+  it("treats a renewal that finds no lease as evidence that the lease is gone", () => {
     const renewals = [{ callMs: 4_000, returnMs: 4_001, outcome: "gone" as const }];
     assert.deepEqual(promises(lease({ renewals })), ["never early"]);
   });
 
-  it("allows for clocks that run fast, as far as they may", () => {
+  it("tolerates fast clocks up to driftMax", () => {
     const history = lease({ observations: [gone(9_700)] });
     assert.deepEqual(promises(history, { driftMax: 0.05 }), []);
     assert.deepEqual(promises(history, { driftMax: 0.01 }), ["never early"]);
   });
 
-  it("lets a lease go when it was revoked, answered or not", () => {
+  it("allows a lease to end early after a revoke, even one with an unknown outcome", () => {
     const observations = [gone(3_000)];
     assert.deepEqual(promises(lease({ revokes: [{ callMs: 2_000, returnMs: 2_001 }], observations })), []);
     assert.deepEqual(promises(lease({ revokes: [{ callMs: 2_000, returnMs: never }], observations })), []);
@@ -60,12 +60,12 @@ describe("The check of leases", () => {
     ]);
   });
 
-  it("finds a lease that outlives its revoke", () => {
+  it("detects a lease that outlives its revocation", () => {
     const revokes = [{ callMs: 2_000, returnMs: 2_001 }];
     assert.deepEqual(promises(lease({ revokes, observations: [alive(2_500)] })), ["revoked is gone"]);
   });
 
-  it("finds a lease that comes back", () => {
+  it("detects a lease that reappears after it was gone", () => {
     assert.deepEqual(promises(lease({ observations: [gone(11_000), alive(12_000)] })), ["gone is gone"]);
     const renewals = [renewed(12_000, 12_001)];
     assert.deepEqual(promises(lease({ observations: [gone(11_000)], renewals })), [
@@ -74,14 +74,14 @@ describe("The check of leases", () => {
     ]);
   });
 
-  it("finds a lease that does not end, once things are quiet", () => {
+  it("detects a lease that does not expire in a fault-free period", () => {
     const observations = [alive(20_000)];
     assert.deepEqual(promises(lease({ observations })), []);
     assert.deepEqual(promises(lease({ observations }), { quietFromMs: 1_000 }), ["not for ever"]);
     assert.deepEqual(promises(lease({ observations }), { quietFromMs: 9_000 }), []);
   });
 
-  it("accepts every lease that ends between its time and the bound, and no other", () => {
+  it("accepts exactly the leases that end between their TTL and the expiry bound", () => {
     const times = fc.record({
       renewAt: fc.array(fc.integer({ min: 1, max: 9_000 }), { maxLength: 5 }),
       endAfter: fc.integer({ min: -9_000, max: 5_000 }),

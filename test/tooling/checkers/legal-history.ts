@@ -1,3 +1,5 @@
+/** Generates random correct histories, for property-based tests of the checkers. */
+
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import type {
   EventSeen,
@@ -35,7 +37,10 @@ interface Planned {
   readonly fate: "answered" | "unknown, done" | "unknown, not done";
 }
 
-/** What `clients` may see of a store that works: operations take effect somewhere between call and return. */
+/**
+ * Returns a random linearizable history, in which each operation takes effect between its call and its
+ * return.
+ */
 export function legalHistory(seed: number, options: { operations: number; clients: number }): LegalHistory {
   const prng = createPrng(seed);
   const planned = plan(prng, options).sort((left, right) => left.atMs - right.atMs);
@@ -84,10 +89,10 @@ function plan(prng: Prng, options: { operations: number; clients: number }): Pla
     const request = randomRequest(prng, i);
     const draw = prng.below(12);
     const fate = draw > 1 ? "answered" : draw === 1 ? "unknown, done" : "unknown, not done";
-    // A client that does not know goes on at once, as another.
+    // After an unknown outcome, the client continues immediately under a new id.
     freeFromMs[slot] = fate === "answered" ? returnMs : callMs;
     const client = slot + (fate === "answered" ? 0 : clients++);
-    // An unknown operation may take effect long after it was given up.
+    // An operation with an unknown outcome may take effect long after the client gave up.
     const lateMs = fate === "unknown, done" ? prng.below(200) : 0;
     return { client, callMs, atMs: atMs + lateMs + i / 1e6, returnMs: returnMs + i / 1e6, request, fate };
   });
@@ -137,7 +142,7 @@ function randomRequest(prng: Prng, i: number): ModelRequest {
   }
 }
 
-/** A watch as a member that works serves it, with batches, progress and resumptions. */
+/** Returns a random correct watch history, with batches, progress notifications and resumptions. */
 export function watchOf(prng: Prng, client: number, log: readonly RevisionEvents[]): WatchHistory {
   const last = log.length + 1;
   const [key, rangeEnd] = prng.below(2) === 0 ? ["a", "\0"] : [KEYS[prng.below(KEYS.length)]!, ""];

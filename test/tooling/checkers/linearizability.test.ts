@@ -27,7 +27,7 @@ const read = (callMs: number, returnMs: number, response: number): Op => ({
 });
 const verdict = (operations: readonly Op[]): string => checkLinearizable(register, operations).kind;
 
-/** Tries every order: the definition, word for word. */
+/** A brute-force reference that tries every order, following the definition of linearizability. */
 function isLinearizable(operations: readonly Op[], state = 0): boolean {
   const open = operations.filter((op) => op.returnMs !== Number.POSITIVE_INFINITY);
   if (open.length === 0) return true;
@@ -44,25 +44,25 @@ function isLinearizable(operations: readonly Op[], state = 0): boolean {
   });
 }
 
-describe("The search for a linear order", () => {
+describe("checkLinearizable", () => {
   it("accepts the empty history", () => {
     assert.equal(verdict([]), "linearizable");
   });
 
-  it("lets concurrent operations happen in any order", () => {
+  it("allows concurrent operations to take effect in any order", () => {
     assert.equal(verdict([write(0, 10, 1), write(0, 10, 2), read(11, 12, 1)]), "linearizable");
     assert.equal(verdict([write(0, 10, 1), write(0, 10, 2), read(11, 12, 2)]), "linearizable");
   });
 
-  it("refuses a read of what was overwritten before it began", () => {
+  it("rejects a read of a value that was overwritten before the read began", () => {
     assert.equal(verdict([write(0, 1, 1), write(2, 3, 2), read(4, 5, 1)]), "violation");
   });
 
-  it("refuses two reads that see a write come and go", () => {
+  it("rejects a read of the old value after another read saw the new one", () => {
     assert.equal(verdict([write(0, 9, 1), read(1, 2, 1), read(3, 4, 0)]), "violation");
   });
 
-  it("lets a write of unknown outcome happen late, or never", () => {
+  it("allows a write with an unknown outcome to take effect late or never", () => {
     const unknown = write(0, Number.POSITIVE_INFINITY, 7);
     assert.equal(verdict([unknown, read(5, 6, 0), read(7, 8, 7)]), "linearizable");
     assert.equal(verdict([unknown, read(5, 6, 0), read(7, 8, 0)]), "linearizable");
@@ -70,7 +70,7 @@ describe("The search for a linear order", () => {
     assert.equal(verdict([write(5, Number.POSITIVE_INFINITY, 7), read(1, 2, 7)]), "violation");
   });
 
-  it("names the longest order and what could not follow it", () => {
+  it("reports the longest valid order and the operations that cannot follow it", () => {
     const stuck = read(4, 5, 1);
     const found = checkLinearizable(register, [write(0, 1, 1), write(2, 3, 2), stuck]);
     assert.equal(found.order.length, 2);
@@ -78,12 +78,12 @@ describe("The search for a linear order", () => {
     assert.deepEqual(found.stuckAt, [stuck]);
   });
 
-  it("says that it does not know when it may not search long enough", () => {
+  it('returns "unknown" when the step limit is reached', () => {
     const operations = Array.from({ length: 12 }, (_, i) => write(0, 10, i + 1));
     assert.equal(checkLinearizable(register, [...operations, read(11, 12, 99)], 50).kind, "unknown");
   });
 
-  it("agrees with trying every order", () => {
+  it("agrees with a brute-force search on random histories", () => {
     const operation = fc
       .record({
         callMs: fc.integer({ min: 0, max: 12 }),

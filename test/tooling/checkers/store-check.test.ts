@@ -39,7 +39,7 @@ const saw = (revision: number, ...kvs: [string, string, number, number?, number?
     ...{ key, value, createRevision, modRevision, version, lease: "" },
   })),
 });
-/** Each operation: call, return, request, response. */
+/** One operation: call time, return time, request and response. */
 type Row = readonly [number, number, ModelRequest, ModelResponse | undefined];
 const never = Number.POSITIVE_INFINITY;
 const history = (...rows: Row[]): Operation[] =>
@@ -53,8 +53,8 @@ const history = (...rows: Row[]): Operation[] =>
 const kindOf = (operations: readonly Operation[], rest: Partial<StoreHistory> = {}): string =>
   checkStoreHistory({ operations, ...rest }).kind;
 
-describe("The check of what clients saw of the store", () => {
-  it("accepts writes and reads in their order", () => {
+describe("checkStoreHistory", () => {
+  it("accepts sequential writes and reads", () => {
     const operations = history(
       [0, 1, put("a", "x"), wrote(2)],
       [2, 3, read("a"), saw(2, ["a", "x", 2])],
@@ -81,14 +81,14 @@ describe("The check of what clients saw of the store", () => {
       [0, 1, put("a", "x"), wrote(2)],
       [0, 1, put("b", "y"), wrote(2)],
     ),
-    "an answered write that is gone": history([0, 1, put("a", "x"), wrote(2)], [2, 3, read("a"), saw(2)]),
-    "a write that was done twice": history(
+    "an acknowledged write that is lost": history([0, 1, put("a", "x"), wrote(2)], [2, 3, read("a"), saw(2)]),
+    "a write that was applied twice": history(
       [0, 1, put("a", "x"), wrote(2)],
       [2, 3, read("a"), saw(3, ["a", "x", 3, 2, 2])],
     ),
     "revisions that go backward": history([0, 1, put("a", "x"), wrote(3)], [2, 3, put("b", "y"), wrote(2)]),
-    "a delete that says it deleted what was not there": history([0, 1, remove("a"), deleted(2)]),
-    "a compare that held and did not": history(
+    "a delete that reports deleting a nonexistent key": history([0, 1, remove("a"), deleted(2)]),
+    "a true comparison that is reported as false": history(
       [0, 1, put("a", "x"), wrote(2)],
       [
         2,
@@ -102,16 +102,16 @@ describe("The check of what clients saw of the store", () => {
         { kind: "txn", revision: 2, succeeded: false, results: [] },
       ],
     ),
-    "a lease that is not found while it lives": history(
+    "a live lease that is reported as not found": history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 100 }, { kind: "done", revision: 1 }],
       [2, 3, put("a", "x", "1"), { kind: "refused", error: refusal.leaseNotFound }],
     ),
-    "a revoked lease that is found": history(
+    "a put that succeeds with a revoked lease": history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 100 }, { kind: "done", revision: 1 }],
       [2, 3, { kind: "leaseRevoke", lease: "1" }, { kind: "done", revision: 1 }],
       [4, 5, put("a", "x", "1"), wrote(2)],
     ),
-    "a revision that nobody compacted": history(
+    "a compaction error without a compaction": history(
       [0, 1, put("a", "x"), wrote(2)],
       [
         2,
@@ -126,7 +126,7 @@ describe("The check of what clients saw of the store", () => {
       [4, 5, { kind: "compaction", revision: 3 }, { kind: "done", revision: 3 }],
       [6, 7, { kind: "range", key: "a", rangeEnd: "", revision: 2 }, saw(3, ["a", "x", 2])],
     ),
-    "a known revision that is in the future": history(
+    "a future-revision error for an existing revision": history(
       [0, 1, put("a", "x"), wrote(2)],
       [
         2,
@@ -135,26 +135,26 @@ describe("The check of what clients saw of the store", () => {
         { kind: "refused", error: refusal.futureRevision },
       ],
     ),
-    "an old read that saw another revision": history(
+    "a historical read that returns data from another revision": history(
       [0, 1, put("a", "x"), wrote(2)],
       [2, 3, put("a", "y"), wrote(3)],
       [4, 5, { kind: "range", key: "a", rangeEnd: "", revision: 2 }, saw(3, ["a", "y", 3, 2, 2])],
     ),
   };
   for (const [what, operations] of Object.entries(violations)) {
-    it(`finds ${what}`, () => {
+    it(`detects ${what}`, () => {
       assert.equal(kindOf(operations), "violation");
     });
   }
 
-  it("finds a serializable read of a state that never was", () => {
+  it("detects a serializable read of a state that never existed", () => {
     const operations = history([0, 1, put("a", "x"), wrote(2)]);
     const seen = { client: 1, callMs: 2, returnMs: 3, key: "a", rangeEnd: "", revision: 2, kvs: [] };
     assert.equal(kindOf(operations, { serializable: [{ ...seen, revision: 1 }] }), "linearizable");
     assert.equal(kindOf(operations, { serializable: [seen] }), "violation");
   });
 
-  it("lets a write of unknown outcome be seen late, and names it by its value", () => {
+  it("identifies a write with an unknown outcome by its value when it is observed later", () => {
     const operations = history(
       [0, never, put("a", "x"), undefined],
       [0, 1, put("b", "y"), wrote(2)],
@@ -166,7 +166,7 @@ describe("The check of what clients saw of the store", () => {
     assert.equal(kindOf(early), "violation");
   });
 
-  it("searches where a revision is nobody's for sure, and finds what explains it", () => {
+  it("falls back to a search when a revision cannot be attributed with certainty", () => {
     const operations = history(
       [0, 1, put("a", "x"), wrote(2)],
       [2, never, remove("a"), undefined],
@@ -178,7 +178,7 @@ describe("The check of what clients saw of the store", () => {
     assert.equal(kindOf(operations.filter((_, i) => i !== 1)), "violation");
   });
 
-  it("takes a revoke for what made a revision only where no delete of unknown outcome could have", () => {
+  it("attributes a revision to a revoke only if no delete with an unknown outcome could have created it", () => {
     const removeAll: WriteOrRead = { kind: "delete", key: "a", rangeEnd: "\0" };
     const operations = history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 1000 }, { kind: "done", revision: 1 }],
@@ -192,7 +192,7 @@ describe("The check of what clients saw of the store", () => {
     assert.equal(kindOf(operations.filter((_, i) => i !== 3)), "violation");
   });
 
-  it("lets a lease end by itself, and delete its keys at one revision", () => {
+  it("accepts a lease expiry that deletes the lease's keys in one revision", () => {
     const leased = (key: string, value: string, revision: number): ModelResponse => ({
       kind: "range",
       revision,
@@ -213,8 +213,8 @@ describe("The check of what clients saw of the store", () => {
     clients: fc.integer({ min: 1, max: 6 }),
   });
 
-  it("accepts every history of a store that works, with the log and without", function () {
-    // Nine seconds alone on a slow machine, and CI runs two files at a time.
+  it("accepts random correct histories, with and without the revision log", function () {
+    // This takes nine seconds on a slow machine, and CI runs two files at a time.
     this.timeout(120_000);
     fc.assert(
       fc.property(size, ({ seed, ...rest }) => {
@@ -224,8 +224,10 @@ describe("The check of what clients saw of the store", () => {
         const without = checkStoreHistory(seen);
         assert.notEqual(without.kind, "violation", describeViolations(without.violations));
       }),
-      // The examples: a delete and a revoke, both of unknown outcome, could have made a revision; the same, and only the
-      // delete could have made a later one; a revision that an answered revoke could have made was seen before that.
+      // The examples cover three cases. In the first, a delete and a revoke, both with unknown outcomes,
+      // could have created a revision. The second is the same, but only the delete could have created a later
+      // revision. In the third, a revision that a completed revoke could have created was observed before
+      // that revoke.
       {
         numRuns: 300,
         examples: [
@@ -238,19 +240,19 @@ describe("The check of what clients saw of the store", () => {
   });
 
   const breakages: Record<string, (history: LegalHistory, prng: Prng) => boolean> = {
-    "a put answered at another revision": ({ operations }, prng) =>
+    "a put that reports the wrong revision": ({ operations }, prng) =>
       change(operations, prng, ({ response }) =>
         response?.kind === "txn" && response.results.some(({ kind }) => kind === "put")
           ? { ...response, revision: response.revision + 1 + prng.below(3) }
           : undefined,
       ),
     "a write that is missing from the log": ({ log }, prng) => {
-      // The last one may be of unknown outcome, and never have been seen.
+      // Keep the last revision, because it may come from an unobserved write with an unknown outcome.
       if (log.length < 2) return false;
       log.splice(prng.below(log.length - 1), 1);
       return true;
     },
-    "a write done twice": ({ log }, prng) => {
+    "a write applied twice": ({ log }, prng) => {
       const made = log[prng.below(log.length)];
       if (made === undefined || made.events.some(({ type }) => type === "delete")) return false;
       log.push({
@@ -277,7 +279,7 @@ describe("The check of what clients saw of the store", () => {
     },
   };
   for (const [what, plant] of Object.entries(breakages)) {
-    it(`finds ${what} in any history`, () => {
+    it(`detects ${what} in random histories`, () => {
       fc.assert(
         fc.property(size, ({ seed, ...rest }) => {
           const history = legalHistory(seed, rest);
@@ -289,7 +291,7 @@ describe("The check of what clients saw of the store", () => {
     });
   }
 
-  it("finds an operation that real time forbids in any history", () => {
+  it("detects a violation of real-time order in random histories", () => {
     fc.assert(
       fc.property(size, ({ seed, ...rest }) => {
         const { operations, log } = legalHistory(seed, rest);
@@ -305,7 +307,8 @@ describe("The check of what clients saw of the store", () => {
         operations[operations.indexOf(read)] = { ...read, callMs: lateMs, returnMs: lateMs + 1 };
         assert.equal(checkStoreHistory({ operations, log }).kind, "violation");
       }),
-      // The example: a revoke that may have made the last revision, or not, is the latest that had returned.
+      // In this example, the last operation to return is a revoke that may or may not have created the last
+      // revision.
       { numRuns: 200, examples: [[{ seed: 774_453_739, operations: 55, clients: 4 }]] },
     );
   });
@@ -315,7 +318,10 @@ function revisionOf(response: ModelResponse | undefined): number {
   return response === undefined || response.kind === "refused" ? 0 : response.revision;
 }
 
-/** Changes one operation's response where `changed` finds one to change. */
+/**
+ * Replaces the response of one random operation for which `changed` returns a replacement. Returns false if
+ * it finds none.
+ */
 function change(
   operations: Operation[],
   prng: Prng,

@@ -8,7 +8,7 @@ import { describeViolations } from "../../support/checkers/violation.ts";
 import { checkWatches, countEvents, type WatchPromise } from "../../support/checkers/watch.ts";
 import { legalHistory } from "./legal-history.ts";
 
-/** Revision 2: a=1, 3: b=2, 4: a=3 and b=4, 5: a deleted, 6: a=5, 7: b=6. */
+/** Returns a log with these revisions. 2: a=1; 3: b=2; 4: a=3 and b=4; 5: a deleted; 6: a=5; 7: b=6. */
 function sampleLog(): RevisionEvents[] {
   const log: RevisionEvents[] = [];
   let state: StoreState = emptyStore;
@@ -54,22 +54,22 @@ const broken = (history: WatchHistory): string[] => [
   ...new Set(checkWatches([history], replay).map(({ promise }) => promise.replace("watch: ", ""))),
 ];
 
-describe("The check of watches", () => {
+describe("checkWatches", () => {
   const whole = [created, events(at(2), at(3)), events(at(4)), events(at(5), at(6), at(7))];
 
-  it("accepts a watch that saw everything once and in order", () => {
+  it("accepts a watch that receives every event once and in order", () => {
     assert.deepEqual(broken(watch(whole)), []);
     assert.equal(countEvents([watch(whole)]), 7);
   });
 
-  it("accepts progress that tells the truth, and a resumption where the stream broke off", () => {
+  it("accepts correct progress notifications, and a resumption at the point of interruption", () => {
     const progress = (revision: number): WatchSeen => ({ kind: "progress", atMs: 1, revision });
     const resumed: WatchSeen = { kind: "resumed", atMs: 2, fromRevision: 4 };
     const seen = [created, events(at(2), at(3)), progress(3), resumed, created, events(at(4)), events(at(5))];
     assert.deepEqual(broken(watch([...seen, progress(5), events(at(6))])), []);
   });
 
-  it("accepts a watch that was refused as compacted, and opened again above", () => {
+  it("accepts a watch that is cancelled as compacted and reopened at the compaction revision", () => {
     const seen: WatchSeen[] = [created, { kind: "compacted", atMs: 1, compactRevision: 6 }];
     assert.deepEqual(broken(watch(seen)), []);
     assert.deepEqual(
@@ -78,7 +78,7 @@ describe("The check of watches", () => {
     );
   });
 
-  it("takes the next event as the first where no revision was asked for", () => {
+  it("expects a watch without a start revision to begin with the next event", () => {
     const seen: WatchSeen[] = [{ kind: "created", atMs: 0, revision: 4 }, events(at(5)), events(at(6))];
     assert.deepEqual(broken(watch(seen, { startRevision: 0 })), []);
   });
@@ -86,14 +86,18 @@ describe("The check of watches", () => {
   const b = { key: "b" };
   const put6 = at(6)[0]!;
   const cases: readonly (readonly [string, WatchPromise[], WatchHistory])[] = [
-    ["an event of another key", ["filter"], watch([created, events(at(2))], { ...b, rangeEnd: "" })],
+    [
+      "an event for a key outside the watched range",
+      ["filter"],
+      watch([created, events(at(2))], { ...b, rangeEnd: "" }),
+    ],
     [
       "events out of order",
       ["ordered", "reliable"],
       watch([created, events(at(2)), events(at(4)), events(at(3))]),
     ],
     [
-      "an event that came twice",
+      "a duplicate event",
       ["unique", "ordered"],
       watch([created, events(at(2)), events(at(3)), events(at(2))]),
     ],
@@ -108,16 +112,16 @@ describe("The check of watches", () => {
       watch([...whole, { kind: "progress", atMs: 2, revision: 6 }]),
     ],
     [
-      "progress ahead of what was delivered",
+      "a progress notification ahead of the delivered events",
       ["bookmarkable"],
       watch([created, events(at(2)), { kind: "progress", atMs: 2, revision: 4 }]),
     ],
     [
-      "an event behind the progress that was told",
+      "an event at or below an earlier progress notification",
       ["bookmarkable"],
       watch([created, { kind: "progress", atMs: 2, revision: 4 }, events(at(3))]),
     ],
-    ["a start that is missing", ["resumable"], watch([created, events(at(3))])],
+    ["a missing first event", ["resumable"], watch([created, events(at(3))])],
     ["an event left out in the middle", ["reliable"], watch([created, events(at(2)), events(at(4))])],
     [
       "one of two events of a revision left out",
@@ -130,65 +134,66 @@ describe("The check of watches", () => {
       watch([created, events(at(2)), events([{ ...at(3)[0]!, kv: { ...at(3)[0]!.kv, value: "9" } }])]),
     ],
     [
-      "an event left out across a resumption",
+      "an event lost across a resumption",
       ["resumable"],
       watch([created, events(at(2)), { kind: "resumed", atMs: 1, fromRevision: 3 }, created, events(at(4))]),
     ],
     [
-      "a previous value that it never had",
+      "a wrong previous value",
       ["prevKv"],
       watch([created, events(at(2), at(3)), events(at(4).map((event) => ({ ...event, prev: event.kv })))]),
     ],
     [
-      "a creation that is said to be a change",
+      "a key creation that is reported as an update",
       ["isCreate", "reliable"],
       watch([created, events([{ ...put6, kv: { ...put6.kv, createRevision: 2 } }])], { startRevision: 6 }),
     ],
     [
-      "a header behind its events",
+      "a header revision lower than its events",
       ["header"],
       watch([created, { ...events(at(2)), revision: 1 } as WatchSeen]),
     ],
     ["events before the watch was created", ["protocol"], watch([events(at(2))])],
     [
-      "an event after the end",
+      "an event after the watch was cancelled",
       ["protocol"],
       watch([created, { kind: "compacted", atMs: 1, compactRevision: 3 }, events(at(2))]),
     ],
     [
-      "a refusal as compacted above the compact revision",
+      "a compaction error for a watch that starts above the compaction revision",
       ["compaction"],
       watch([created, { kind: "compacted", atMs: 1, compactRevision: 3 }], { startRevision: 5 }),
     ],
     [
-      "a refusal as compacted of a watch that was up to date",
+      "a compaction error for a watch that was up to date",
       ["compaction"],
       watch([created, { kind: "compacted", atMs: 1, compactRevision: 6, wasUpToDate: true }]),
     ],
     [
-      "an event before the revision asked for",
+      "an event before the requested start revision",
       ["future"],
       watch([created, events(at(4))], { startRevision: 6 }),
     ],
   ];
   for (const [what, promises, history] of cases) {
-    it(`finds ${what}`, () => {
+    it(`detects ${what}`, () => {
       const found = broken(history);
-      for (const promise of promises) assert.ok(found.includes(promise), `${promise} of ${found}`);
+      for (const promise of promises)
+        assert.ok(found.includes(promise), `expected ${promise} among ${found}`);
     });
   }
 
-  it("reads the log of revisions off a watch of everything", () => {
+  it("reconstructs the revision log from a watch of all keys", () => {
     assert.deepEqual(eventLogOf(watch(whole)), log);
   });
 
-  it("finds a log of revisions that contradicts itself", () => {
+  it("detects an inconsistent revision log", () => {
     assert.deepEqual(new Replay(log).problems, []);
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 4)).problems, []);
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 2)).problems, []);
   });
 
-  it("accepts every watch of a store that works, and finds any event that is left out", () => {
+  it("accepts random correct watches, and detects a dropped response", () => {
     const size = fc.record({ seed: fc.integer(), operations: fc.integer({ min: 5, max: 60 }) });
     fc.assert(
       fc.property(size, ({ seed, operations }) => {
@@ -199,7 +204,7 @@ describe("The check of watches", () => {
         const prng = createPrng(seed);
         for (const legal of history.watches) {
           const indexes = legal.responses.flatMap((seen, i) => (seen.kind === "events" ? [i] : []));
-          // Leaving out the last says nothing: it may not have come yet.
+          // Dropping the last response is not a violation, because it may still be in flight.
           if (indexes.length < 2) continue;
           const left = indexes[prng.below(indexes.length - 1)]!;
           const responses = legal.responses.filter((_, i) => i !== left);

@@ -15,7 +15,7 @@ async function valueIn(database: SimDiskDatabase): Promise<number | undefined> {
 }
 
 describe("SimDiskDatabase", () => {
-  it("fails the operation it is told to, and every one after it with the same failure", async () => {
+  it("fails the chosen operation and all later ones with the same error", async () => {
     for (const fail of ["failAt", "failNext"]) {
       const database = new SimDiskDatabase({ seed: 1, ...(fail === "failAt" ? { failAt: 3 } : {}) });
       await write(database, 1);
@@ -32,7 +32,7 @@ describe("SimDiskDatabase", () => {
     }
   });
 
-  it("lets a failed write have happened or not, by the seed", async () => {
+  it("applies or discards a failed write, depending on the seed", async () => {
     const found = new Set<number | undefined>();
     for (let seed = 0; seed < 30; seed++) {
       const database = new SimDiskDatabase({ seed, failAt: 2 });
@@ -43,7 +43,7 @@ describe("SimDiskDatabase", () => {
     assert.deepEqual([...found].sort(), [1, 2]);
   });
 
-  it("ends nothing that a crash came before, in or after", async () => {
+  it("completes no operation that is in progress at a crash or starts after it", async () => {
     const database = new SimDiskDatabase({ seed: 1, crashAt: 2 });
     await write(database, 1);
     const iterator = database.iterate({ start: key, end: Buffer.from("l") });
@@ -60,7 +60,7 @@ describe("SimDiskDatabase", () => {
     assert.equal(database.operations, 2);
   });
 
-  it("loses at a crash what was not synced, all of it or a part by the seed, and nothing else", async () => {
+  it("keeps synced writes in a crash, and loses all or a suffix of the unsynced ones", async () => {
     const found = { clean: new Set<number>(), torn: new Set<number>(), dropped: new Set<number>() };
     for (let seed = 0; seed < 100; seed++) {
       for (const mode of ["clean", "torn", "dropped"] as const) {
@@ -73,7 +73,7 @@ describe("SimDiskDatabase", () => {
     for (const mode of ["clean", "torn"] as const) assert.deepEqual([...found[mode]].sort(), [4, 5, 6, 7]);
   });
 
-  it("lets a crash come in the middle of a clear", async () => {
+  it("can crash in the middle of a clear", async () => {
     const left = new Set<number>();
     for (let seed = 0; seed < 50; seed++) {
       const database = new SimDiskDatabase({ seed });
@@ -89,7 +89,7 @@ describe("SimDiskDatabase", () => {
     );
   });
 
-  it("takes the time it is told, and gives the same course to the same seed", async () => {
+  it("uses the given delays, and behaves identically for the same seed", async () => {
     const course = async (seed: number): Promise<string> => {
       const events: string[] = [];
       const prng = createPrng(seed);

@@ -6,7 +6,7 @@ import { type CrashMode, SimFs } from "../../simulation/environment/disk.ts";
 const SEEDS = 60;
 const path = "/data/file";
 
-/** A disk with an empty durable /data/file, open. */
+/** Creates a disk with an empty, durable /data/file, and opens that file. */
 async function setUp(seed = 1, isDurable = false): Promise<{ fs: SimFs; file: FsFile }> {
   const fs = new SimFs({ seed });
   await fs.createDirectory("/data");
@@ -27,15 +27,15 @@ const failsWith =
   (error: unknown): boolean =>
     errorCode(error) === code;
 
-/** What each seed leads to, each once. */
+/** Runs a scenario with many seeds and returns the distinct outcomes, sorted. */
 async function outcomes(course: (seed: number) => Promise<string>): Promise<string[]> {
   const found = new Set<string>();
   for (let seed = 0; seed < SEEDS; seed++) found.add(await course(seed));
   return [...found].sort();
 }
 
-describe("The simulated disk", () => {
-  it("never writes again what a failed sync was to write, though it is read back", async () => {
+describe("SimFs", () => {
+  it("does not persist the data of a failed sync on a later sync, although reads still return it", async () => {
     const found = await outcomes(async (seed) => {
       const { fs, file } = await setUp(seed);
       await write(file, "ab");
@@ -48,7 +48,7 @@ describe("The simulated disk", () => {
     assert.deepEqual(found, ["", "a", "ab"]);
   });
 
-  it("never writes again what a failed durable write has left in the cache, until it is written anew", async () => {
+  it("does not persist the cached data of a failed durable write until it is written again", async () => {
     const found = await outcomes(async (seed) => {
       const { fs, file } = await setUp(seed, true);
       fs.failNext("EIO");
@@ -62,11 +62,11 @@ describe("The simulated disk", () => {
       assert.equal(textAfter(next, "dropped"), "ab");
       return `${seen}>${kept}`;
     });
-    assert.ok(found.includes("ab>"), `seen, and lost by the next loss of power: ${found}`);
-    assert.ok(found.includes("ab>ab"), `seen, and on the disk: ${found}`);
+    assert.ok(found.includes("ab>"), `expected data that is readable but lost on power loss: ${found}`);
+    assert.ok(found.includes("ab>ab"), `expected data that is readable and durable: ${found}`);
   });
 
-  it("never makes a name durable whose directory failed to sync, until another changes beside it", async () => {
+  it("does not persist a rename after a failed directory sync until the directory changes again", async () => {
     const namesAfter = async (fs: SimFs): Promise<string> =>
       (await fs.copy({ seed: 1 }).reboot("dropped", { seed: 1 }).readDirectory("/data")).join();
     const found = await outcomes(async (seed) => {
@@ -85,7 +85,7 @@ describe("The simulated disk", () => {
     assert.deepEqual(found, ["file", "renamed"]);
   });
 
-  it("may undo at a loss of power a rename, a removal and a new directory that were not synced", async () => {
+  it("may undo an unsynced rename, unlink or mkdir on power loss", async () => {
     const changes: Record<string, (fs: SimFs) => Promise<void>> = {
       new: (fs) => fs.rename(path, "/data/new"),
       "": (fs) => fs.unlink(path),
@@ -106,7 +106,7 @@ describe("The simulated disk", () => {
     }
   });
 
-  it("takes of a write what there is room for, and more once there is more", async () => {
+  it("writes only the prefix that fits on a full disk, and accepts the write once there is space", async () => {
     const { fs, file } = await setUp();
     fs.capacityBytes = 3;
     await assert.rejects(write(file, "abcdef"), failsWith("ENOSPC"));
@@ -118,7 +118,7 @@ describe("The simulated disk", () => {
     assert.equal(fs.contentOf(path).toString(), "abcdef");
   });
 
-  it("opens neither files nor directories without descriptors, and goes on with what is open", async () => {
+  it("cannot open files or directories without file descriptors, but keeps open files usable", async () => {
     const { fs, file } = await setUp();
     fs.isWithoutDescriptors = true;
     for (const refused of [
@@ -137,7 +137,7 @@ describe("The simulated disk", () => {
     assert.equal(textAfter(fs, "dropped"), "ab");
   });
 
-  it("is as full, and the computer as short of descriptors, for the next process", async () => {
+  it("keeps disk space and file descriptor shortages across a restart", async () => {
     for (const mode of ["clean", "dropped", "torn"] as const) {
       const { fs } = await setUp();
       Object.assign(fs, { capacityBytes: 0, isWithoutDescriptors: true });

@@ -5,25 +5,31 @@ import { InvariantBroken } from "../../simulation/invariants/violation.ts";
 import { runWorld, type WorldRun } from "../../simulation/simulation.ts";
 import { mistakes } from "../../simulation/workload/operator.ts";
 
-/** It sees most: more are run until each kind of mistake has been made. */
+/** This seed covers the most kinds of mistakes. Further seeds run until every kind has occurred. */
 const FIRST_SEED = 4;
 const SEEDS_MAX = 12;
 const SAFETY_MS = 30_000;
-/** Found at once; the others take many seeds (npm run test:simulation -- --planted). */
+/**
+ * Injected bugs that are detected quickly. The others need many seeds (`npm run test:simulation --
+ * --injected-bugs`).
+ */
 const canaries = [
   "start on the directory of another member",
-  "run beside the member that the directory was copied from",
+  "start on a copy of a running member's directory",
 ];
-/** All must come about: a member that no longer refuses an older copy of its directory is seen by that alone. */
+/**
+ * Events that must all occur. For example, a missing count is the only sign that members no longer reject an
+ * old copy of their directory.
+ */
 const kinds = [
   ...mistakes,
   "disks lost in a power cut",
   "wrong flags at a first start",
-  "refused: lost its data",
-  "refused: another's directory",
-  "refused: a copy",
-  "refused: an older copy",
-  "refused: wrong flags",
+  "rejected: lost its data",
+  "rejected: another member's directory",
+  "rejected: a copy",
+  "rejected: an older copy",
+  "rejected: wrong flags",
   "members replaced",
 ];
 
@@ -32,10 +38,10 @@ async function run(seed: number, rest: Partial<WorldRun> = {}): Promise<FaultCou
   return (await runWorld({ seed, safetyMs: SAFETY_MS, members: 3, faults, isHarsh: false, ...rest })).counts;
 }
 
-describe("An operator of a simulated cluster", function () {
+describe("The simulated operator", function () {
   this.timeout(240_000);
 
-  it("may get wrong what can be got wrong: members refuse by name, or no harm is done", async () => {
+  it("makes every kind of mistake, and members either reject it with a specific error or are unharmed", async () => {
     const total = new FaultCounts();
     const missing = (): string[] => kinds.filter((kind) => total.of(kind) === 0);
     for (let i = 0; i < SEEDS_MAX && missing().length > 0; i++) {
@@ -45,7 +51,7 @@ describe("An operator of a simulated cluster", function () {
   });
 
   for (const { name, seams, faults } of plantedBugs.filter((bug) => canaries.includes(bug.name))) {
-    it(`does harm where members ${name}`, async () => {
+    it(`exposes the injected bug "${name}"`, async () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS_MAX; seed++) {
         try {
           await run(seed, { seams, faults });

@@ -3,7 +3,9 @@ import { SimProcess } from "../../simulation/environment/process.ts";
 import { VirtualTime } from "../../simulation/environment/virtual-time.ts";
 import { Random, TraceHash } from "../../simulation/random.ts";
 
-/** What a process does that was stopped while two others and a client spoke to it, and a timer was due. */
+/**
+ * Returns the order in which a resumed process handles input from two peers, a client request and a timer.
+ */
 function woken(seed: number): string {
   const time = new VirtualTime(new TraceHash());
   const unrest = { random: new Random(seed, "unrest"), turnRate: 0 };
@@ -25,19 +27,19 @@ function woken(seed: number): string {
   return done.join(" ");
 }
 
-describe("A simulated process in a harsh world", () => {
+describe("SimProcess with scheduling faults", () => {
   const courses = new Set(Array.from({ length: 400 }, (_, seed) => woken(seed)));
 
-  it("reads its sockets in any order when it goes on, and each of them from its beginning", () => {
-    assert.equal(courses.size, 24, "all orders of four");
+  it("drains its sockets in any order on resume, and keeps the order within each socket", () => {
+    assert.equal(courses.size, 24, "expected all orders of the four sources");
     for (const course of courses) assert.match(course, /a1 a2/);
   });
 
-  it("reads all that has waited before it does what it puts off", () => {
+  it("handles all queued input before any deferred callback", () => {
     for (const course of courses) assert.match(course, /^[^l]*( later){4}$/);
   });
 
-  it("stops at some turns of its own, and goes on", () => {
+  it("stalls at random event-loop iterations and resumes by itself", () => {
     const time = new VirtualTime(new TraceHash());
     const unrest = { random: new Random(1, "unrest"), turnRate: 0.1 };
     const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, unrest);

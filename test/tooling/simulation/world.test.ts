@@ -5,13 +5,13 @@ import { runWorld } from "../../simulation/simulation.ts";
 
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
 const SAFETY_MS = 8_000;
-/** The canary must die within this many seeds. */
+/** Maximum number of seeds within which an injected bug must be detected. */
 const CANARY_SEEDS_MAX = 20;
 
 describe("The simulator", function () {
   this.timeout(120_000);
 
-  it("takes the same course for the same seed, and another for another, also where all is late on its own", async () => {
+  it("produces the same trace for the same seed and a different one for another seed, even with latency spikes", async () => {
     const harsh = { seed: SEED, members: 3, safetyMs: 3_000, isHarsh: true };
     const first = await runWorld(harsh);
     const second = await runWorld(harsh);
@@ -22,7 +22,7 @@ describe("The simulator", function () {
   });
 
   for (const name of ["serve a read without ReadIndex", "acknowledge before quorum"]) {
-    it(`turns red when the members ${name} (the canary)`, async () => {
+    it(`detects the injected bug "${name}"`, async () => {
       const bug = plantedBugs.find((planted) => planted.name === name);
       assert.ok(bug !== undefined);
       for (let seed = 1; seed <= CANARY_SEEDS_MAX; seed++) {
