@@ -116,19 +116,19 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     return this.#reader?.isInMessage === true;
   }
 
-  override start(source: Buffer, onStart: number, end: number, frameBytes: number): void {
+  override onData(source: Buffer, start: number, end: number, frameBytes: number): void {
     if (this.isFinished || this.#isDiscardingInput) {
       this.host.consumed(this, frameBytes);
       return;
     }
     if (this.host.hasBackpressure && !this.#isWaitingUntilWritable) this.#waitUntilWritable();
-    if (this.#reader === undefined && isOneMessage(source, onStart, end, this.options.messageBytesMax)) {
+    if (this.#reader === undefined && isOneMessage(source, start, end, this.options.messageBytesMax)) {
       this.#returnCredit(frameBytes);
-      this.onRequestMessage(source.subarray(onStart + MESSAGE_PREFIX_BYTES, end), false);
+      this.onRequestMessage(source.subarray(start + MESSAGE_PREFIX_BYTES, end), false);
       return;
     }
     this.#reader ??= this.#createReader();
-    this.#reader.push(source, onStart, end);
+    this.#reader.push(source, start, end);
     this.#returnCredit(frameBytes);
   }
 

@@ -118,7 +118,7 @@ export class HttpStream extends Http2Stream {
     request.on("upgrade", (_response, socket) => socket.destroy());
   }
 
-  override start(source: Buffer, start: number, end: number, frameBytes: number): void {
+  override onData(source: Buffer, start: number, end: number, frameBytes: number): void {
     const request = this.#request;
     if (request === undefined || request.destroyed || request.writableEnded) {
       this.host.consumed(this, frameBytes);

@@ -23,7 +23,7 @@ export class RejectedCall extends Http2Stream {
     this.host.sender.endStream(this, this.#fields);
   }
 
-  override start(_source: Buffer, _start: number, _end: number, frameBytes: number): void {
+  override onData(_source: Buffer, _start: number, _end: number, frameBytes: number): void {
     this.host.consumed(this, frameBytes);
   }
 

@@ -48,7 +48,7 @@ export interface ConnectionOptions {
 
 /**
  * A DATA frame below this size that leaves its message incomplete counts as tiny. It costs as much to process
- * as a full frame (CVE-2019-9511).
+ * as a full frame (compare the "data dribble" attack, CVE-2019-9511).
  */
 const TINY_FRAME_BYTES_MAX = 64;
 
@@ -455,7 +455,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
       this.#streams.reset(stream, http2Error.protocolError);
       return;
     }
-    if (frameBytes > 0) stream.start(source, dataStart, dataEnd, frameBytes);
+    if (frameBytes > 0) stream.onData(source, dataStart, dataEnd, frameBytes);
     if (isEnd) this.#streams.onRemoteEnd(stream);
     else if (frameBytes > 0) this.#countTinyFrame(frameBytes < TINY_FRAME_BYTES_MAX && stream.isInMessage);
   }

@@ -380,10 +380,10 @@ export class Sender {
     const sent = pieces.splice(0, done);
     if (pieces.length === 0) {
       state.pieces = undefined;
-      const endStream = state.pendingEnd;
-      if (endStream !== undefined) {
+      const end = state.pendingEnd;
+      if (end !== undefined) {
         state.pendingEnd = undefined;
-        this.#writeEnd(state, endStream);
+        this.#writeEnd(state, end);
       }
     }
     for (const { messageBytes } of sent) if (messageBytes !== undefined) state.onMessageSent(messageBytes);

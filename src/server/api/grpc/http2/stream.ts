@@ -92,7 +92,7 @@ export abstract class Http2Stream extends SendState {
    * Receives the data of a DATA frame as `source[start, end)`. Views of it stay valid. Once the data has been
    * processed, the stream must pass `frameBytes`, which includes padding, to `host.consumed`.
    */
-  abstract start(source: Buffer, start: number, end: number, frameBytes: number): void;
+  abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;
   /** Called after the last data, when the client's END_STREAM has arrived. */
   abstract onRemoteEnd(): void;
   /**
