@@ -7,9 +7,9 @@ import { relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import Mocha from "mocha";
 import { runTraceFile, traceFilesBelow } from "../raft-traces/trace-file.ts";
-import { InvariantBroken } from "../simulation/invariants/violation.ts";
-import { runCoreWorld } from "../simulation/members/raft-simulation.ts";
-import { runWorld } from "../simulation/simulation.ts";
+import { InvariantViolation } from "../simulation/invariants/violation.ts";
+import { runRaftSimulation } from "../simulation/members/raft-simulation.ts";
+import { runSimulation } from "../simulation/simulation.ts";
 import { mochaHooks } from "../support/root-hooks.ts";
 import type { TrialPlan } from "./trial-plan.ts";
 
@@ -91,7 +91,10 @@ async function findBySeeds(
     try {
       await run(seed);
     } catch (error) {
-      return { by, why: error instanceof InvariantBroken ? error.message.split("\n")[0]! : reasonOf(error) };
+      return {
+        by,
+        why: error instanceof InvariantViolation ? error.message.split("\n")[0]! : reasonOf(error),
+      };
     }
   }
   return undefined;
@@ -109,8 +112,8 @@ async function find({
     const tested = await findByTests(file);
     if (tested !== undefined) return tested;
   }
-  const core = (seed: number) => runCoreWorld({ seed, safetyMs: CORE_SAFETY_MS });
-  const cluster = (seed: number) => runWorld({ seed, safetyMs: CLUSTER_SAFETY_MS });
+  const core = (seed: number) => runRaftSimulation({ seed, safetyMs: CORE_SAFETY_MS });
+  const cluster = (seed: number) => runSimulation({ seed, safetyMs: CLUSTER_SAFETY_MS });
   return (
     (await findBySeeds("Raft core simulator", coreSeeds, core)) ??
     (await findBySeeds("simulator", clusterSeeds, cluster))

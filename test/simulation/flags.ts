@@ -41,7 +41,7 @@ export function flagsOf(
  * Maps between the ids of the founding members and short ids. Production code derives long ids from the
  * flags; the simulation uses short ones to keep traces readable.
  */
-export class FirstMembers {
+export class FoundingMembers {
   readonly #short = new Map<bigint, bigint>();
   readonly #long = new Map<bigint, bigint>();
   readonly #clusterId: bigint;
@@ -61,10 +61,10 @@ export class FirstMembers {
    */
   async decide(
     initial: InitialMembers,
-    ask: (peerUrls: readonly string[]) => Promise<RemoteCluster>,
+    queryPeers: (peerUrls: readonly string[]) => Promise<RemoteCluster>,
   ): Promise<ClusterStart> {
     const fetchMembers = async (urls: readonly string[]): Promise<RemoteCluster> => {
-      const { clusterId, members } = await ask(urls);
+      const { clusterId, members } = await queryPeers(urls);
       const long = members.map((member) => ({ ...member, id: this.#long.get(member.id) ?? member.id }));
       return { clusterId: clusterId === CLUSTER_ID ? this.#clusterId : clusterId, members: long };
     };

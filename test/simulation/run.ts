@@ -6,10 +6,10 @@ import { parseArgs } from "node:util";
 import { bundleProgram } from "../mutants/program.ts";
 import { type Storage, storageOf } from "../support/harness/storages.ts";
 import { FaultCounts } from "./fault-counts.ts";
-import { plantedBugs } from "./faults/injected-bugs.ts";
-import { mendedFaults } from "./faults/regressions.ts";
+import { injectedBugs } from "./faults/injected-bugs.ts";
+import { regressions } from "./faults/regressions.ts";
 import { type FaultKind, faultKinds } from "./settings.ts";
-import { runWorld } from "./simulation.ts";
+import { runSimulation } from "./simulation.ts";
 
 /**
  * The simulator's command line, `npm run test:simulation`. See README.md in this directory.
@@ -34,8 +34,8 @@ import { runWorld } from "./simulation.ts";
  */
 const USAGE =
   "npm run test:simulation -- [--seed N] [--seeds N] [--time T] [--members N] [--faults F,F] [--storage memory|rocksdb|mixed] [--leaseholders N] [--jobs N] [--harsh] [--trace] [--mutant N,N] [--injected-bugs] [--regressions [--sample]]";
-const PLANTED_SEEDS_MAX = 200;
-const MENDED_SEEDS_MAX = 1_000;
+const INJECTED_BUG_SEEDS_MAX = 200;
+const REGRESSION_SEEDS_MAX = 1_000;
 const SEEDS_PER_JOB_MIN = 10;
 
 interface Options {
@@ -50,8 +50,8 @@ interface Options {
   readonly isHarsh: true | undefined;
   readonly isTraced: boolean;
   readonly mutants: readonly number[];
-  readonly isPlanted: boolean;
-  readonly isMended: boolean;
+  readonly hasInjectedBugs: boolean;
+  readonly hasRegressions: boolean;
   readonly isSample: boolean;
 }
 
@@ -101,8 +101,8 @@ function parseOptions(args: readonly string[]): Options {
     isHarsh: values.harsh || undefined,
     isTraced: values.trace,
     mutants: values.mutant?.split(",").map(integer) ?? [],
-    isPlanted: values["injected-bugs"],
-    isMended: values.regressions,
+    hasInjectedBugs: values["injected-bugs"],
+    hasRegressions: values.regressions,
     isSample: values.sample,
   };
 }
@@ -129,7 +129,7 @@ function duration(text: string): number {
 }
 
 /** Returns the arguments that, together with a seed, determine a simulation. */
-function worldArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }: Options): string[] {
+function simulationArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }: Options): string[] {
   return [
     ...["--time", `${safetyMs / 1000}s`],
     ...(members === undefined ? [] : ["--members", String(members)]),
@@ -142,18 +142,18 @@ function worldArgs({ safetyMs, members, faults, storage, leaseholders, isHarsh }
 
 /** Returns the command that reproduces the run of one seed. */
 function replayCommand(seed: number, options: Options): string {
-  const rest = worldArgs(options).map((arg) => (arg.includes(" ") ? JSON.stringify(arg) : arg));
+  const rest = simulationArgs(options).map((arg) => (arg.includes(" ") ? JSON.stringify(arg) : arg));
   return `npm run test:simulation -- --seed ${seed} ${rest.join(" ")}`;
 }
 
-let seedUnderWay = 0;
+let currentSeed = 0;
 
 async function runSeed(seed: number, options: Options): Promise<Report> {
-  seedUnderWay = seed;
+  currentSeed = seed;
   const { safetyMs, members, faults, storage, leaseholders, isHarsh, isTraced } = options;
   try {
     const onTrace = isTraced ? (line: string): void => console.log(line) : undefined;
-    const { traceHash, virtualMs, events, counts } = await runWorld({
+    const { traceHash, virtualMs, events, counts } = await runSimulation({
       ...{ seed, safetyMs, members, faults, storage, leaseholders, isHarsh, onTrace },
     });
     return { seed, failure: undefined, traceHash, virtualMs, events, counts: counts.entries() };
@@ -182,7 +182,7 @@ async function runShares(
   const enough = new AbortController();
   const runOne = (first: number): Promise<void> =>
     new Promise((resolve, reject) => {
-      const child = fork(program, [...share, ...worldArgs(options)], {
+      const child = fork(program, [...share, ...simulationArgs(options)], {
         env: { ...process.env, METASTORE_SIM_SHARE: String(first) },
         execArgv: ["--enable-source-maps"],
       });
@@ -250,32 +250,42 @@ async function runSeeds(options: Options): Promise<boolean> {
 async function runMutant(
   options: Options,
   what = `mutant ${options.mutants.join()}`,
-  broken = /./,
+  expectedFailure = /./,
 ): Promise<boolean> {
   const startMs = performance.now();
   let seeds = 0;
   let found: { readonly seed: number; readonly failure: string } | undefined;
   await runShares(options, ({ seed, failure }, stop) => {
     seeds++;
-    if (failure === undefined || found !== undefined || !broken.test(failure)) return;
+    if (failure === undefined || found !== undefined || !expectedFailure.test(failure)) return;
     found = { seed, failure: failure.split("\n")[0]! };
     stop();
   });
   const seconds = Math.round((performance.now() - startMs) / 1_000);
-  const sound = found && (await runSeed(found.seed, options));
-  const verdict = found === undefined ? "MISSED" : sound?.failure === undefined ? "found " : "UNSURE";
-  const told = found === undefined ? "nothing" : `seed ${found.seed}: ${found.failure}`;
-  console.log(`${verdict}  ${what}: ${seeds} seeds in ${seconds} s; ${told}`);
-  if (verdict === "UNSURE") console.log(`        that seed also fails without the mutant: ${sound?.failure}`);
+  const baseline = found && (await runSeed(found.seed, options));
+  const verdict = found === undefined ? "MISSED" : baseline?.failure === undefined ? "found " : "UNSURE";
+  const finding = found === undefined ? "nothing" : `seed ${found.seed}: ${found.failure}`;
+  console.log(`${verdict}  ${what}: ${seeds} seeds in ${seconds} s; ${finding}`);
+  if (verdict === "UNSURE")
+    console.log(`        that seed also fails without the mutant: ${baseline?.failure}`);
   return verdict === "found ";
 }
 
-async function runMended(options: Options): Promise<boolean> {
+async function runRegressions(options: Options): Promise<boolean> {
   let missed = 0;
-  const faults = mendedFaults.filter(({ isRare }) => !(options.isSample && isRare));
-  for (const { name, broken, ...fault } of faults) {
-    const world = { leaseholders: undefined, ...fault, isHarsh: true as const, seeds: MENDED_SEEDS_MAX };
-    const isFound = await runMutant({ ...options, ...world, jobs: availableParallelism() }, name, broken);
+  const faults = regressions.filter(({ isRare }) => !(options.isSample && isRare));
+  for (const { name, expectedFailure, ...fault } of faults) {
+    const settings = {
+      leaseholders: undefined,
+      ...fault,
+      isHarsh: true as const,
+      seeds: REGRESSION_SEEDS_MAX,
+    };
+    const isFound = await runMutant(
+      { ...options, ...settings, jobs: availableParallelism() },
+      name,
+      expectedFailure,
+    );
     if (!isFound) missed++;
   }
   console.log(`${faults.length - missed} passed, ${missed} failed`);
@@ -286,16 +296,16 @@ async function runMended(options: Options): Promise<boolean> {
  * Returns true if every injected bug is detected. To check that the same seeds pass without the bugs, run
  * with `--seeds 200`.
  */
-async function runPlanted(options: Options): Promise<boolean> {
+async function runInjectedBugs(options: Options): Promise<boolean> {
   let missed = 0;
-  for (const { name, seams, faults: needed } of plantedBugs) {
+  for (const { name, seams, faults: needed } of injectedBugs) {
     let found: string | undefined;
     let tried = 0;
-    while (found === undefined && tried < PLANTED_SEEDS_MAX) {
+    while (found === undefined && tried < INJECTED_BUG_SEEDS_MAX) {
       const seed = options.seed + tried++;
       const { safetyMs, members, faults, storage, isHarsh } = options;
-      const world = { seed, safetyMs, members, faults: faults ?? needed, storage, isHarsh, seams };
-      await runWorld(world).catch((error: Error) => {
+      const settings = { seed, safetyMs, members, faults: faults ?? needed, storage, isHarsh, seams };
+      await runSimulation(settings).catch((error: Error) => {
         found = error.message.trim().split("\n")[0];
       });
     }
@@ -304,7 +314,7 @@ async function runPlanted(options: Options): Promise<boolean> {
       `${found === undefined ? "MISSED" : "found "}  ${name}: ${tried} seeds; ${found ?? "nothing"}`,
     );
   }
-  console.log(`${plantedBugs.length - missed} of ${plantedBugs.length} injected bugs found`);
+  console.log(`${injectedBugs.length - missed} of ${injectedBugs.length} injected bugs found`);
   return missed === 0;
 }
 
@@ -313,14 +323,14 @@ const share = process.env.METASTORE_SIM_SHARE;
 if (share !== undefined) {
   // An unhandled error in a member fails the current seed and ends this worker.
   process.once("uncaughtException", (error) => {
-    process.send!({ seed: seedUnderWay, failure: error.stack ?? error.message }, () => process.exit(1));
+    process.send!({ seed: currentSeed, failure: error.stack ?? error.message }, () => process.exit(1));
   });
   await runShare(options, Number(share), (report) => process.send!(report));
   process.disconnect();
 } else {
   const run = (): Promise<boolean> => {
-    if (options.isMended) return runMended(options);
-    if (options.isPlanted) return runPlanted(options);
+    if (options.hasRegressions) return runRegressions(options);
+    if (options.hasInjectedBugs) return runInjectedBugs(options);
     return options.mutants.length === 0 ? runSeeds(options) : runMutant(options);
   };
   process.exitCode = (await run()) ? 0 : 1;

@@ -5,7 +5,7 @@
 
 import type { CatchUpLimits } from "../../src/server/watch/index.ts";
 import type { NetworkSettings } from "./environment/endpoint.ts";
-import { drawLateness, type Lateness } from "./environment/latency.ts";
+import { drawLatencySpikes, type LatencySpikes } from "./environment/latency.ts";
 import type { Random } from "./random.ts";
 
 export const faultKinds = [
@@ -30,7 +30,7 @@ export const faultKinds = [
 export type FaultKind = (typeof faultKinds)[number];
 
 /** The settings that are drawn once per run. Randomizing them puts the configuration itself under test. */
-export interface WorldSettings {
+export interface SimulationSettings {
   readonly members: number;
   readonly heartbeatMs: number;
   readonly electionMs: number;
@@ -65,24 +65,24 @@ export interface WorldSettings {
   /** Whether leaders run the periodic corruption check, at short intervals. */
   readonly isCompared: boolean;
   /** The latency spikes of a harsh simulation. Undefined in other simulations, which run faster. */
-  readonly lateness: Lateness | undefined;
+  readonly latencySpikes: LatencySpikes | undefined;
 }
 
 const HARSH_SHARE = 0.3;
-const STRANGER_SHARE = 0.2;
+const MALFORMED_ENTRY_SHARE = 0.2;
 const GREEDY_SHARE = 0.2;
-const CROWD_SHARE = 0.2;
+const FLOOD_SHARE = 0.2;
 const MEMORY_REVERT_SHARE = 0.2;
 const REPLACEMENT_SHARE = 0.2;
 const COMPARED_SHARE = 0.4;
 
-export function drawWorldSettings(
+export function drawSimulationSettings(
   random: Random,
   members: number | undefined,
   faults: readonly FaultKind[] | undefined,
   isHarsh: boolean | undefined,
   leaseholders: number | undefined,
-): WorldSettings {
+): SimulationSettings {
   const heartbeatMs = random.pick([50, 100]);
   // These faults and the corruption check are drawn last, so that the seeds cited in documents keep their
   // meaning.
@@ -138,20 +138,27 @@ export function drawWorldSettings(
     isUpgraded: random.chance(0.5),
   };
   const isHarshBySeed = random.chance(HARSH_SHARE);
-  const lateness = (isHarsh ?? isHarshBySeed) ? drawLateness(random) : undefined;
-  const network = { ...settings.network, lateRate: lateness?.messageRate ?? 0 };
-  const hasStranger = faults === undefined && random.chance(STRANGER_SHARE);
+  const latencySpikes = (isHarsh ?? isHarshBySeed) ? drawLatencySpikes(random) : undefined;
+  const network = { ...settings.network, lateRate: latencySpikes?.messageRate ?? 0 };
+  const hasMalformedEntries = faults === undefined && random.chance(MALFORMED_ENTRY_SHARE);
   const isCompared = faults === undefined && random.chance(COMPARED_SHARE);
   const hasGreedyClient = faults === undefined && random.chance(GREEDY_SHARE);
-  const hasCrowd = faults === undefined && random.chance(CROWD_SHARE);
+  const hasFlood = faults === undefined && random.chance(FLOOD_SHARE);
   const more: FaultKind[] = [];
-  if (hasStranger) more.push("stranger");
+  if (hasMalformedEntries) more.push("stranger");
   if (hasGreedyClient) more.push("greedy client");
-  if (hasCrowd) more.push("crowd");
+  if (hasFlood) more.push("crowd");
   if (faults === undefined && random.chance(MEMORY_REVERT_SHARE)) more.push("memory revert");
   if (faults === undefined && random.chance(REPLACEMENT_SHARE)) more.push("rolling replacement");
   const all = [...settings.faults, ...more];
-  const drawn = { ...settings, network, lateness, isCompared, faults: all, appendBytesMax: 1_048_576 };
+  const drawn = {
+    ...settings,
+    network,
+    lateness: latencySpikes,
+    isCompared,
+    faults: all,
+    appendBytesMax: 1_048_576,
+  };
   // New members then catch up from the log. A snapshot would skip the past memberships.
   return all.includes("rolling replacement")
     ? { ...drawn, appendBytesMax: 4_096, catchUpEntries: 5_000 }

@@ -23,23 +23,23 @@ import { FaultCounts } from "./fault-counts.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import { flagsOf } from "./flags.ts";
 import { GoldenHistory } from "./invariants/golden-history.ts";
-import { Trials } from "./invariants/liveness-checks.ts";
+import { LivenessChecks } from "./invariants/liveness-checks.ts";
 import { RaftInvariants } from "./invariants/raft-invariants.ts";
-import { InvariantBroken, Tripwire } from "./invariants/violation.ts";
+import { InvariantViolation, ViolationRecorder } from "./invariants/violation.ts";
 import { Cluster } from "./members/cluster.ts";
-import type { WorldMember } from "./members/full-member.ts";
+import type { FullMember } from "./members/full-member.ts";
 import type { Seams } from "./members/seams.ts";
 import { digestOf } from "./members/state-member.ts";
 import { Random, TraceHash } from "./random.ts";
-import { drawWorldSettings, type FaultKind, type WorldSettings } from "./settings.ts";
-import { ClientDoor } from "./workload/client-transport.ts";
+import { drawSimulationSettings, type FaultKind, type SimulationSettings } from "./settings.ts";
+import { ClientTransport } from "./workload/client-transport.ts";
 import { GreedyClient } from "./workload/greedy-client.ts";
 import { CALL_TIMEOUT_MS, KvClient, perform, type Recorder, recorded } from "./workload/kv-client.ts";
 import { LeaseClient } from "./workload/lease-client.ts";
 import { Operator } from "./workload/operator.ts";
 import { WatchClient } from "./workload/watch-client.ts";
 
-export interface WorldRun {
+export interface SimulationOptions {
   readonly seed: number;
   /** Duration of the fault phase, in virtual milliseconds. The later phases take about half a minute more. */
   readonly safetyMs: number;
@@ -57,7 +57,7 @@ export interface WorldRun {
   readonly onTrace?: ((line: string) => void) | undefined;
 }
 
-export interface WorldOutcome {
+export interface SimulationOutcome {
   readonly seed: number;
   readonly traceHash: string;
   readonly virtualMs: number;
@@ -69,7 +69,7 @@ export interface WorldOutcome {
 const RECOVER_MS = 20_000;
 const CONVERGE_MS = 10_000;
 const CHANGES_MS = 3_000;
-const TRIALS_MS = 60_000;
+const LIVENESS_CHECKS_MS = 60_000;
 /**
  * Allowed delay from a lease's expiry to the deletion of its key. It covers the expiry scan, the revocation,
  * and a new leader that restarts the TTL.
@@ -86,23 +86,23 @@ const BURST_CLIENT_FIRST = 1_000;
  *
  * @throws InvariantViolation if a safety or liveness check fails.
  */
-export async function runWorld(run: WorldRun): Promise<WorldOutcome> {
+export async function runSimulation(run: SimulationOptions): Promise<SimulationOutcome> {
   // Continue in a microtask, whatever the caller's context. `drainMicrotasks()` relies on that.
   await Promise.resolve();
-  return await new World(run).run();
+  return await new Simulation(run).run();
 }
 
-export class World {
-  readonly settings: WorldSettings;
+export class Simulation {
+  readonly settings: SimulationSettings;
   readonly time: VirtualTime;
   readonly counts = new FaultCounts();
   readonly network: SimNetwork;
-  readonly door: ClientDoor;
+  readonly transport: ClientTransport;
   readonly cluster: Cluster;
   readonly operator: Operator;
-  readonly #run: WorldRun;
+  readonly #run: SimulationOptions;
   readonly #trace = new TraceHash();
-  readonly tripwire = new Tripwire();
+  readonly tripwire = new ViolationRecorder();
   readonly #invariants: RaftInvariants;
   readonly #golden = new GoldenHistory(this.tripwire);
   readonly #recorder: Recorder = { operations: [], serializable: [] };
@@ -111,29 +111,29 @@ export class World {
   readonly #leaseholders: LeaseClient[] = [];
   readonly #greedyClient: GreedyClient;
   #bursts = 0;
-  #isAtPeace = false;
+  #isHealed = false;
   #isOver = false;
   #isClosing = false;
-  #peaceFromMs = 0;
+  #healedAtMs = 0;
 
-  constructor(run: WorldRun) {
+  constructor(run: SimulationOptions) {
     this.#run = run;
     const { seed } = run;
     const random = new Random(seed, "settings");
-    this.settings = drawWorldSettings(random, run.members, run.faults, run.isHarsh, run.leaseholders);
+    this.settings = drawSimulationSettings(random, run.members, run.faults, run.isHarsh, run.leaseholders);
     this.time = new VirtualTime(this.#trace, run.onTrace);
     this.network = new SimNetwork(this.time, new Random(seed, "network"), this.settings.network, this.counts);
     const founders = Array.from({ length: this.settings.members }, (_, i) => BigInt(i + 1));
     this.#invariants = new RaftInvariants(founders.length, this.tripwire);
     this.network.onSend = (from, message) => {
       // A member that bootstrapped a different cluster by mistake sends with an id that is unknown here.
-      if (this.cluster.place(from) !== undefined)
+      if (this.cluster.host(from) !== undefined)
         this.tripwire.guard(() => this.#invariants.sent(from, message));
     };
-    this.door = new ClientDoor(this.time, new Random(seed, "door"), () => this.cluster.members());
+    this.transport = new ClientTransport(this.time, new Random(seed, "door"), () => this.cluster.members());
     this.#greedyClient = new GreedyClient({
       ...{
-        door: this.door,
+        transport: this.transport,
         time: this.time,
         recorder: this.#recorder,
         tripwire: this.tripwire,
@@ -153,7 +153,7 @@ export class World {
         settings: this.settings,
       },
       ...{ invariants: this.#invariants, golden: this.#golden, tripwire: this.tripwire },
-      ...{ seams: run.seams ?? {}, caretaker: this.operator },
+      ...{ seams: run.seams ?? {}, operatorHooks: this.operator },
       onTrace: run.onTrace,
     });
     const flags = founders.map((id) => flagsOf(id, founders, "new"));
@@ -170,18 +170,18 @@ export class World {
     return this.#invariants.canDoWithout(id, voters);
   }
 
-  get isAtPeace(): boolean {
-    return this.#isAtPeace;
+  get isHealed(): boolean {
+    return this.#isHealed;
   }
 
-  async run(): Promise<WorldOutcome> {
+  async run(): Promise<SimulationOutcome> {
     const { seed, safetyMs } = this.#run;
     this.#startClients();
     const nemesis = new Nemesis(this, new Random(seed, "nemesis"));
     nemesis.start();
-    this.#hashNowAndThen();
+    this.#compareHashesPeriodically();
     await this.runUntil(safetyMs);
-    await this.#comeToRest();
+    await this.#heal();
     await this.#check();
     this.counts.add("operations checked", this.#recorder.operations.length);
     this.counts.add("serializable reads checked", this.#recorder.serializable.length);
@@ -201,9 +201,9 @@ export class World {
   async runUntil(untilMs: number, isDone: () => boolean = () => false): Promise<void> {
     while (!isDone() && this.time.step(untilMs)) {
       // Let all the promise callbacks that the event triggered run.
-      await turn();
+      await drainMicrotasks();
       this.cluster.observe();
-      if (this.tripwire.broken !== undefined) throw this.tripwire.broken;
+      if (this.tripwire.first !== undefined) throw this.tripwire.first;
     }
   }
 
@@ -213,7 +213,7 @@ export class World {
     const { seed } = this.#run;
     const { clients, watchers, leaseholders, keys, thinkMs } = this.settings;
     const common = {
-      ...{ door: this.door, time: this.time, recorder: this.#recorder },
+      ...{ door: this.transport, time: this.time, recorder: this.#recorder },
       isOver: () => this.#isOver,
     };
     for (let id = 1; id <= clients; id++) {
@@ -230,9 +230,9 @@ export class World {
     for (let id = 1; id <= leaseholders; id++) {
       this.#leaseholders.push(new LeaseClient({ ...common, id, random: new Random(seed, `lease ${id}`) }));
     }
-    if (this.settings.faults.includes("greedy client")) this.#attend(this.#greedyClient.begin());
+    if (this.settings.faults.includes("greedy client")) this.#track(this.#greedyClient.begin());
     for (const client of [...this.#clients, ...this.#watchers, ...this.#leaseholders])
-      this.#attend(client.run());
+      this.#track(client.run());
   }
 
   /**
@@ -242,9 +242,9 @@ export class World {
   burst(writes: number): void {
     const burst = ++this.#bursts;
     const random = new Random(this.#run.seed, `burst ${this.time.nowMs}`);
-    const context = { door: this.door, time: this.time, recorder: this.#recorder };
+    const context = { door: this.transport, time: this.time, recorder: this.#recorder };
     const write = async (client: number): Promise<void> => {
-      for (let i = 0; i < writes / BURST_CLIENTS && !this.#isAtPeace; i++) {
+      for (let i = 0; i < writes / BURST_CLIENTS && !this.#isHealed; i++) {
         const put = {
           kind: "put" as const,
           key: `b${random.below(4)}`,
@@ -252,24 +252,24 @@ export class World {
           lease: "",
         };
         await recorded(context, client, random, { kind: "txn", compares: [], success: [put], failure: [] });
-        await this.door.sleep(1);
+        await this.transport.sleep(1);
       }
     };
-    for (let i = 0; i < BURST_CLIENTS; i++) this.#attend(write(BURST_CLIENT_FIRST + i));
+    for (let i = 0; i < BURST_CLIENTS; i++) this.#track(write(BURST_CLIENT_FIRST + i));
   }
 
-  askTooMuch(): void {
-    this.#attend(this.#greedyClient.ask());
+  sendGreedyRequest(): void {
+    this.#track(this.#greedyClient.send());
   }
 
-  #attend(work: Promise<void>): void {
+  #track(work: Promise<void>): void {
     work.catch((error: Error) => {
-      this.tripwire.broken ??= new InvariantBroken("clients do not fail", error.stack ?? error.message);
+      this.tripwire.first ??= new InvariantViolation("clients do not fail", error.stack ?? error.message);
     });
   }
 
   /** Periodically checks that members have the same KV hash at the same revision. */
-  #hashNowAndThen(): void {
+  #compareHashesPeriodically(): void {
     this.time.after(2_000, "hash", () => {
       if (this.#isClosing) return;
       const states = this.cluster
@@ -285,27 +285,27 @@ export class World {
         const work = state.store.hashKv(revision).then((found) => {
           if (!process.isKilled) this.#golden.hashed(id, { ...found, isRemembered });
         });
-        this.#attend(work.catch(unlessBrokenOff));
+        this.#track(work.catch(ignoreInterruption));
       }
-      this.#hashNowAndThen();
+      this.#compareHashesPeriodically();
     });
   }
 
   // ---- Healing.
 
-  async #comeToRest(): Promise<void> {
-    this.#isAtPeace = true;
+  async #heal(): Promise<void> {
+    this.#isHealed = true;
     this.network.setBlocked(() => false);
     this.network.isDisturbed = false;
-    this.cluster.makePeace();
-    this.#startNamedNowAndThen();
+    this.cluster.heal();
+    this.#startNamedPeriodically();
     // Wait for the latency spikes in progress to end.
-    if (this.settings.lateness !== undefined) await this.runUntil(this.time.nowMs + LATE_MS_MAX);
+    if (this.settings.latencySpikes !== undefined) await this.runUntil(this.time.nowMs + LATE_MS_MAX);
     // On a slow network, the greedy client's megabytes of data can stay in flight for a minute.
     if (this.settings.faults.includes("greedy client")) await this.runUntil(this.network.busyUntilMs);
     await this.#untilWriteSucceeds();
     this.operator.stopRemoved();
-    this.#peaceFromMs = this.time.nowMs;
+    this.#healedAtMs = this.time.nowMs;
     for (const watcher of this.#watchers) watcher.settle();
     await this.runUntil(this.time.nowMs + RECOVER_MS, () => !this.operator.isBusy);
     if (this.operator.isBusy) {
@@ -315,26 +315,26 @@ export class World {
       );
     }
     await this.#untilAllServe();
-    await this.#changeMembersAtOnce();
-    await this.#askHttp();
-    await this.#try();
+    await this.#changeMembersConcurrently();
+    await this.#checkHttp();
+    await this.#runLivenessChecks();
     await this.runUntil(this.time.nowMs + LEASE_TTL_MS_MAX * 1.2 + LEASE_BOUND_MS + 1_000);
-    const looks = Promise.all(this.#leaseholders.map((client) => client.lookAtAll()));
-    this.#attend(looks.then(() => {}));
-    let isLooked = false;
-    void looks.then(() => {
-      isLooked = true;
+    const checks = Promise.all(this.#leaseholders.map((client) => client.checkAllKeys()));
+    this.#track(checks.then(() => {}));
+    let isChecked = false;
+    void checks.then(() => {
+      isChecked = true;
     });
-    await this.runUntil(this.time.nowMs + CALL_TIMEOUT_MS, () => isLooked);
+    await this.runUntil(this.time.nowMs + CALL_TIMEOUT_MS, () => isChecked);
     this.#isOver = true;
-    await this.runUntil(this.time.nowMs + CALL_TIMEOUT_MS + 1_000, () => this.door.open === 0);
+    await this.runUntil(this.time.nowMs + CALL_TIMEOUT_MS + 1_000, () => this.transport.open === 0);
     await this.#untilEqual();
   }
 
-  #startNamedNowAndThen(): void {
+  #startNamedPeriodically(): void {
     if (this.#isClosing) return;
     this.cluster.startNamed();
-    this.time.after(1_000, "operator", () => this.#startNamedNowAndThen());
+    this.time.after(1_000, "operator", () => this.#startNamedPeriodically());
   }
 
   async #untilWriteSucceeds(): Promise<void> {
@@ -342,17 +342,17 @@ export class World {
     const random = new Random(this.#run.seed, "peace");
     let isWritten = false;
     const tryOnce = async (): Promise<void> => {
-      const member = this.door.pick(random);
+      const member = this.transport.pick(random);
       if (member === undefined) return;
       const request = { kind: "range" as const, key: "k0", rangeEnd: "", revision: 0 };
       const put = { kind: "put" as const, key: "peace", value: `peace.${this.time.nowMs}`, lease: "" };
       const write = { kind: "txn" as const, compares: [], success: [put], failure: [] };
       const callMs = this.time.nowMs;
-      const wrote = await this.door.call(member, (node) => perform(node, write), CALL_TIMEOUT_MS);
+      const wrote = await this.transport.call(member, (node) => perform(node, write), CALL_TIMEOUT_MS);
       const response = wrote.kind === "answered" ? wrote.value : undefined;
       const returnMs = response === undefined ? Number.POSITIVE_INFINITY : this.time.nowMs;
       this.#recorder.operations.push({ client: 0, callMs, returnMs, request: write, response });
-      const read = await this.door.call(member, (node) => perform(node, request), CALL_TIMEOUT_MS);
+      const read = await this.transport.call(member, (node) => perform(node, request), CALL_TIMEOUT_MS);
       isWritten ||= response !== undefined && read.kind === "answered";
     };
     while (!isWritten) {
@@ -362,7 +362,7 @@ export class World {
           `no write succeeds within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
         );
       }
-      this.#attend(tryOnce());
+      this.#track(tryOnce());
       await this.runUntil(this.time.nowMs + 1_000, () => isWritten);
     }
   }
@@ -382,66 +382,72 @@ export class World {
    * Checks that two concurrent membership changes both get a prompt response. Raft allows one at a time, so
    * the second must not be left waiting.
    */
-  async #changeMembersAtOnce(): Promise<void> {
+  async #changeMembersConcurrently(): Promise<void> {
     const leader = this.cluster.members().find(({ id, client }) => client?.leaderId === id);
     const self = leader?.client?.members().find(({ id }) => id === leader.id);
     if (leader === undefined || self === undefined) return;
-    let answered = 0;
+    let responses = 0;
     const changes = [1, 2].map(async () => {
-      await this.door.call(leader, (node) => node.memberUpdate(self.id, self.peerUrls), CALL_TIMEOUT_MS);
-      answered++;
+      await this.transport.call(leader, (node) => node.memberUpdate(self.id, self.peerUrls), CALL_TIMEOUT_MS);
+      responses++;
     });
-    this.#attend(Promise.all(changes).then(() => {}));
-    await this.runUntil(this.time.nowMs + CHANGES_MS, () => answered === changes.length);
-    if (answered < changes.length)
+    this.#track(Promise.all(changes).then(() => {}));
+    await this.runUntil(this.time.nowMs + CHANGES_MS, () => responses === changes.length);
+    if (responses < changes.length)
       this.tripwire.fail(
         "membership changes get a response",
-        `${answered} of ${changes.length} within ${CHANGES_MS} ms`,
+        `${responses} of ${changes.length} within ${CHANGES_MS} ms`,
       );
   }
 
-  async #try(): Promise<void> {
-    const common = { door: this.door, time: this.time, recorder: this.#recorder, tripwire: this.tripwire };
-    const trials = new Trials({ ...common, random: new Random(this.#run.seed, "trials") });
+  async #runLivenessChecks(): Promise<void> {
+    const common = {
+      door: this.transport,
+      time: this.time,
+      recorder: this.#recorder,
+      tripwire: this.tripwire,
+    };
+    const livenessChecks = new LivenessChecks({ ...common, random: new Random(this.#run.seed, "trials") });
     let isDone = false;
-    const work = trials.run(this.cluster.members());
-    this.#attend(
+    const work = livenessChecks.run(this.cluster.members());
+    this.#track(
       work.then(() => {
         isDone = true;
       }),
     );
-    await this.runUntil(this.time.nowMs + TRIALS_MS, () => isDone);
-    if (!isDone) this.tripwire.fail("liveness checks finish after healing", `not within ${TRIALS_MS} ms`);
+    await this.runUntil(this.time.nowMs + LIVENESS_CHECKS_MS, () => isDone);
+    if (!isDone)
+      this.tripwire.fail("liveness checks finish after healing", `not within ${LIVENESS_CHECKS_MS} ms`);
   }
 
   /**
    * Checks that every member serves HTTP, even if loading the HTTP code failed earlier for lack of file
    * descriptors.
    */
-  async #askHttp(): Promise<void> {
+  async #checkHttp(): Promise<void> {
     for (const { id, client, connections } of this.cluster.members()) {
       if (client === undefined) continue;
       let isServed = false;
-      void connections.askHttp().then((answer) => {
-        isServed = answer;
+      void connections.requestHttp().then((result) => {
+        isServed = result;
       });
-      await turn();
+      await drainMicrotasks();
       if (!isServed) this.tripwire.fail("HTTP is served after healing", `not by member ${id}`);
     }
   }
 
   /** Checks that the files of interrupted snapshots are removed. */
-  async #untilWithoutDrafts(): Promise<void> {
+  async #untilNoPartialSnapshots(): Promise<void> {
     const untilMs = this.time.nowMs + CONVERGE_MS;
     let drafts: readonly string[] = [];
     let isClean = false;
-    const look = async (): Promise<void> => {
-      const lists = this.cluster.namedMembers().map((member) => member.snapshotDrafts());
+    const check = async (): Promise<void> => {
+      const lists = this.cluster.namedMembers().map((member) => member.partialSnapshots());
       drafts = (await Promise.all(lists)).flat();
       isClean = drafts.length === 0;
     };
     while (!isClean && this.time.nowMs < untilMs) {
-      this.#attend(look());
+      this.#track(check());
       await this.runUntil(this.time.nowMs + 500, () => isClean);
     }
     if (!isClean) this.tripwire.fail("no partial snapshot remains", String(drafts));
@@ -466,7 +472,7 @@ export class World {
     }
     await this.#compareStates(this.cluster.namedMembers());
     this.#checkLogs();
-    await this.#untilWithoutDrafts();
+    await this.#untilNoPartialSnapshots();
   }
 
   /**
@@ -476,12 +482,9 @@ export class World {
   #checkLogs(): void {
     const { faults } = this.settings;
     if (!faults.includes("greedy client") || faults.includes("failing disk")) return;
-    for (const { id, logBytesTooMany } of this.cluster.namedMembers()) {
-      if (logBytesTooMany <= 0) continue;
-      this.tripwire.fail(
-        "a log stays short",
-        `the WAL of member ${id} is ${logBytesTooMany} bytes too large`,
-      );
+    for (const { id, excessLogBytes } of this.cluster.namedMembers()) {
+      if (excessLogBytes <= 0) continue;
+      this.tripwire.fail("a log stays short", `the WAL of member ${id} is ${excessLogBytes} bytes too large`);
     }
   }
 
@@ -489,18 +492,18 @@ export class World {
    * Checks that the members have equal states. All digests start at the same instant, and virtual time
    * advances until they finish.
    */
-  async #compareStates(members: readonly WorldMember[]): Promise<void> {
+  async #compareStates(members: readonly FullMember[]): Promise<void> {
     const works = members.map(async ({ state }) => {
       const list = state!.membership.list().map(({ id, isLearner }) => `${id}${isLearner ? "l" : ""}`);
       return `${await digestOf(state!)} members ${list}`;
     });
     let digests: readonly string[] | undefined;
-    this.#attend(
+    this.#track(
       Promise.all(works).then((found) => {
         digests = found;
       }),
     );
-    await turn();
+    await drainMicrotasks();
     await this.runUntil(this.time.nowMs + CONVERGE_MS, () => digests !== undefined);
     const other = digests?.findIndex((digest) => digest !== digests![0]) ?? 0;
     if (other < 0) return;
@@ -528,7 +531,7 @@ export class World {
       ...checkWatches(watches, verdict.replay ?? new Replay(log)),
       ...checkLeases(leases, {
         driftMax: rateMax - 1,
-        quietFromMs: this.#peaceFromMs,
+        quietFromMs: this.#healedAtMs,
         boundMs: LEASE_BOUND_MS,
       }),
     ];
@@ -536,10 +539,10 @@ export class World {
     this.counts.add("leases checked", leases.length);
     this.counts.add("operations searched", verdict.operationsSearched);
     if (violations.length > 0) {
-      throw new InvariantBroken(violations[0]!.promise, `\n${describeViolations(violations)}`);
+      throw new InvariantViolation(violations[0]!.guarantee, `\n${describeViolations(violations)}`);
     }
     if (verdict.kind !== "linearizable")
-      throw new InvariantBroken("linearizability", "the checker could not reach a verdict");
+      throw new InvariantViolation("linearizability", "the checker could not reach a verdict");
   }
 }
 
@@ -547,7 +550,7 @@ export class World {
  * Ignores the expected failures of a hash computation (compaction, shutdown or a disk failure), and rethrows
  * all others.
  */
-function unlessBrokenOff(error: unknown): void {
+function ignoreInterruption(error: unknown): void {
   const code = error instanceof RequestError ? error.code : undefined;
   if (code !== "compacted" && code !== "stopped" && !(error instanceof StorageFailure)) throw error;
 }
@@ -556,6 +559,6 @@ function unlessBrokenOff(error: unknown): void {
  * Resolves once the microtask queue is empty. Called from a microtask, `process.nextTick` fires only after
  * all other microtasks. This avoids a real event-loop iteration, which costs more than most simulated events.
  */
-function turn(): Promise<void> {
+function drainMicrotasks(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }

@@ -196,24 +196,24 @@ export class SimDiskDatabase implements DiskDatabase {
     const isEarly = this.#prng.below(2) === 0;
     if (this.#failNext || this.#options.failAt === this.operations) {
       // A failed operation may still have taken effect.
-      if (isEarly) this.#happen(changes());
+      if (isEarly) this.#applyChanges(changes());
       this.#failure = new StorageFailure(
         `writing to the simulated database failed: ${operation} ${this.operations}`,
         "Check the disk.",
       );
       throw this.#failure;
     }
-    if (isEarly) this.#happen(changes());
+    if (isEarly) this.#applyChanges(changes());
     if (this.#options.crashAt === this.operations) {
       this.crash();
       return forever();
     }
     await this.#elapse(operation);
-    if (!isEarly) this.#happen(changes());
+    if (!isEarly) this.#applyChanges(changes());
     done();
   }
 
-  #happen(changes: readonly Change[]): void {
+  #applyChanges(changes: readonly Change[]): void {
     for (const change of changes) {
       apply(this.#content, change);
       this.#pending.push(change);

@@ -283,8 +283,8 @@ export class SimFs implements Fs {
       for (const names of pending.slice(0, count)) applyNames(node.durable, names);
       node.clean.push(...pending.slice(count));
     };
-    const spoil = (prng: Prng): void => settle(prng.below(pending.length + 1));
-    await this.perform("fsync", path, () => undefined, spoil);
+    const onFailure = (prng: Prng): void => settle(prng.below(pending.length + 1));
+    await this.perform("fsync", path, () => undefined, onFailure);
     settle(pending.length);
   }
 
@@ -328,7 +328,7 @@ export class SimFs implements Fs {
     operation: string,
     path: string,
     effect: () => void,
-    spoil: ((prng: Prng) => void) | undefined,
+    onFailure: ((prng: Prng) => void) | undefined,
   ): Promise<void> {
     if (this.#isCrashed) return new Promise(() => undefined);
     this.operations++;
@@ -336,7 +336,7 @@ export class SimFs implements Fs {
     const code = failAt?.operation === this.operations ? failAt.code : this.#failNext;
     if (code !== undefined) {
       this.#failNext = undefined;
-      spoil?.(this.#prng);
+      onFailure?.(this.#prng);
       return Promise.reject(new SimFsError(code, operation, path));
     }
     try {
@@ -421,14 +421,14 @@ class SimFile implements FsFile {
       if (fittingBytes > 0) put({ at: position, bytes: bytes.subarray(0, fittingBytes) });
       throw new SimFsError("ENOSPC", "write", this.#path);
     };
-    const spoil = (prng: Prng): void => {
+    const onFailure = (prng: Prng): void => {
       // A failed write may have written a prefix of the data.
       const isCut = !this.#isDurable || prng.below(2) === 0;
       put(isCut ? { at: position, bytes: bytes.subarray(0, prng.below(bytes.length + 1)) } : written);
       // Otherwise the write's sync failed. Reads return all of the data, but no later sync makes it durable.
       if (!isCut) this.#loseSilently([written], prng);
     };
-    const finished = this.#fs.perform("write", this.#path, putWhatFits, spoil);
+    const finished = this.#fs.perform("write", this.#path, putWhatFits, onFailure);
     finished.then(
       () => {
         if (this.#isDurable) this.#settleThrough(written);
@@ -466,8 +466,8 @@ class SimFile implements FsFile {
 
   async sync(): Promise<void> {
     const pending = [...this.#node.pending];
-    const spoil = (prng: Prng): void => this.#loseSilently(pending, prng);
-    await this.#fs.perform("fdatasync", this.#path, () => this.#check(true, "fdatasync"), spoil);
+    const onFailure = (prng: Prng): void => this.#loseSilently(pending, prng);
+    await this.#fs.perform("fdatasync", this.#path, () => this.#check(true, "fdatasync"), onFailure);
     this.#settle(pending);
   }
 

@@ -39,25 +39,25 @@ export interface Endpoint {
   readonly admission: Admission;
   readonly isRemoved: (id: bigint) => boolean;
   readonly build: Build;
-  readonly voice: Voice;
+  readonly selfReport: SelfReport;
 }
 
 /** The information that a member reports about itself to peers. The functions return current values. */
-export interface Voice {
+export interface SelfReport {
   /** The peer URL on which the member listens. */
   readonly url: string;
   readonly clusterId: bigint;
   readonly members: () => readonly Member[];
-  readonly past: () => IdentityInfo;
+  readonly identityInfo: () => IdentityInfo;
   readonly hasLeaderContact: () => boolean;
 }
 
 /** Placeholder for members that run only Raft and have no identity information. */
-export const namelessVoice: Voice = {
+export const emptySelfReport: SelfReport = {
   url: "",
   clusterId: 1n,
   members: () => [],
-  past: () => unknownIdentityInfo,
+  identityInfo: () => unknownIdentityInfo,
   hasLeaderContact: () => false,
 };
 
@@ -74,7 +74,7 @@ export interface Build {
  * Returns whether each build supports the other's cluster version. Incompatible members do not connect
  * (src/server/peer/DESIGN.md).
  */
-export function getOn(left: Build, right: Build): boolean {
+export function areCompatible(left: Build, right: Build): boolean {
   return left.versionKnown >= right.clusterVersion() && right.versionKnown >= left.clusterVersion();
 }
 
@@ -97,7 +97,7 @@ export interface Dial {
 }
 
 /** The part of the network that a snapshot transfer uses. */
-export interface Road {
+export interface TransferNetwork {
   readonly settings: NetworkSettings;
   readonly counts: FaultCounts;
   readonly isDisturbed: boolean;

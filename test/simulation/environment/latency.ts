@@ -9,28 +9,28 @@ const LATE_MS_MIN = 0.01;
 export const LATE_MS_MAX = 5_000;
 
 /** Rates of latency spikes. A spike delays one operation while everything around it runs on time. */
-export interface Lateness {
+export interface LatencySpikes {
   readonly diskRate: number;
   readonly messageRate: number;
   /**
    * Probability that a process is descheduled at an event-loop iteration, which delays everything in that
    * process.
    */
-  readonly turnRate: number;
+  readonly stallRate: number;
   /** Duration of each event-loop iteration, in milliseconds. */
-  readonly turnMs: number;
+  readonly iterationMs: number;
   /** Probability that computation takes noticeable time between two clock reads. */
   readonly workRate: number;
   /** Mean interval between episodes in which some links hold back their messages, in milliseconds. */
   readonly holdMs: number;
 }
 
-export function drawLateness(random: Random): Lateness {
+export function drawLatencySpikes(random: Random): LatencySpikes {
   return {
     diskRate: random.pick([0, 0.002, 0.02]),
     messageRate: random.pick([0, 0.002, 0.02]),
-    turnRate: random.pick([0, 0.0002, 0.002]),
-    turnMs: random.pick([0.02, 0.02, 1, 5]),
+    stallRate: random.pick([0, 0.0002, 0.002]),
+    iterationMs: random.pick([0.02, 0.02, 1, 5]),
     workRate: random.pick([0, 0.0005, 0.005]),
     holdMs: random.pick([2_000, 6_000]),
   };

@@ -14,16 +14,16 @@ import { clusterVersionKnown, type StateSnapshot } from "../../../src/server/sta
 import { FaultCounts } from "../fault-counts.ts";
 import type { Random } from "../random.ts";
 import {
+  areCompatible,
   type Build,
   type Endpoint,
-  getOn,
+  emptySelfReport,
   type Link,
   labelOf,
   MESSAGE_OVERHEAD_BYTES,
   type NetworkSettings,
-  namelessVoice,
+  type SelfReport,
   sizeOf,
-  type Voice,
 } from "./endpoint.ts";
 import { createAdmission, shakeHands } from "./handshake.ts";
 import { lateByMs } from "./latency.ts";
@@ -31,7 +31,7 @@ import type { SimProcess } from "./process.ts";
 import { carrySnapshot } from "./snapshot-transfer.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-const PEACE_LATENCY_MS = 0.5;
+const HEALED_LATENCY_MS = 0.5;
 /** Probability that a call over a broken link fails immediately instead of timing out. */
 const REFUSED_SHARE = 0.5;
 /** Interval between connection attempts, which models the backoff after several failures. */
@@ -75,9 +75,9 @@ export class SimNetwork {
     process: SimProcess,
     isRemoved: (id: bigint) => boolean = () => false,
     build: Build = newestBuild,
-    voice: Voice = namelessVoice,
+    selfReport: SelfReport = emptySelfReport,
   ): PeerNetwork {
-    return new SimPeerNetwork(this, id, process, isRemoved, build, voice);
+    return new SimPeerNetwork(this, id, process, isRemoved, build, selfReport);
   }
 
   /** Blocks the directed links for which `isBlocked` returns true, and unblocks all others. */
@@ -156,7 +156,9 @@ export class SimNetwork {
     if (target === undefined || this.link(from, to).isBlocked) return false;
     const source = this.endpoint(from);
     if (source === undefined) return true;
-    return getOn(source.build, target.build) && (this.#dial(source, target) || this.#dial(target, source));
+    return (
+      areCompatible(source.build, target.build) && (this.#dial(source, target) || this.#dial(target, source))
+    );
   }
 
   /** Returns whether `from` has a connection to `to` that it dialled. It dials if it has none and the backoff is over. */
@@ -201,9 +203,9 @@ export class SimNetwork {
    * Simulates the `GET /members` request that a starting member sends to a peer URL. Rejects if no response
    * arrives in time.
    */
-  ask(from: bigint, process: SimProcess, url: string, timeoutMs: number): Promise<ClusterMembers> {
+  fetchMembers(from: bigint, process: SimProcess, url: string, timeoutMs: number): Promise<ClusterMembers> {
     const target = [...this.#endpoints.values()].find(
-      (each) => each.voice.url === url && !each.process.isKilled,
+      (each) => each.selfReport.url === url && !each.process.isKilled,
     );
     return new Promise((resolve, reject) => {
       const fail = (): void => reject(new Error(`no response from ${url}`));
@@ -217,14 +219,14 @@ export class SimNetwork {
       const timer = process.post(timeoutMs, `no response from ${url}`, fail);
       this.#time.after(latencyMs, `asked for members ${url}`, () =>
         target.process.run(() => {
-          const { clusterId, members, past } = target.voice;
-          const answer = {
+          const { clusterId, members, identityInfo } = target.selfReport;
+          const response = {
             ...{ clusterId, memberId: target.id, members: members() },
-            ...{ clusterFingerprint: past().clusterFingerprint },
+            ...{ clusterFingerprint: identityInfo().clusterFingerprint },
           };
           process.post(latencyMs, `members of ${url}`, () => {
             timer.cancel();
-            resolve(answer);
+            resolve(response);
           });
         }),
       );
@@ -243,7 +245,7 @@ export class SimNetwork {
     if (queuedMs * settings.bytesPerMs > settings.queueBytesMax) return undefined;
     link.freeAtMs = nowMs + (this.isDisturbed ? queuedMs + bytes / settings.bytesPerMs : 0);
     const jitterMs = this.isDisturbed ? this.#random.around(settings.jitterMs) : 0;
-    const latencyMs = this.isDisturbed ? settings.latencyMs : Math.min(settings.latencyMs, PEACE_LATENCY_MS);
+    const latencyMs = this.isDisturbed ? settings.latencyMs : Math.min(settings.latencyMs, HEALED_LATENCY_MS);
     const lateMs = this.isDisturbed ? lateByMs(this.#random, settings.lateRate) : 0;
     let arrivalMs = link.freeAtMs + latencyMs + jitterMs + lateMs;
     // Held messages are released in random order, unless the network preserves order.
@@ -312,7 +314,7 @@ export class SimNetwork {
    * Delivers a forged proposal that claims to be forwarded by another member, as any host that can reach the
    * peer port could.
    */
-  intrude(to: bigint, entry: Pick<Entry, "type" | "data">): void {
+  injectProposal(to: bigint, entry: Pick<Entry, "type" | "data">): void {
     const target = this.endpoint(to);
     const from = [...this.#endpoints.keys()].find((id) => id !== to) ?? to;
     const entries = [{ term: 0, index: 0, ...entry }];
@@ -325,7 +327,7 @@ export class SimNetwork {
   dialAll(from: Endpoint): void {
     for (const id of this.#endpoints.keys()) {
       const to = this.endpoint(id);
-      if (to !== undefined && to !== from && getOn(from.build, to.build)) this.#dial(from, to);
+      if (to !== undefined && to !== from && areCompatible(from.build, to.build)) this.#dial(from, to);
     }
   }
 
@@ -368,7 +370,7 @@ export class SimNetwork {
       }
       const delayMs = this.delay(from.id, to, body.length + MESSAGE_OVERHEAD_BYTES);
       if (delayMs === undefined || isLost()) return;
-      const answered = (target: Endpoint, settle: () => void): void => {
+      const respond = (target: Endpoint, settle: () => void): void => {
         if (target.process.isKilled || this.link(to, from.id).isBlocked || isLost()) return;
         const backMs = this.delay(to, from.id, MESSAGE_OVERHEAD_BYTES) ?? this.settings.latencyMs;
         from.process.post(backMs, `response ${to}>${from.id} ${method}`, () => end(settle));
@@ -378,8 +380,8 @@ export class SimNetwork {
         if (target === undefined || this.link(from.id, to).isBlocked) return;
         target.process.run(() => {
           target.handler.handleCall(from.id, method, body).then(
-            (answer) => answered(target, () => resolve(answer)),
-            (error: Error) => answered(target, () => reject(error)),
+            (response) => respond(target, () => resolve(response)),
+            (error: Error) => respond(target, () => reject(error)),
           );
         });
       });
@@ -396,7 +398,7 @@ class SimPeerNetwork implements PeerNetwork {
   readonly #admission: Admission;
   readonly #isRemoved: (id: bigint) => boolean;
   readonly #build: Build;
-  readonly #voice: Voice;
+  readonly #selfReport: SelfReport;
 
   constructor(
     network: SimNetwork,
@@ -404,9 +406,9 @@ class SimPeerNetwork implements PeerNetwork {
     process: SimProcess,
     isRemoved: (id: bigint) => boolean,
     build: Build,
-    voice: Voice,
+    selfReport: SelfReport,
   ) {
-    this.#voice = voice;
+    this.#selfReport = selfReport;
     this.#isRemoved = isRemoved;
     this.#build = build;
     this.#network = network;
@@ -419,15 +421,15 @@ class SimPeerNetwork implements PeerNetwork {
         clock: process.clock,
         versionKnown: build.versionKnown,
       },
-      ...{ clusterId: voice.clusterId, isConnected: (peer) => network.isConnected(id, peer) },
+      ...{ clusterId: selfReport.clusterId, isConnected: (peer) => network.isConnected(id, peer) },
       status: () => ({
         ...{
-          members: voice.members,
+          members: selfReport.members,
           isRemoved,
           clusterVersion: build.clusterVersion(),
-          identityInfo: voice.past(),
+          identityInfo: selfReport.identityInfo(),
         },
-        ...{ isHealthy: voice.hasLeaderContact(), hasLeaderContact: voice.hasLeaderContact() },
+        ...{ isHealthy: selfReport.hasLeaderContact(), hasLeaderContact: selfReport.hasLeaderContact() },
       }),
     });
   }
@@ -435,7 +437,7 @@ class SimPeerNetwork implements PeerNetwork {
   start(handler: PeerHandler): void {
     this.#endpoint = {
       ...{ id: this.#id, process: this.#process, handler, isRemoved: this.#isRemoved },
-      ...{ build: this.#build, voice: this.#voice, admission: this.#admission },
+      ...{ build: this.#build, selfReport: this.#selfReport, admission: this.#admission },
     };
     this.#network.register(this.#endpoint);
     const endpoint = this.#endpoint;

@@ -9,7 +9,7 @@ import type { VirtualTime } from "./virtual-time.ts";
  * Default duration of an event-loop iteration. If it were zero, two members could exchange messages forever
  * without time advancing.
  */
-const TURN_MS = 0.02;
+const ITERATION_MS = 0.02;
 
 /** An event that is queued while the process is paused. Events from the same socket keep their order. */
 interface Waiting {
@@ -27,11 +27,11 @@ const OWN = "own";
  * Scheduling faults of a harsh simulation. The process may stall at any event-loop iteration, and finds input
  * queued on its sockets when it resumes.
  */
-export interface Unrest {
+export interface SchedulingFaults {
   readonly random: Random;
-  readonly turnRate: number;
+  readonly stallRate: number;
   /** Duration of an event-loop iteration, in milliseconds. Defaults to `ITERATION_MS`. */
-  readonly turnMs?: number;
+  readonly iterationMs?: number;
   /** Probability that time passes between two clock reads, as if the code in between were slow. */
   readonly workRate?: number;
 }
@@ -58,7 +58,7 @@ export class SimProcess {
   #rateSinceMs: number;
   #rateBaseMs: number;
   #waiting: Waiting[] | undefined;
-  #unrest: Unrest | undefined;
+  #schedulingFaults: SchedulingFaults | undefined;
   /** The virtual time until which the process is busy computing. Incoming events wait until then. */
   #busyUntilMs = 0;
   #isKilled = false;
@@ -70,9 +70,9 @@ export class SimProcess {
     time: VirtualTime,
     name: string,
     clockSettings: { offsetMs: number; rate: number },
-    unrest?: Unrest,
+    schedulingFaults?: SchedulingFaults,
   ) {
-    this.#unrest = unrest;
+    this.#schedulingFaults = schedulingFaults;
     this.#time = time;
     this.name = name;
     this.#startedAtMs = time.nowMs;
@@ -104,8 +104,8 @@ export class SimProcess {
    * Returns the local time to code running in the process. May first let time pass, to simulate slow
    * computation.
    */
-  look(): number {
-    const { random, workRate } = this.#unrest ?? {};
+  readClock(): number {
+    const { random, workRate } = this.#schedulingFaults ?? {};
     const workMs = random === undefined || this.isPaused ? 0 : lateByMs(random, workRate, WORK_MS_MAX);
     if (workMs > 0) {
       this.#busyUntilMs = this.#nowMs + workMs;
@@ -118,8 +118,8 @@ export class SimProcess {
     return Math.max(this.#time.nowMs, this.#busyUntilMs);
   }
 
-  localOf(worldMs: number): number {
-    return this.localMs() - (this.#nowMs - worldMs) * this.#rate;
+  localOf(virtualMs: number): number {
+    return this.localMs() - (this.#nowMs - virtualMs) * this.#rate;
   }
 
   wallMs(): number {
@@ -190,25 +190,25 @@ export class SimProcess {
   resume(): void {
     const waiting = this.#waiting ?? [];
     this.#waiting = undefined;
-    if (this.#unrest === undefined) {
-      for (const [i, { fn }] of waiting.entries()) this.post(i * TURN_MS, "resumed", fn);
+    if (this.#schedulingFaults === undefined) {
+      for (const [i, { fn }] of waiting.entries()) this.post(i * ITERATION_MS, "resumed", fn);
       return;
     }
-    for (const { socket, fn } of bySocket(waiting, this.#unrest.random)) {
+    for (const { socket, fn } of bySocket(waiting, this.#schedulingFaults.random)) {
       this.#time.after(0, `${this.name} resumed`, () => this.arrive(socket, fn));
     }
   }
 
   /** Turns off scheduling faults. From now on, only `pause()` stops the process. */
-  calm(): void {
-    this.#unrest = undefined;
+  stopSchedulingFaults(): void {
+    this.#schedulingFaults = undefined;
   }
 
   /** Runs `fn` in the next event-loop iteration. In a harsh simulation, the process may stall before that. */
   defer(fn: () => void): void {
-    const { random, turnRate, turnMs } = this.#unrest ?? {};
-    this.post(turnMs ?? TURN_MS, "turn", fn);
-    const lateMs = random === undefined || this.isPaused ? 0 : lateByMs(random, turnRate);
+    const { random, stallRate, iterationMs } = this.#schedulingFaults ?? {};
+    this.post(iterationMs ?? ITERATION_MS, "turn", fn);
+    const lateMs = random === undefined || this.isPaused ? 0 : lateByMs(random, stallRate);
     if (lateMs > 0) this.#stopFor(lateMs);
   }
 
@@ -242,7 +242,7 @@ class ProcessClock implements Clock {
   }
 
   nowMs(): number {
-    return this.#process.look();
+    return this.#process.readClock();
   }
 
   wallMs(): number {

@@ -5,11 +5,11 @@
 import type { Message } from "../../../src/server/raft/index.ts";
 import type { StateSnapshot } from "../../../src/server/state/index.ts";
 import type { Random } from "../random.ts";
-import type { Endpoint, Road } from "./endpoint.ts";
+import type { Endpoint, TransferNetwork } from "./endpoint.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 interface Transfer {
-  readonly network: Road;
+  readonly network: TransferNetwork;
   readonly time: VirtualTime;
   readonly random: Random;
   readonly from: Endpoint;
@@ -63,12 +63,12 @@ export function carrySnapshot(transfer: Transfer): void {
       fail();
       return;
     }
-    const answer = iterator.next();
-    if (!(answer instanceof Promise)) {
-      carry(answer);
+    const result = iterator.next();
+    if (!(result instanceof Promise)) {
+      carry(result);
       return;
     }
-    answer.then(
+    result.then(
       (chunk) => from.process.run(() => carry(chunk)),
       () => from.process.run(fail),
     );

@@ -11,7 +11,7 @@ import type { ClientSide, MemberLog, Seams } from "../members/seams.ts";
 import type { FaultKind } from "../settings.ts";
 
 /** A bug that is injected by wrapping a production component (see `Seams`). */
-export interface PlantedBug {
+export interface InjectedBug {
   readonly name: string;
   readonly seams: Seams;
   /** The faults that expose the bug. By default, they are drawn from the seed. */
@@ -20,11 +20,11 @@ export interface PlantedBug {
 
 const mistakes: readonly FaultKind[] = ["operator mistake", "power loss", "restart"];
 
-export const plantedBugs: readonly PlantedBug[] = [
-  { name: "acknowledge before quorum", seams: { network: (network) => new HastyNetwork(network) } },
-  { name: "skip fsync of the log", seams: { fs: (fs) => new ForgetfulFs(fs, "files") } },
-  { name: "skip fsync of directories", seams: { fs: (fs) => new ForgetfulFs(fs, "directories") } },
-  { name: "acknowledge before the write is durable", seams: { log: (log) => new HastyLog(log) } },
+export const injectedBugs: readonly InjectedBug[] = [
+  { name: "acknowledge before quorum", seams: { network: (network) => new EarlyAckNetwork(network) } },
+  { name: "skip fsync of the log", seams: { fs: (fs) => new NoSyncFs(fs, "files") } },
+  { name: "skip fsync of directories", seams: { fs: (fs) => new NoSyncFs(fs, "directories") } },
+  { name: "acknowledge before the write is durable", seams: { log: (log) => new EarlyAckLog(log) } },
   {
     name: "serve a read without ReadIndex",
     seams: { client: (node) => withChanges(node, { readBarrier: async () => {} }) },
@@ -41,7 +41,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       },
     },
   },
-  { name: "vote twice in a term", seams: { network: (network) => new GenerousVoter(network) } },
+  { name: "vote twice in a term", seams: { network: (network) => new DoubleVoteNetwork(network) } },
   {
     name: "lose the vote on restart",
     seams: { recovered: (found) => ({ ...found, hardState: { ...found.hardState, vote: 0n } }) },
@@ -65,7 +65,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   { name: "report watch progress ahead of events", seams: { client: (node) => withEagerProgress(node) } },
   { name: "open a watch one revision late", seams: { client: (node) => withLateWatch(node) } },
-  { name: "expire leases early on a new leader", seams: { lessor: () => new HastyLessor() } },
+  { name: "expire leases early on a new leader", seams: { lessor: () => new EarlyExpiryLessor() } },
   {
     name: "acknowledge a lease renewal without performing it",
     seams: { client: (node) => withChanges(node, { leaseRenew: async () => 5 }) },
@@ -77,7 +77,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "accept a peer that has lost its data",
     faults: mistakes,
-    seams: { past: (past) => withMethods(past, { hasStarted: () => false }) },
+    seams: { identityInfo: (past) => withMethods(past, { hasStarted: () => false }) },
   },
   {
     name: "start on the directory of another member",
@@ -88,7 +88,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "start on a copy of a running member's directory",
     faults: mistakes,
-    seams: { ask: () => () => Promise.reject(new Error("injected bug: peers are not queried")) },
+    seams: { fetchMembers: () => () => Promise.reject(new Error("injected bug: peers are not queried")) },
   },
 ];
 
@@ -107,11 +107,11 @@ function withChanges(node: ClientSide, changes: Partial<ClientSide>): ClientSide
 function withForgottenWrites(node: ClientSide): ClientSide {
   let writes = 0;
   const propose = async (command: Parameters<ClientSide["propose"]>[0]): Promise<unknown> => {
-    const answer: unknown = await node.propose(command as never);
-    if (command.kind !== "txn" || ++writes % 40 !== 0) return answer;
+    const result: unknown = await node.propose(command as never);
+    if (command.kind !== "txn" || ++writes % 40 !== 0) return result;
     // Report a revision that this write did not create.
-    const { header } = answer as { header: { revision: number } };
-    return { ...(answer as object), header: { ...header, revision: header.revision + 1 } };
+    const { header } = result as { header: { revision: number } };
+    return { ...(result as object), header: { ...header, revision: header.revision + 1 } };
   };
   return withChanges(node, { propose: propose as ClientSide["propose"] });
 }
@@ -162,13 +162,13 @@ function withMethods<T extends object>(target: T, changes: Partial<T>): T {
 }
 
 /** A lessor that, on becoming leader, counts lease deadlines from 3 seconds in the past. */
-class HastyLessor extends Lessor {
+class EarlyExpiryLessor extends Lessor {
   override promote(nowMs: number): void {
     super.promote(nowMs - 3_000);
   }
 }
 
-class HastyLog implements MemberLog {
+class EarlyAckLog implements MemberLog {
   readonly #inner: MemberLog;
 
   constructor(inner: MemberLog) {
@@ -190,7 +190,7 @@ class HastyLog implements MemberLog {
 }
 
 /** A file system that reports syncs as successful without performing them. */
-class ForgetfulFs implements Fs {
+class NoSyncFs implements Fs {
   readonly #inner: Fs;
   readonly #what: "files" | "directories";
 
@@ -251,7 +251,7 @@ class ForgetfulFs implements Fs {
 }
 
 /** A network that delegates every call. Each subclass overrides one behaviour to inject a bug. */
-class PassingNetwork implements PeerNetwork {
+class DelegatingNetwork implements PeerNetwork {
   protected readonly inner: PeerNetwork;
   protected handler: PeerHandler | undefined;
 
@@ -294,21 +294,21 @@ class PassingNetwork implements PeerNetwork {
 }
 
 /** A network that acknowledges appended entries on the follower's behalf as soon as they are sent. */
-class HastyNetwork extends PassingNetwork {
+class EarlyAckNetwork extends DelegatingNetwork {
   override send(messages: readonly Message[]): void {
     super.send(messages);
-    const answers = messages
+    const responses = messages
       .filter(({ type, entries }) => type === messageType.app && entries.length > 0)
       .map((message): Message => {
         const index = message.index + message.entries.length;
         const { from: to, to: from } = message;
         return { ...message, type: messageType.appResp, to, from, index, entries: [], logTerm: 0 };
       });
-    if (answers.length > 0) queueMicrotask(() => this.handler?.receive(answers));
+    if (responses.length > 0) queueMicrotask(() => this.handler?.receive(responses));
   }
 }
 
-class GenerousVoter extends PassingNetwork {
+class DoubleVoteNetwork extends DelegatingNetwork {
   override send(messages: readonly Message[]): void {
     super.send(
       messages.map((message) =>
@@ -322,7 +322,7 @@ class GenerousVoter extends PassingNetwork {
  * A network that announces entries as committed once a majority has them, regardless of their term. This
  * violates section 5.4.2 of the Raft paper.
  */
-class CountingNetwork extends PassingNetwork {
+class CountingNetwork extends DelegatingNetwork {
   readonly #id: bigint;
   readonly #matches = new Map<bigint, number>();
   #term = 0;

@@ -9,7 +9,7 @@ const BYTES_MAX = 40;
  * Returns a random log entry that no version of MetaStore writes, but that any host with access to a peer
  * port could propose.
  */
-export function strangeEntry(random: Random): Pick<Entry, "type" | "data"> {
+export function malformedEntry(random: Random): Pick<Entry, "type" | "data"> {
   const bytes = Uint8Array.from({ length: random.between(1, BYTES_MAX) }, () => random.below(256));
   const id = { proposer: 1n, incarnationId: 1, sequence: 1 };
   const remove = { key: EMPTY, rangeEnd: EMPTY, prevKv: false };

@@ -3,12 +3,12 @@
 import { LATE_MS_MAX } from "../environment/latency.ts";
 import { drawPartition } from "../environment/partitions.ts";
 import { flagsOf, peerUrlOf } from "../flags.ts";
-import type { WorldMember } from "../members/full-member.ts";
+import type { FullMember } from "../members/full-member.ts";
 import type { Random } from "../random.ts";
 import type { FaultKind } from "../settings.ts";
-import type { World } from "../simulation.ts";
+import type { Simulation } from "../simulation.ts";
 import { mistakes } from "../workload/operator.ts";
-import { strangeEntry } from "./malformed-entry.ts";
+import { malformedEntry } from "./malformed-entry.ts";
 import { discardedProposals } from "./memory-revert.ts";
 
 const CHANGE_TIMEOUT_MS = 9_000;
@@ -25,49 +25,50 @@ const BURSTS_MAX = 2;
 const HELD_SHARE = 0.4;
 const HELD_MS = 1_000;
 /** Number of connections in a flood. It exceeds the file descriptor limit of a simulated process. */
-const CROWD = 300;
+const FLOOD_CONNECTIONS = 300;
 /** Maximum free space left on a disk that fills up. This is enough for a few WAL segments at most. */
 const FREE_BYTES_MAX = 100_000;
 
 /** Injects random faults, one after another, until the simulation heals. */
 export class Nemesis {
-  readonly #world: World;
+  readonly #world: Simulation;
   readonly #random: Random;
   #bursts = 0;
 
-  constructor(world: World, random: Random) {
+  constructor(world: Simulation, random: Random) {
     this.#world = world;
     this.#random = random;
   }
 
   start(): void {
-    const { faults, faultMs, lateness } = this.#world.settings;
+    const { faults, faultMs, latencySpikes } = this.#world.settings;
     const next = (): void => {
       this.#world.time.after(this.#random.around(faultMs), "fault", () => {
-        if (this.#world.isAtPeace) return;
-        this.#strike(this.#random.pick(faults));
+        if (this.#world.isHealed) return;
+        this.#inject(this.#random.pick(faults));
         next();
       });
     };
     next();
-    if (faults.includes("membership")) this.#nowAndThen("membership", CHANGE_MS);
-    if (faults.includes("rolling replacement")) this.#nowAndThen("rolling replacement", REPLACEMENT_STEP_MS);
-    if (faults.includes("operator mistake")) this.#nowAndThen("operator mistake", MISTAKE_MS);
-    if (lateness !== undefined) this.#holdNowAndThen(lateness.holdMs);
+    if (faults.includes("membership")) this.#injectPeriodically("membership", CHANGE_MS);
+    if (faults.includes("rolling replacement"))
+      this.#injectPeriodically("rolling replacement", REPLACEMENT_STEP_MS);
+    if (faults.includes("operator mistake")) this.#injectPeriodically("operator mistake", MISTAKE_MS);
+    if (latencySpikes !== undefined) this.#holdMessagesPeriodically(latencySpikes.holdMs);
     // Bootstrap is a special case, because members know nothing but what they have just written.
     if (faults.includes("power loss") && this.#random.chance(0.5)) {
-      this.#later(this.#random.fraction() * 500, "early fault", () => this.#strike("power loss"));
+      this.#later(this.#random.fraction() * 500, "early fault", () => this.#inject("power loss"));
     }
   }
 
-  #nowAndThen(kind: FaultKind, meanMs: number): void {
+  #injectPeriodically(kind: FaultKind, meanMs: number): void {
     this.#later(this.#random.around(meanMs), kind, () => {
-      this.#strike(kind);
-      this.#nowAndThen(kind, meanMs);
+      this.#inject(kind);
+      this.#injectPeriodically(kind, meanMs);
     });
   }
 
-  #strike(kind: FaultKind): void {
+  #inject(kind: FaultKind): void {
     const running = this.#world.cluster.members().filter((member) => !member.process.isPaused);
     // Prefer the leader, where a fault has the largest effect.
     const leaders = running.filter((member) => member.node?.leaderId === member.id);
@@ -131,18 +132,18 @@ export class Nemesis {
         return;
       }
       case "operator mistake":
-        this.#world.operator.blunder(random.pick(mistakes));
+        this.#world.operator.makeMistake(random.pick(mistakes));
         return;
       case "stranger":
         this.#count("malformed entries");
-        this.#world.network.intrude(member.id, strangeEntry(random));
+        this.#world.network.injectProposal(member.id, malformedEntry(random));
         return;
       case "greedy client":
         this.#count("greedy requests");
-        this.#world.askTooMuch();
+        this.#world.sendGreedyRequest();
         return;
       case "crowd":
-        this.#crowd(member);
+        this.#floodConnections(member);
         return;
       case "memory revert":
         this.#revertWithMemory(running, leaders[0]);
@@ -151,34 +152,34 @@ export class Nemesis {
         const others = running.filter((other) => other !== member);
         if (others.length === 0) return;
         const target = random.pick(others).id;
-        void this.#ask(member, "leader moves", (node) => node.moveLeader(target));
+        void this.#request(member, "leader moves", (node) => node.moveLeader(target));
         return;
       }
     }
   }
 
   /** Reverts a follower to a snapshot of its memory and disk. See test/simulation/faults/memory-revert.ts for the model. */
-  #revertWithMemory(running: readonly WorldMember[], leader: WorldMember | undefined): void {
+  #revertWithMemory(running: readonly FullMember[], leader: FullMember | undefined): void {
     const followers = running.filter((member) => member !== leader && member.client !== undefined);
     if (leader === undefined || followers.length === 0) return;
     const member = this.#random.pick(followers);
     this.#count("memory reverts");
     member.process.pause();
     for (const entry of discardedProposals(member.id, member.state!, this.#random.between(1, 5)))
-      this.#world.network.intrude(leader.id, entry);
+      this.#world.network.injectProposal(leader.id, entry);
     this.#later(this.#random.around(500), "memory restored", () => member.process.resume());
   }
 
   /**
    * Opens more idle client connections than the member can hold, and checks that it still accepts a new one.
    */
-  #crowd(member: WorldMember): void {
+  #floodConnections(member: FullMember): void {
     this.#count("crowds");
     const { connections } = member;
-    const sockets = Array.from({ length: CROWD }, () => connections.connect());
+    const sockets = Array.from({ length: FLOOD_CONNECTIONS }, () => connections.connect());
     const last = connections.connect();
     if (!last.isOpen) {
-      const detail = `member ${member.id} rejected a new connection while ${CROWD} idle ones were open`;
+      const detail = `member ${member.id} rejected a new connection while ${FLOOD_CONNECTIONS} idle ones were open`;
       this.#world.tripwire.guard(() =>
         this.#world.tripwire.fail("idle connections are evicted for new ones", detail),
       );
@@ -189,7 +190,7 @@ export class Nemesis {
   }
 
   /** Makes one disk operation fail, or temporarily exhausts the disk space or the file descriptors. */
-  #failDisk(member: WorldMember, how: "EIO" | "ENOSPC" | "full" | "no descriptors"): void {
+  #failDisk(member: FullMember, how: "EIO" | "ENOSPC" | "full" | "no descriptors"): void {
     const { cluster } = this.#world;
     if (how === "EIO" || how === "ENOSPC") {
       this.#count("failing disks");
@@ -202,7 +203,7 @@ export class Nemesis {
     } else {
       this.#count("file descriptor shortages");
       cluster.takeDescriptors(member);
-      void member.connections.askHttp();
+      void member.connections.requestHttp();
     }
     this.#later(this.#random.around(3_000), "end of shortage", () => cluster.endShortage(member.id));
   }
@@ -219,7 +220,7 @@ export class Nemesis {
   }
 
   /** Periodically holds back the messages on some links and releases them together later. */
-  #holdNowAndThen(meanMs: number): void {
+  #holdMessagesPeriodically(meanMs: number): void {
     this.#later(this.#random.around(meanMs), "messages held", () => {
       const { network, cluster, time } = this.#world;
       this.#count("messages held");
@@ -231,11 +232,11 @@ export class Nemesis {
             time.nowMs + Math.min(this.#random.around(HELD_MS), LATE_MS_MAX);
         }
       }
-      this.#holdNowAndThen(meanMs);
+      this.#holdMessagesPeriodically(meanMs);
     });
   }
 
-  #changeMembership(member: WorldMember): void {
+  #changeMembership(member: FullMember): void {
     // Removing a member while another one is out of service could cost the cluster its quorum.
     if (this.#world.operator.isBusy) return;
     const members = member.node?.members() ?? [];
@@ -246,9 +247,9 @@ export class Nemesis {
     if (draw === 0 && members.length < MEMBERS_MAX) {
       const id = this.#world.cluster.takeId();
       const isLearner = random.chance(0.6);
-      void this.#ask(member, "members added", async (node) => {
+      void this.#request(member, "members added", async (node) => {
         const added = await node.memberAdd([peerUrlOf(id)], isLearner);
-        if (this.#world.isAtPeace) return;
+        if (this.#world.isHealed) return;
         // Simulate a mistyped peer URL. A single-member cluster must stay available although the new member
         // never starts.
         const isLone = added.members.filter((other) => !other.isLearner).length === 1;
@@ -266,58 +267,58 @@ export class Nemesis {
       });
     } else if (draw === 1 && learners.length > 0) {
       const { id } = random.pick(learners);
-      void this.#ask(member, "learners promoted", (node) => node.memberPromote(id));
+      void this.#request(member, "learners promoted", (node) => node.memberPromote(id));
     } else if (draw === 2 && voters.length > 0) {
       // This may pick the last voter, whose removal must be rejected.
       const { id } = random.pick(voters);
-      void this.#ask(member, "members removed", (node) => node.memberRemove(id));
+      void this.#request(member, "members removed", (node) => node.memberRemove(id));
     } else if (draw === 3 && learners.length > 0) {
       const { id } = random.pick(learners);
-      void this.#ask(member, "members removed", (node) => node.memberRemove(id));
+      void this.#request(member, "members removed", (node) => node.memberRemove(id));
     }
   }
 
   /** Takes the next step of a rolling replacement: the newest member takes over leadership, the oldest leaves, one joins. */
-  #continueReplacement(member: WorldMember): void {
+  #continueReplacement(member: FullMember): void {
     const { operator, cluster, settings } = this.#world;
     const members = member.node?.members() ?? [];
-    const isServing = (id: bigint): boolean => cluster.place(id)?.member?.client !== undefined;
+    const isServing = (id: bigint): boolean => cluster.host(id)?.member?.client !== undefined;
     const [oldest, newest] = [members[0], members.at(-1)];
-    if (operator.isBusy || operator.changesUnderWay > 0 || oldest === undefined || newest === undefined)
+    if (operator.isBusy || operator.changesInFlight > 0 || oldest === undefined || newest === undefined)
       return;
     if (!members.every(({ id }) => isServing(id))) return;
     if (newest.isLearner) {
-      void this.#ask(member, "learners promoted", (node) => node.memberPromote(newest.id));
+      void this.#request(member, "learners promoted", (node) => node.memberPromote(newest.id));
     } else if (member.node?.leaderId !== newest.id) {
-      const leader = cluster.place(member.node?.leaderId ?? 0n)?.member ?? member;
-      void this.#ask(leader, "leader moves", (node) => node.moveLeader(newest.id));
+      const leader = cluster.host(member.node?.leaderId ?? 0n)?.member ?? member;
+      void this.#request(leader, "leader moves", (node) => node.moveLeader(newest.id));
     } else if (members.length > settings.members) {
-      void this.#ask(member, "members removed", (node) => node.memberRemove(oldest.id));
+      void this.#request(member, "members removed", (node) => node.memberRemove(oldest.id));
     } else {
-      void this.#ask(member, "members added", async (node) => {
+      void this.#request(member, "members added", async (node) => {
         const id = cluster.takeId();
         const added = await node.memberAdd([peerUrlOf(id)], true);
         const ids = added.members.map((each) => each.id);
-        if (!this.#world.isAtPeace) cluster.add(flagsOf(id, ids, "existing"));
+        if (!this.#world.isHealed) cluster.add(flagsOf(id, ids, "existing"));
       });
     }
   }
 
-  async #ask(
-    member: WorldMember,
+  async #request(
+    member: FullMember,
     what: string,
-    work: (node: NonNullable<WorldMember["client"]>) => Promise<unknown>,
+    work: (node: NonNullable<FullMember["client"]>) => Promise<unknown>,
   ): Promise<void> {
-    const { operator, door } = this.#world;
-    operator.changesUnderWay++;
-    const outcome = await door.call(member, work, CHANGE_TIMEOUT_MS);
-    operator.changesUnderWay--;
+    const { operator, transport } = this.#world;
+    operator.changesInFlight++;
+    const outcome = await transport.call(member, work, CHANGE_TIMEOUT_MS);
+    operator.changesInFlight--;
     if (outcome.kind === "answered") this.#count(what);
   }
 
   #later(delayMs: number, label: string, fn: () => void): void {
     this.#world.time.after(delayMs, label, () => {
-      if (!this.#world.isAtPeace) fn();
+      if (!this.#world.isHealed) fn();
     });
   }
 

@@ -1,25 +1,25 @@
 import type { VersionedRecord } from "../../../src/server/storage/index.ts";
-import type { Tripwire } from "./violation.ts";
+import type { ViolationRecorder } from "./violation.ts";
 
 /**
  * Checks that a member does a bounded amount of work per event-loop iteration, because all other requests
  * wait for that work.
  */
-export class TurnMeter {
+export class EventLoopMeter {
   /** Number of times that long-running work has yielded to the event loop. */
-  ended = 0;
+  yields = 0;
   readonly #removedMax: number;
-  readonly #tripwire: Tripwire;
+  readonly #tripwire: ViolationRecorder;
   #removed = 0;
 
   /** @param removedMax - Maximum number of keys that a command may remove in one event-loop iteration. */
-  constructor(removedMax: number, tripwire: Tripwire) {
+  constructor(removedMax: number, tripwire: ViolationRecorder) {
     this.#removedMax = removedMax;
     this.#tripwire = tripwire;
   }
 
-  turnEnds(): void {
-    this.ended++;
+  iterationEnds(): void {
+    this.yields++;
     this.#removed = 0;
   }
 

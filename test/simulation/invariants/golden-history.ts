@@ -2,7 +2,7 @@ import { fromUtf8, toUtf8 } from "../../../src/lib/bytes.ts";
 import type { VersionedRecord } from "../../../src/server/storage/index.ts";
 import type { EventSeen, KeyValueSeen, RevisionEvents } from "../../support/checkers/index.ts";
 import { leaseText } from "../workload/requests.ts";
-import type { Tripwire } from "./violation.ts";
+import type { ViolationRecorder } from "./violation.ts";
 
 /**
  * The reference history of the store. The first member to apply a revision defines its content, and all other
@@ -15,9 +15,9 @@ export class GoldenHistory {
   /** For each key, the time at which its latest deletion was first applied. The lease checks use it. */
   readonly deletedAtMs = new Map<string, number>();
   hashesCompared = 0;
-  readonly #tripwire: Tripwire;
+  readonly #tripwire: ViolationRecorder;
 
-  constructor(tripwire: Tripwire) {
+  constructor(tripwire: ViolationRecorder) {
     this.#tripwire = tripwire;
   }
 

@@ -2,13 +2,13 @@ import { createDeferred } from "../../../src/lib/async/deferred.ts";
 import type { ModelRequest, ModelResponse, WriteOrRead } from "../../support/checkers/index.ts";
 import type { SimDiskDatabase } from "../environment/disk-database.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
-import type { WorldMember } from "../members/full-member.ts";
+import type { FullMember } from "../members/full-member.ts";
 import { createState } from "../members/state-member.ts";
 import type { Random } from "../random.ts";
-import type { ClientDoor } from "../workload/client-transport.ts";
+import type { ClientTransport } from "../workload/client-transport.ts";
 import { CALL_TIMEOUT_MS, perform, type Recorder, recordedAt } from "../workload/kv-client.ts";
 import { keyValueSeen, rangeRequest } from "../workload/requests.ts";
-import type { Tripwire } from "./violation.ts";
+import type { ViolationRecorder } from "./violation.ts";
 
 const CLIENT = 3_000;
 const LEASE_FIRST = 0x6000_0000n;
@@ -19,11 +19,11 @@ const VALUE_BYTES = 1_500_000;
 /** Time allowed for a disk write, in milliseconds. */
 const WRITE_MS = 50;
 
-interface TrialContext {
-  readonly door: ClientDoor;
+interface LivenessContext {
+  readonly door: ClientTransport;
   readonly time: VirtualTime;
   readonly recorder: Recorder;
-  readonly tripwire: Tripwire;
+  readonly tripwire: ViolationRecorder;
   readonly random: Random;
 }
 
@@ -31,21 +31,21 @@ interface TrialContext {
  * Checks operations that must succeed even while other work is in progress. They run after healing, when no
  * fault can excuse a failure.
  */
-export class Trials {
-  readonly #context: TrialContext;
+export class LivenessChecks {
+  readonly #context: LivenessContext;
 
-  constructor(context: TrialContext) {
+  constructor(context: LivenessContext) {
     this.#context = context;
   }
 
-  async run(members: readonly WorldMember[]): Promise<void> {
+  async run(members: readonly FullMember[]): Promise<void> {
     const learners = new Set(
       members[0]?.node?.members().flatMap(({ id, isLearner }) => (isLearner ? [id] : [])),
     );
     const voters = members.filter(({ id, client }) => client !== undefined && !learners.has(id));
     await this.#renewWhileLeaderMoves(voters);
     for (const member of voters) {
-      if (member.database !== undefined) await this.#backUpBesideCompaction(member, member.database);
+      if (member.database !== undefined) await this.#backUpDuringCompaction(member, member.database);
     }
   }
 
@@ -53,7 +53,7 @@ export class Trials {
    * Checks that the first renewal of a lease succeeds on every voter while the leader starts a leadership
    * transfer.
    */
-  async #renewWhileLeaderMoves(voters: readonly WorldMember[]): Promise<void> {
+  async #renewWhileLeaderMoves(voters: readonly FullMember[]): Promise<void> {
     const { door, tripwire } = this.#context;
     const leader = voters.find(({ id, client }) => client?.leaderId === id);
     if (leader === undefined) return;
@@ -63,7 +63,7 @@ export class Trials {
     // An election may have just replaced the leader.
     if (grants.some(({ kind }) => kind !== "answered")) return;
     const next = voters.find((member) => member !== leader);
-    const renew = (member: WorldMember, i: number) =>
+    const renew = (member: FullMember, i: number) =>
       door.call(
         member,
         (node) => {
@@ -75,8 +75,8 @@ export class Trials {
     const renewals = await Promise.all(voters.map(renew));
     renewals.forEach((outcome, i) => {
       if (outcome.kind === "answered" && outcome.value > 0) return;
-      const told = outcome.kind === "answered" ? `TTL ${outcome.value}` : outcome.kind;
-      const detail = `member ${voters[i]!.id}, led by ${leader.id}: ${told}`;
+      const actual = outcome.kind === "answered" ? `TTL ${outcome.value}` : outcome.kind;
+      const detail = `member ${voters[i]!.id}, led by ${leader.id}: ${actual}`;
       tripwire.guard(() => tripwire.fail("leases are renewed while leadership moves", detail));
     });
   }
@@ -85,7 +85,7 @@ export class Trials {
    * Checks that a deleted key stays deleted in a snapshot that is opened during a compaction. The snapshot is
    * opened when the compaction starts removing records, while the deletion is still being written to disk.
    */
-  async #backUpBesideCompaction(member: WorldMember, database: SimDiskDatabase): Promise<void> {
+  async #backUpDuringCompaction(member: FullMember, database: SimDiskDatabase): Promise<void> {
     const { door } = this.#context;
     const write = (op: WriteOrRead) =>
       this.#do(member, { kind: "txn", compares: [], success: [op], failure: [] });
@@ -97,8 +97,8 @@ export class Trials {
     const written = createDeferred<void>();
     const compared = createDeferred<void>();
     database.heldWrites = written.promise;
-    member.onBite = () => {
-      member.onBite = () => {};
+    member.onCompactionBatch = () => {
+      member.onCompactionBatch = () => {};
       void this.#compareBackup(member).then(compared.resolve, compared.reject);
     };
     await write({ kind: "delete", key: KEY, rangeEnd: "" });
@@ -110,14 +110,14 @@ export class Trials {
     written.resolve();
     // The compaction fails if another client has already compacted at a higher revision.
     if (compacted?.kind === "done") await compared.promise;
-    member.onBite = () => {};
+    member.onCompactionBatch = () => {};
   }
 
-  #do(member: WorldMember, request: ModelRequest, performed = perform): Promise<ModelResponse | undefined> {
+  #do(member: FullMember, request: ModelRequest, performed = perform): Promise<ModelResponse | undefined> {
     return recordedAt(this.#context, member, CLIENT, request, performed);
   }
 
-  async #compareBackup(member: WorldMember): Promise<void> {
+  async #compareBackup(member: FullMember): Promise<void> {
     const { door, tripwire } = this.#context;
     const { state } = member;
     if (state === undefined) return;
@@ -134,13 +134,13 @@ export class Trials {
     backup.close();
     await restore.prepare();
     restore.finish();
-    const [told, saved] = (await Promise.all([here, copy.store.range(all)])).map(({ kvs }) =>
+    const [actual, saved] = (await Promise.all([here, copy.store.range(all)])).map(({ kvs }) =>
       kvs.map(keyValueSeen).map(({ key, modRevision }) => `${key}@${modRevision}`),
     ) as [string[], string[]];
-    if (told.join() === saved.join()) return;
+    if (actual.join() === saved.join()) return;
     const differing = [
-      ...saved.filter((each) => !told.includes(each)).map((each) => `${each} unexpected`),
-      ...told.filter((each) => !saved.includes(each)).map((each) => `${each} missing`),
+      ...saved.filter((each) => !actual.includes(each)).map((each) => `${each} unexpected`),
+      ...actual.filter((each) => !saved.includes(each)).map((each) => `${each} missing`),
     ];
     const detail = `member ${member.id}: ${differing.join()}`;
     tripwire.guard(() => tripwire.fail("a snapshot matches its member's state", detail));

@@ -14,7 +14,7 @@ export function prefixHash(before: number, entry: Entry): number {
 }
 
 /** The observed log of a member: the term and prefix hash of each entry after the latest snapshot. */
-export class LogTrack {
+export class LogHashes {
   #baseIndex = 0;
   #baseHash = 0;
   #baseTerm = 0;

@@ -5,7 +5,7 @@ import type { Store } from "../../../src/server/mvcc/index.ts";
 import type { KeyValueSeen } from "../../support/checkers/index.ts";
 import { keyValueSeen, rangeRequest } from "../workload/requests.ts";
 import type { GoldenHistory } from "./golden-history.ts";
-import { InvariantBroken, type Tripwire } from "./violation.ts";
+import { InvariantViolation, type ViolationRecorder } from "./violation.ts";
 
 const ALL = "\0";
 
@@ -15,9 +15,9 @@ const ALL = "\0";
  * It reads each key individually and all keys together. Every read must return the state at the time it was
  * issued, however late it completes.
  */
-export function readBesideRestore(
+export function readDuringRestore(
   store: Store,
-  { golden, tripwire }: { readonly golden: GoldenHistory; readonly tripwire: Tripwire },
+  { golden, tripwire }: { readonly golden: GoldenHistory; readonly tripwire: ViolationRecorder },
 ): void {
   const revision = store.currentRevision;
   const content = golden.contentAt(revision);
@@ -34,7 +34,7 @@ export function readBesideRestore(
       // can retry it.
       if (error instanceof RequestError && error.code === "leaderChanged") return;
       const invariant = "a read during a snapshot installation does not fail";
-      tripwire.broken ??= new InvariantBroken(invariant, error.stack ?? error.message);
+      tripwire.first ??= new InvariantViolation(invariant, error.stack ?? error.message);
     };
     Promise.resolve(store.range(rangeRequest(key, rangeEnd, revision))).then(check, failed);
   };

@@ -10,8 +10,8 @@ import {
   messageType,
   type SnapshotMetadata,
 } from "../../../src/server/raft/index.ts";
-import { LogTrack } from "./log-hash.ts";
-import { Tripwire } from "./violation.ts";
+import { LogHashes } from "./log-hash.ts";
+import { ViolationRecorder } from "./violation.ts";
 
 /** The voters that form a quorum. `outgoing` is empty except in a joint configuration. */
 export interface Voters {
@@ -21,16 +21,16 @@ export interface Voters {
 
 interface MemberView {
   /** The log as submitted for writing (`written`), and the part that is confirmed durable (`durable`). */
-  readonly written: LogTrack;
-  readonly durable: LogTrack;
+  readonly written: LogHashes;
+  readonly durable: LogHashes;
   hardState: HardState;
   commit: number;
   applied: number;
-  readonly beliefs: Beliefs;
+  readonly beliefs: LocalView;
 }
 
 /** Callbacks that read a member's own view of the cluster on demand. */
-export interface Beliefs {
+export interface LocalView {
   /** Returns the voter configurations that the member has now or had before the current event. */
   readonly voters: () => readonly Voters[];
   /**
@@ -40,7 +40,7 @@ export interface Beliefs {
   readonly leaderTerm: () => number | undefined;
 }
 
-interface Golden {
+interface CommittedEntry {
   readonly term: number;
   /**
    * The term in which the entry was committed. Leaders of terms between `term` and this one may lack the
@@ -60,17 +60,17 @@ export class RaftInvariants {
   readonly #grants = new Map<string, bigint>();
   /** Prefix hash of the log, keyed by index and term. */
   readonly #prefixes = new Map<string, number>();
-  readonly #committed: (Golden | undefined)[] = [];
-  readonly #answers = new Map<number, number>();
+  readonly #committed: (CommittedEntry | undefined)[] = [];
+  readonly #results = new Map<number, number>();
   readonly #bootstrapEntries: number;
-  readonly #tripwire: Tripwire;
+  readonly #tripwire: ViolationRecorder;
   #committedMax = 0;
 
   /**
    * @param bootstrapEntries - Number of initial entries that are identical on all members and count as
    *   committed before they are written.
    */
-  constructor(bootstrapEntries: number, tripwire = new Tripwire()) {
+  constructor(bootstrapEntries: number, tripwire = new ViolationRecorder()) {
     this.#tripwire = tripwire;
     this.#bootstrapEntries = bootstrapEntries;
   }
@@ -100,11 +100,11 @@ export class RaftInvariants {
      * The last index applied to the state. This is the snapshot's index, or a later one with the disk engine.
      */
     appliedIndex: number,
-    beliefs: Beliefs,
+    beliefs: LocalView,
   ): void {
     const view: MemberView = {
-      written: new LogTrack(),
-      durable: new LogTrack(),
+      written: new LogHashes(),
+      durable: new LogHashes(),
       hardState: found.hardState,
       commit: 0,
       applied: appliedIndex,
@@ -338,7 +338,7 @@ export class RaftInvariants {
   }
 
   /** Records the first commit of an entry, and checks that the entry is durable on a majority. */
-  #commitFirst(id: bigint, index: number, golden: Omit<Golden, "committedIn">): void {
+  #commitFirst(id: bigint, index: number, golden: Omit<CommittedEntry, "committedIn">): void {
     const committedIn = this.#view(id).beliefs.leaderTerm() ?? golden.term;
     this.#committed[index] = { ...golden, committedIn };
     this.#committedMax = Math.max(this.#committedMax, index);
@@ -367,7 +367,7 @@ export class RaftInvariants {
    * Records that a member applied an entry. `result` is a hash of the apply result, which must be the same on
    * all members.
    */
-  applies(id: bigint, index: number, answer: number): void {
+  applies(id: bigint, index: number, result: number): void {
     const view = this.#view(id);
     if (index !== view.applied + 1) {
       this.#fail("applied once and in order", `member ${id} applies ${index} after ${view.applied}`);
@@ -390,13 +390,13 @@ export class RaftInvariants {
       }
       this.#commitFirst(id, index, { hash, term: view.durable.termAt(index)! });
     }
-    const known = this.#answers.get(index);
-    if (known === undefined) this.#answers.set(index, answer);
-    else if (known !== answer)
+    const known = this.#results.get(index);
+    if (known === undefined) this.#results.set(index, result);
+    else if (known !== result)
       this.#fail("equal apply results", `entry ${index} had a different result on member ${id}`);
   }
 
-  #install(id: bigint, track: LogTrack, { index, term }: SnapshotMetadata): void {
+  #install(id: bigint, track: LogHashes, { index, term }: SnapshotMetadata): void {
     const golden = this.#committed[index];
     if (golden === undefined || golden.term !== term) {
       this.#fail(
@@ -408,7 +408,7 @@ export class RaftInvariants {
     if (track.hashAt(index) !== golden.hash) track.reset(index, term, golden.hash);
   }
 
-  #grow(id: bigint, track: LogTrack, entries: readonly Entry[]): void {
+  #grow(id: bigint, track: LogHashes, entries: readonly Entry[]): void {
     if (!track.append(entries))
       this.#fail("no gaps", `member ${id} writes ${entries[0]?.index} after ${track.lastIndex}`);
     for (const { index, term } of entries) {

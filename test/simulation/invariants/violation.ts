@@ -1,7 +1,7 @@
 /** Reporting of invariant violations. */
 
 /** The error thrown when an invariant is violated. Its message has the invariant's name and the details. */
-export class InvariantBroken extends Error {
+export class InvariantViolation extends Error {
   override readonly name = "InvariantViolation";
   readonly invariant: string;
 
@@ -12,12 +12,12 @@ export class InvariantBroken extends Error {
 }
 
 /** Remembers the first violation, because the member under test may catch the thrown error. */
-export class Tripwire {
-  broken: InvariantBroken | undefined;
+export class ViolationRecorder {
+  first: InvariantViolation | undefined;
 
   fail(invariant: string, detail: string): never {
-    const error = new InvariantBroken(invariant, detail);
-    this.broken ??= error;
+    const error = new InvariantViolation(invariant, detail);
+    this.first ??= error;
     throw error;
   }
 
@@ -29,7 +29,7 @@ export class Tripwire {
     try {
       check();
     } catch (error) {
-      if (!(error instanceof InvariantBroken)) throw error;
+      if (!(error instanceof InvariantViolation)) throw error;
     }
   }
 }

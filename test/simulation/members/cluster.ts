@@ -15,13 +15,13 @@ import type { SimNetwork } from "../environment/network.ts";
 import { SimProcess } from "../environment/process.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
 import type { FaultCounts } from "../fault-counts.ts";
-import { CLUSTER_ID, FirstMembers, flagsOf, idAt } from "../flags.ts";
+import { CLUSTER_ID, FoundingMembers, flagsOf, idAt } from "../flags.ts";
 import type { GoldenHistory } from "../invariants/golden-history.ts";
 import type { RaftInvariants } from "../invariants/raft-invariants.ts";
-import { InvariantBroken, type Tripwire } from "../invariants/violation.ts";
+import { InvariantViolation, type ViolationRecorder } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
-import type { WorldSettings } from "../settings.ts";
-import { WorldMember } from "./full-member.ts";
+import type { SimulationSettings } from "../settings.ts";
+import { FullMember } from "./full-member.ts";
 import type { Seams } from "./seams.ts";
 
 /** The storage that holds a member's data directory. */
@@ -31,14 +31,14 @@ export interface Disk {
 }
 
 /** The host of a member: the disk and the configuration that persist across its incarnations. */
-export interface Place {
+export interface Host {
   readonly id: bigint;
   fs: SimFs;
   database: SimDiskDatabase | undefined;
   runs: number;
   /** The highest cluster version that the installed build supports. */
   versionKnown: number;
-  member: WorldMember | undefined;
+  member: FullMember | undefined;
   /** The bootstrap flags with which the member is started. */
   flags: InitialMembers;
   isRemoved: boolean;
@@ -56,14 +56,14 @@ export interface Place {
 }
 
 /** Hooks through which the simulated operator follows and influences the lifecycle of members. */
-export interface Caretaker {
+export interface OperatorHooks {
   /** Returns the flags to use for a member's first start, which may differ from the correct ones. */
   firstFlags(flags: InitialMembers): InitialMembers;
   /** Called when a member exits with an error. Returns true if the operator handles the exit. */
-  ended(place: Place, error: Error): boolean;
+  ended(place: Host, error: Error): boolean;
   /** Called when a member has accepted its data directory and is about to contact its peers. */
-  opened(place: Place, identity: MemberIdentity): void;
-  serves(place: Place): void;
+  opened(place: Host, identity: MemberIdentity): void;
+  serves(place: Host): void;
 }
 
 export interface ClusterOptions {
@@ -72,30 +72,30 @@ export interface ClusterOptions {
   readonly time: VirtualTime;
   readonly network: SimNetwork;
   readonly counts: FaultCounts;
-  readonly settings: WorldSettings;
+  readonly settings: SimulationSettings;
   readonly invariants: RaftInvariants;
   readonly golden: GoldenHistory;
-  readonly tripwire: Tripwire;
+  readonly tripwire: ViolationRecorder;
   readonly seams: Seams;
   readonly onTrace: ((line: string) => void) | undefined;
   /** Ids of the founding members. */
   readonly founders: readonly bigint[];
-  readonly caretaker: Caretaker;
+  readonly operatorHooks: OperatorHooks;
 }
 
 /** The members of a simulation, with their disks and processes. Includes members that are down or removed. */
 export class Cluster {
   readonly #options: ClusterOptions;
-  readonly #places = new Map<bigint, Place>();
-  readonly #firstMembers: FirstMembers;
+  readonly #hosts = new Map<bigint, Host>();
+  readonly #foundingMembers: FoundingMembers;
   #nextId: bigint;
   readonly #slowness = new WeakMap<SimFs | SimDiskDatabase, number>();
   #failures = 0;
-  #isAtPeace = false;
+  #isHealed = false;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
-    this.#firstMembers = new FirstMembers(options.founders);
+    this.#foundingMembers = new FoundingMembers(options.founders);
     this.#nextId = BigInt(options.founders.length + 1);
   }
 
@@ -105,28 +105,28 @@ export class Cluster {
   }
 
   /** Returns the members that have a live process and belong to this cluster. */
-  members(): WorldMember[] {
-    return [...this.#places.values()].flatMap(({ member, isStray }) =>
+  members(): FullMember[] {
+    return [...this.#hosts.values()].flatMap(({ member, isStray }) =>
       member === undefined || member.process.isKilled || isStray ? [] : [member],
     );
   }
 
-  place(id: bigint): Place | undefined {
-    return this.#places.get(id);
+  host(id: bigint): Host | undefined {
+    return this.#hosts.get(id);
   }
 
   /** Returns the ids of all members that were ever started, except the removed ones. */
   ids(): bigint[] {
-    return [...this.#places.values()].filter(({ isRemoved }) => !isRemoved).map(({ id }) => id);
+    return [...this.#hosts.values()].filter(({ isRemoved }) => !isRemoved).map(({ id }) => id);
   }
 
   observe(): void {
-    for (const { member } of this.#places.values()) member?.observe();
+    for (const { member } of this.#hosts.values()) member?.observe();
   }
 
   /** Returns the members in the most recent membership. */
-  namedMembers(): WorldMember[] {
-    return this.namedIds().flatMap((id) => this.#places.get(id)?.member ?? []);
+  namedMembers(): FullMember[] {
+    return this.namedIds().flatMap((id) => this.#hosts.get(id)?.member ?? []);
   }
 
   /**
@@ -135,7 +135,7 @@ export class Cluster {
    */
   startNamed(): void {
     const ids = this.namedIds();
-    for (const id of ids) if (!this.#places.has(id)) this.add(flagsOf(id, ids, "existing"));
+    for (const id of ids) if (!this.#hosts.has(id)) this.add(flagsOf(id, ids, "existing"));
   }
 
   namedIds(): bigint[] {
@@ -147,19 +147,19 @@ export class Cluster {
   /** Adds and starts a member with an empty disk. */
   add(flags: InitialMembers): void {
     const id = idAt(flags.self.peerUrls);
-    const place: Place = {
+    const host: Host = {
       ...{ id, flags, runs: 0, versionKnown: clusterVersionBaseline, member: undefined, backup: undefined },
       ...{ isRemoved: false, isDiskFailing: false, isHeld: false, isStray: false },
       ...this.#emptyDisk(id, 0),
     };
-    this.#places.set(id, place);
-    this.#start(place, this.#options.caretaker.firstFlags(flags));
+    this.#hosts.set(id, host);
+    this.#start(host, this.#options.operatorHooks.firstFlags(flags));
   }
 
   #emptyDisk(id: bigint, run: number): Disk {
     const { storage } = this.#options;
     const isOnDisk = storage === "rocksdb" || (storage === "mixed" && id % 2n === 0n);
-    const options = this.#databaseOptions(id, run, () => this.#places.get(id)?.database);
+    const options = this.#databaseOptions(id, run, () => this.#hosts.get(id)?.database);
     return {
       fs: this.#createDisk(id, run, (fsOptions) => new SimFs(fsOptions)),
       database: isOnDisk ? new SimDiskDatabase(options) : undefined,
@@ -170,24 +170,24 @@ export class Cluster {
    * Stops a member on the operator's behalf and returns its disk. The member stays down until `startOn()` is
    * called.
    */
-  hold(place: Place): Disk {
-    place.isHeld = true;
-    place.member?.kill();
-    return { fs: place.member?.fs ?? place.fs, database: place.member?.database ?? place.database };
+  hold(host: Host): Disk {
+    host.isHeld = true;
+    host.member?.kill();
+    return { fs: host.member?.fs ?? host.fs, database: host.member?.database ?? host.database };
   }
 
   /** Starts a member that `hold()` stopped, on `disk` or on an empty disk. */
-  startOn(place: Place, disk: Disk | undefined, flags = place.flags): void {
-    const { id, runs } = place;
-    const found = disk === undefined ? this.#emptyDisk(id, runs) : this.#rebooted(place, disk, "clean");
-    Object.assign(place, { ...found, isDiskFailing: found.fs.isShort, isHeld: false, isStray: false });
-    this.#start(place, flags);
+  startOn(host: Host, disk: Disk | undefined, flags = host.flags): void {
+    const { id, runs } = host;
+    const found = disk === undefined ? this.#emptyDisk(id, runs) : this.#rebooted(host, disk, "clean");
+    Object.assign(host, { ...found, isDiskFailing: found.fs.isShort, isHeld: false, isStray: false });
+    this.#start(host, flags);
   }
 
   /**
    * Starts a second process on a copy of the member's current data directory, with the flags of a new member.
    */
-  startCopy({ id, member, versionKnown }: Place, onOpened: () => void): Promise<void> {
+  startCopy({ id, member, versionKnown }: Host, onOpened: () => void): Promise<void> {
     const disk = copyOf(member!, this.#copies);
     const run = this.#copies++;
     const host = this.takeId();
@@ -198,71 +198,71 @@ export class Cluster {
   #copies = 0;
 
   /** Copies the member's data directory while the member is running, as `cp` would. */
-  backUp(place: Place): void {
-    if (place.member !== undefined) place.backup = copyOf(place.member, place.runs);
+  backUp(host: Host): void {
+    if (host.member !== undefined) host.backup = copyOf(host.member, host.runs);
   }
 
   /**
    * Kills the member immediately and restarts it after `downMs`. `mode` decides what happens to its unsynced
    * data.
    */
-  crash(member: WorldMember, mode: CrashMode, downMs: number): void {
-    const place = this.#places.get(member.id)!;
-    if (place.member !== member || member.process.isKilled) return;
+  crash(member: FullMember, mode: CrashMode, downMs: number): void {
+    const host = this.#hosts.get(member.id)!;
+    if (host.member !== member || member.process.isKilled) return;
     member.kill();
-    this.#rebootLater(place, member, mode, downMs);
+    this.#rebootLater(host, member, mode, downMs);
   }
 
   /** Stops the member gracefully and restarts it after `downMs`. */
-  restart(member: WorldMember, downMs: number): void {
-    const place = this.#places.get(member.id)!;
+  restart(member: FullMember, downMs: number): void {
+    const host = this.#hosts.get(member.id)!;
     member.process.run(() => {
       member.stop().then(
         () => this.crash(member, "clean", downMs),
-        (error: Error) => this.#died(place, member, error),
+        (error: Error) => this.#died(host, member, error),
       );
     });
   }
 
-  failDisk(member: WorldMember, code: string): void {
-    this.#places.get(member.id)!.isDiskFailing = true;
+  failDisk(member: FullMember, code: string): void {
+    this.#hosts.get(member.id)!.isDiskFailing = true;
     this.#failures++;
     if (member.database !== undefined && this.#failures % 2 === 0) member.database.failNext();
     else member.fs.failNext(code);
   }
 
   /** Fills the member's disk so that only `freeBytes` remain. */
-  fillDisk({ id, fs }: WorldMember, freeBytes: number): void {
-    this.#places.get(id)!.isDiskFailing = true;
+  fillDisk({ id, fs }: FullMember, freeBytes: number): void {
+    this.#hosts.get(id)!.isDiskFailing = true;
     fs.capacityBytes = fs.usedBytes + freeBytes;
   }
 
   /** Makes other processes use up all file descriptors on the member's host. */
-  takeDescriptors({ id, fs }: WorldMember): void {
-    this.#places.get(id)!.isDiskFailing = true;
+  takeDescriptors({ id, fs }: FullMember): void {
+    this.#hosts.get(id)!.isDiskFailing = true;
     fs.isWithoutDescriptors = true;
   }
 
   endShortage(id: bigint): void {
-    this.#places.get(id)?.fs.endShortage();
+    this.#hosts.get(id)?.fs.endShortage();
   }
 
-  slowDisk(member: WorldMember, factor: number): void {
+  slowDisk(member: FullMember, factor: number): void {
     this.#slowness.set(member.fs, factor);
     if (member.database !== undefined) this.#slowness.set(member.database, factor);
   }
 
-  #rebootLater(place: Place, member: WorldMember, mode: CrashMode, downMs: number): void {
-    this.#options.time.after(downMs, `start m${place.id}`, () => {
-      if (place.member !== member || place.isRemoved || place.isHeld) return;
-      Object.assign(place, this.#rebooted(place, member, mode));
-      place.isDiskFailing = place.fs.isShort;
-      this.#start(place);
+  #rebootLater(host: Host, member: FullMember, mode: CrashMode, downMs: number): void {
+    this.#options.time.after(downMs, `start m${host.id}`, () => {
+      if (host.member !== member || host.isRemoved || host.isHeld) return;
+      Object.assign(host, this.#rebooted(host, member, mode));
+      host.isDiskFailing = host.fs.isShort;
+      this.#start(host);
     });
   }
 
-  #rebooted({ id, runs }: Place, { fs, database }: Disk, mode: CrashMode): Disk {
-    const options = this.#databaseOptions(id, runs, () => this.#places.get(id)?.database);
+  #rebooted({ id, runs }: Host, { fs, database }: Disk, mode: CrashMode): Disk {
+    const options = this.#databaseOptions(id, runs, () => this.#hosts.get(id)?.database);
     return {
       fs: this.#createDisk(id, runs, (fsOptions) => fs.reboot(mode, fsOptions)),
       database: database?.reboot(mode, options),
@@ -279,7 +279,7 @@ export class Cluster {
       seed: random.below(0x4000_0000),
       delay: () => this.#diskTime(id, random, fs),
     });
-    if (this.#isAtPeace) fs.endShortage();
+    if (this.#isHealed) fs.endShortage();
     return fs;
   }
 
@@ -300,9 +300,9 @@ export class Cluster {
   /** Resolves after the simulated latency of one disk operation. */
   #diskTime(id: bigint, random: Random, disk: SimFs | SimDiskDatabase | undefined, share = 1): Promise<void> {
     const { time, settings } = this.#options;
-    const factor = this.#isAtPeace ? 0.1 : ((disk && this.#slowness.get(disk)) ?? 1);
-    const process = this.#places.get(id)?.member?.process;
-    const lateMs = this.#isAtPeace ? 0 : lateByMs(random, settings.lateness?.diskRate);
+    const factor = this.#isHealed ? 0.1 : ((disk && this.#slowness.get(disk)) ?? 1);
+    const process = this.#hosts.get(id)?.member?.process;
+    const lateMs = this.#isHealed ? 0 : lateByMs(random, settings.latencySpikes?.diskRate);
     const delayMs = random.around(settings.diskMs * factor * share) + lateMs;
     return new Promise((resolve) => {
       if (process === undefined) time.after(delayMs, "disk", resolve);
@@ -310,25 +310,25 @@ export class Cluster {
     });
   }
 
-  #start(place: Place, flags = place.flags): void {
-    const { counts, caretaker } = this.#options;
-    place.versionKnown = this.#nextBuild(place);
-    const name = `m${place.id}.${place.runs++}`;
+  #start(host: Host, flags = host.flags): void {
+    const { counts, operatorHooks } = this.#options;
+    host.versionKnown = this.#nextBuild(host);
+    const name = `m${host.id}.${host.runs++}`;
     const onOpened = (identity: MemberIdentity): void => {
-      place.isStray = identity.clusterId !== CLUSTER_ID;
-      caretaker.opened(place, identity);
+      host.isStray = identity.clusterId !== CLUSTER_ID;
+      operatorHooks.opened(host, identity);
     };
-    const onFatal = (error: Error): void => this.#died(place, member, error);
-    const member: WorldMember = this.#process(
-      ...[place.id, name, place, flags, place.versionKnown, onOpened, onFatal],
+    const onFatal = (error: Error): void => this.#died(host, member, error);
+    const member: FullMember = this.#process(
+      ...[host.id, name, host, flags, host.versionKnown, onOpened, onFatal],
     );
-    place.member = member;
+    host.member = member;
     member.start().then(
       () => {
         counts.add("members up");
-        caretaker.serves(place);
+        operatorHooks.serves(host);
       },
-      (error: Error) => this.#died(place, member, error),
+      (error: Error) => this.#died(host, member, error),
     );
   }
 
@@ -340,19 +340,29 @@ export class Cluster {
     versionKnown: number,
     onOpened: (identity: MemberIdentity) => void,
     onFatal: (error: Error) => void,
-  ): WorldMember {
+  ): FullMember {
     const { time, network, settings, invariants, golden, tripwire, seams, onTrace, seed } = this.#options;
     const random = new Random(seed, `member ${name}`);
-    const { driftMax, lateness } = settings;
-    const rate = this.#isAtPeace ? 1 : 1 + driftMax * (2 * random.fraction() - 1);
+    const { driftMax, latencySpikes } = settings;
+    const rate = this.#isHealed ? 1 : 1 + driftMax * (2 * random.fraction() - 1);
     const clock = { offsetMs: random.below(1_000_000), rate };
-    const unrest =
-      lateness === undefined || this.#isAtPeace
+    const schedulingFaults =
+      latencySpikes === undefined || this.#isHealed
         ? undefined
-        : { random: new Random(seed, `unrest of ${name}`), ...lateness };
-    const process = new SimProcess(time, name, clock, unrest);
-    return new WorldMember({
-      ...{ id, process, fs, database, random, settings, network, flags, firstMembers: this.#firstMembers },
+        : { random: new Random(seed, `unrest of ${name}`), ...latencySpikes };
+    const process = new SimProcess(time, name, clock, schedulingFaults);
+    return new FullMember({
+      ...{
+        id,
+        process,
+        fs,
+        database,
+        random,
+        settings,
+        network,
+        flags,
+        foundingMembers: this.#foundingMembers,
+      },
       ...{ invariants, golden, tripwire, seams, versionKnown, onOpened, onFatal },
       log: onTrace === undefined ? silentLogger : traceLog(onTrace, () => `${time.nowMs} ${name}`),
       nowMs: () => time.nowMs,
@@ -363,12 +373,12 @@ export class Cluster {
    * Chooses the build for a member's next start. Members are never downgraded, and none uses the old build
    * once the cluster version has been raised.
    */
-  #nextBuild({ id, runs, versionKnown }: Place): number {
+  #nextBuild({ id, runs, versionKnown }: Host): number {
     const { seed, settings } = this.#options;
     const isAgreed = this.members().some(
       (member) => (member.state?.clusterVersion ?? 0) > clusterVersionBaseline,
     );
-    if (!settings.isUpgraded || this.#isAtPeace || versionKnown > clusterVersionBaseline || isAgreed)
+    if (!settings.isUpgraded || this.#isHealed || versionKnown > clusterVersionBaseline || isAgreed)
       return clusterVersionKnown;
     return new Random(seed, `build ${id} ${runs}`).chance(runs === 0 ? 0.2 : 0.6)
       ? clusterVersionKnown
@@ -376,31 +386,31 @@ export class Cluster {
   }
 
   /** Handles a member's fatal error. An exit that no injected fault explains is an invariant violation. */
-  #died(place: Place, member: WorldMember, error: Error): void {
-    if (place.member !== member || member.process.isKilled) return;
-    if (error instanceof InvariantBroken) return;
+  #died(host: Host, member: FullMember, error: Error): void {
+    if (host.member !== member || member.process.isKilled) return;
+    if (error instanceof InvariantViolation) return;
     if (error.name === "UsageError" && /permanently removed/.test(error.message)) {
       this.#options.counts.add("members gone after removal");
-      place.isRemoved = true;
+      host.isRemoved = true;
       member.kill();
       return;
     }
     if (error.name === "RequestError" && (error as { code?: string }).code === "stopped") return;
-    if (this.#options.caretaker.ended(place, error)) return;
+    if (this.#options.operatorHooks.ended(host, error)) return;
     // A failed snapshot must not be fatal. The log holds the same data, so the snapshot can wait until
     // resources are available.
     const isForSnapshot = /snapshot.*(?:ENOSPC|EMFILE)/s.test(error.message);
-    if (error.name === "StorageFailure" && place.isDiskFailing && !isForSnapshot) {
+    if (error.name === "StorageFailure" && host.isDiskFailing && !isForSnapshot) {
       this.#options.counts.add("members stopped by disk failures");
       member.kill();
       // The next process may find data in the page cache that never reached the disk.
-      const random = new Random(this.#options.seed, `failed disk ${place.id} ${place.runs}`);
-      this.#rebootLater(place, member, random.pick(["clean", "dropped", "torn"]), 1_000);
+      const random = new Random(this.#options.seed, `failed disk ${host.id} ${host.runs}`);
+      this.#rebootLater(host, member, random.pick(["clean", "dropped", "torn"]), 1_000);
       return;
     }
-    this.#options.tripwire.broken ??= new InvariantBroken(
+    this.#options.tripwire.first ??= new InvariantViolation(
       "members do not fail",
-      `member ${place.id}: ${error.stack ?? error.message}`,
+      `member ${host.id}: ${error.stack ?? error.message}`,
     );
   }
 
@@ -408,22 +418,22 @@ export class Cluster {
    * Ends all faults: resets the clock rates, speeds up the disks, resumes paused members and restarts stopped
    * ones. Members on the old build are upgraded.
    */
-  makePeace(): void {
-    this.#isAtPeace = true;
-    for (const place of this.#places.values()) {
-      const { member } = place;
-      place.fs.endShortage();
-      if (member === undefined || place.isRemoved || place.isHeld) continue;
+  heal(): void {
+    this.#isHealed = true;
+    for (const host of this.#hosts.values()) {
+      const { member } = host;
+      host.fs.endShortage();
+      if (member === undefined || host.isRemoved || host.isHeld) continue;
       member.process.setRate(1);
-      member.process.calm();
+      member.process.stopSchedulingFaults();
       if (member.process.isPaused) member.process.resume();
-      if (member.process.isKilled) this.#rebootLater(place, member, "dropped", PEACE_START_MS);
-      else if (place.versionKnown < clusterVersionKnown) this.crash(member, "clean", PEACE_START_MS);
+      if (member.process.isKilled) this.#rebootLater(host, member, "dropped", HEAL_RESTART_MS);
+      else if (host.versionKnown < clusterVersionKnown) this.crash(member, "clean", HEAL_RESTART_MS);
     }
   }
 
   describe(): string {
-    return [...this.#places.values()]
+    return [...this.#hosts.values()]
       .map(({ id, member, isRemoved }) => {
         if (isRemoved || member === undefined) return `  member ${id}: removed`;
         const { node, process } = member;
@@ -439,7 +449,7 @@ export class Cluster {
   }
 }
 
-const PEACE_START_MS = 100;
+const HEAL_RESTART_MS = 100;
 
 function copyOf({ fs, database }: Disk, seed: number): Disk {
   return { fs: fs.copy({ seed }), database: database?.copy({ seed }) };

@@ -11,9 +11,9 @@ import { SimDiskDatabase } from "../environment/disk-database.ts";
 import type { Random } from "../random.ts";
 import type { RandomLog } from "../workload/random-log.ts";
 import {
-  type LogAnswer,
   LogMember,
   type LogMemberSizes,
+  type LogResult,
   type LogSnapshot,
   yieldControl,
 } from "./log-member.ts";
@@ -108,13 +108,13 @@ export class CrashingMember {
    * Applies the rest of the log, restarting after each crash. Returns the apply results up to the first
    * crash.
    */
-  async catchUp(): Promise<{ readonly answers: readonly LogAnswer[]; readonly hasCrashed: boolean }> {
-    let answers: readonly LogAnswer[] | undefined;
+  async catchUp(): Promise<{ readonly results: readonly LogResult[]; readonly hasCrashed: boolean }> {
+    let results: readonly LogResult[] | undefined;
     for (;;) {
       const isDone = await this.#unlessCrashed(() => this.#applyRest(this.#running, this.#database));
-      const given = this.#running.takeAnswers();
-      if (isDone) return { answers: answers ?? given, hasCrashed: answers !== undefined };
-      answers ??= given;
+      const given = this.#running.takeResults();
+      if (isDone) return { results: results ?? given, hasCrashed: results !== undefined };
+      results ??= given;
       this.#reboot();
       await this.start();
     }
@@ -127,17 +127,17 @@ export class CrashingMember {
     while (state.appliedIndex < entries.length && !database.isCrashed) {
       const from = state.appliedIndex;
       const applied = member.apply(entries.slice(from, from + random.between(1, random.pick([3, 30, 300]))));
-      const beside = random.chance(0.2) ? this.#lookOn(member) : undefined;
-      await Promise.all([applied, beside]);
+      const concurrent = random.chance(0.2) ? this.#readConcurrently(member) : undefined;
+      await Promise.all([applied, concurrent]);
     }
   }
 
   /** Performs a read, and sometimes takes a snapshot, at a random moment while commands are being applied. */
-  async #lookOn(member: LogMember): Promise<void> {
+  async #readConcurrently(member: LogMember): Promise<void> {
     const random = this.#random;
     const request = this.#log.range();
     const isSnapshot = random.chance(0.1);
-    for (let turns = random.below(10); turns > 0; turns--) await yieldControl();
+    for (let iterations = random.below(10); iterations > 0; iterations--) await yieldControl();
     if (isSnapshot) this.#snapshots.push(await member.snapshot());
     const { store } = member.state;
     const revision = store.currentRevision;
@@ -160,13 +160,13 @@ export class CrashingMember {
    * Runs a query against the member. If the disk crashes, restarts the member, applies the whole log and
    * tries again.
    */
-  async ask<T>(question: (member: LogMember) => Promise<T>): Promise<T> {
+  async query<T>(question: (member: LogMember) => Promise<T>): Promise<T> {
     for (;;) {
-      const answers: T[] = [];
-      const hasAnswered = await this.#unlessCrashed(async () => {
-        answers.push(await question(this.#running));
+      const results: T[] = [];
+      const isDone = await this.#unlessCrashed(async () => {
+        results.push(await question(this.#running));
       });
-      if (hasAnswered) return answers[0] as T;
+      if (isDone) return results[0] as T;
       this.#reboot();
       await this.start();
       await this.catchUp();

@@ -48,14 +48,14 @@ import type { SimFs } from "../environment/disk.ts";
 import type { SimDiskDatabase } from "../environment/disk-database.ts";
 import type { SimNetwork } from "../environment/network.ts";
 import type { SimProcess } from "../environment/process.ts";
-import { CLUSTER_ID, type FirstMembers, idAt } from "../flags.ts";
-import { TurnMeter } from "../invariants/event-loop-meter.ts";
+import { CLUSTER_ID, type FoundingMembers, idAt } from "../flags.ts";
+import { EventLoopMeter } from "../invariants/event-loop-meter.ts";
 import { GoldenHistory } from "../invariants/golden-history.ts";
-import { readBesideRestore } from "../invariants/overtaken-reads.ts";
+import { readDuringRestore } from "../invariants/overtaken-reads.ts";
 import { RaftInvariants, type Voters } from "../invariants/raft-invariants.ts";
-import type { Tripwire } from "../invariants/violation.ts";
+import type { ViolationRecorder } from "../invariants/violation.ts";
 import { hashText, hashValue, type Random } from "../random.ts";
-import type { WorldSettings } from "../settings.ts";
+import type { SimulationSettings } from "../settings.ts";
 import { ClientConnections } from "../workload/client-connections.ts";
 import type { ClientSide, MemberLog, Seams } from "./seams.ts";
 import { inMemory } from "./state-member.ts";
@@ -63,7 +63,7 @@ import { inMemory } from "./state-member.ts";
 /** Cache size of the disk engine. It is small so that most reads go to the database. */
 const DISK_CACHE_BYTES = 4_096;
 
-export interface WorldMemberOptions {
+export interface FullMemberOptions {
   readonly id: bigint;
   readonly process: SimProcess;
   readonly fs: SimFs;
@@ -72,13 +72,13 @@ export interface WorldMemberOptions {
   readonly random: Random;
   readonly log: Logger;
   readonly network: SimNetwork;
-  readonly settings: WorldSettings;
+  readonly settings: SimulationSettings;
   readonly seams: Seams;
   readonly invariants: RaftInvariants;
   readonly golden: GoldenHistory;
-  readonly tripwire: Tripwire;
+  readonly tripwire: ViolationRecorder;
   readonly flags: InitialMembers;
-  readonly firstMembers: FirstMembers;
+  readonly foundingMembers: FoundingMembers;
   /**
    * Called when the member has accepted its data directory and is about to contact its peers. May throw to
    * prevent the start.
@@ -91,13 +91,13 @@ export interface WorldMemberOptions {
 }
 
 /** Timeout per URL when a starting member queries the membership or checks for a running copy of itself. */
-const ASK_TIMEOUT_MS = 1_000;
+const QUERY_TIMEOUT_MS = 1_000;
 const DATA_DIR = "/data";
 /**
  * Keys per time slice of a read when the greedy client is enabled. It is low so that many reads span several
  * slices.
  */
-const KEYS_PER_TURN = 2;
+const KEYS_PER_SLICE = 2;
 /**
  * Maximum number of bytes that a change of any size may load at a time: one page, plus the value that
  * overflows it.
@@ -115,14 +115,14 @@ export const TXN_KEYS_MAX = 1_000;
 const COMPARISON_TIMES = { contentMs: 1_900, compactionMs: 700 };
 
 /** One incarnation of a production member, instrumented for the invariant checks. */
-export class WorldMember {
+export class FullMember {
   readonly id: bigint;
   readonly process: SimProcess;
   readonly fs: SimFs;
   readonly database: SimDiskDatabase | undefined;
   readonly connections: ClientConnections;
-  readonly turns: TurnMeter;
-  readonly #options: WorldMemberOptions;
+  readonly eventLoop: EventLoopMeter;
+  readonly #options: FullMemberOptions;
   #running:
     | {
         readonly node: MemberNode;
@@ -145,11 +145,11 @@ export class WorldMember {
   restores = 0;
   #isStopping = false;
   /** Called when a compaction starts removing a batch of records from the disk. */
-  onBite: () => void = () => {};
+  onCompactionBatch: () => void = () => {};
   /** Callbacks of pending client calls, invoked when the process is killed. */
   readonly waiting = new Set<() => void>();
 
-  constructor(options: WorldMemberOptions) {
+  constructor(options: FullMemberOptions) {
     this.#options = options;
     this.#observers = options;
     this.id = options.id;
@@ -157,15 +157,15 @@ export class WorldMember {
     this.fs = options.fs;
     this.database = options.database;
     this.connections = new ClientConnections(options.fs, options.process.clock, options.log);
-    this.turns = new TurnMeter(this.#deletesPerSliceMax, options.tripwire);
+    this.eventLoop = new EventLoopMeter(this.#deletesPerSliceMax, options.tripwire);
   }
 
-  get #isAskedTooMuch(): boolean {
+  get #hasGreedyClient(): boolean {
     return this.#options.settings.faults.includes("greedy client");
   }
 
   get #deletesPerSliceMax(): number {
-    return this.database !== undefined && this.#isAskedTooMuch ? KEYS_PER_PAGE : 1;
+    return this.database !== undefined && this.#hasGreedyClient ? KEYS_PER_PAGE : 1;
   }
 
   /**
@@ -173,7 +173,7 @@ export class WorldMember {
    * keys in a simulation.
    */
   get keysPerSlice(): number | undefined {
-    return this.database === undefined && this.#isAskedTooMuch ? KEYS_PER_TURN : undefined;
+    return this.database === undefined && this.#hasGreedyClient ? KEYS_PER_SLICE : undefined;
   }
 
   /** The member's node, or undefined until its data directory is loaded. */
@@ -195,11 +195,11 @@ export class WorldMember {
    * in the same cases as the server.
    */
   async start(): Promise<void> {
-    const { id, process, fs, random, log, settings, seams, flags, firstMembers } = this.#options;
+    const { id, process, fs, random, log, settings, seams, flags, foundingMembers } = this.#options;
     const { clock } = process;
     let node: MemberNode | undefined;
     let begin: ClusterStart | undefined;
-    const decide = (): Promise<ClusterStart> => firstMembers.decide(flags, this.#ask);
+    const decide = (): Promise<ClusterStart> => foundingMembers.decide(flags, this.#fetchMembers);
     const onFailure = (failure: Error): void =>
       node === undefined ? this.#options.onFatal(failure) : node.fail(failure);
     const storage = await openMemberStorage({
@@ -229,7 +229,13 @@ export class WorldMember {
     if (isEmpty) begin ??= await decide();
     const self = seams.self?.(flags.self) ?? flags.self;
     const logged = recoverMembership(state, opened.entries, opened.hardState.commit);
-    await assertOwnDataDir(DATA_DIR, self, identity, logged, seams.ask?.(this.#ask) ?? this.#ask);
+    await assertOwnDataDir(
+      DATA_DIR,
+      self,
+      identity,
+      logged,
+      seams.fetchMembers?.(this.#fetchMembers) ?? this.#fetchMembers,
+    );
     this.#options.onOpened(identity);
     const { invariants, golden, tripwire } = this.#observers;
     const recovered = seams.recovered?.(found) ?? found;
@@ -256,8 +262,10 @@ export class WorldMember {
     const observedLog = new ObservedLog(opened.wal, id, this.#observers);
     const log2 = seams.log?.(observedLog) ?? observedLog;
     const { versionKnown, network } = this.#options;
-    const past = (): IdentityInfo =>
-      node === undefined ? unknownIdentityInfo : (seams.past?.(node.identityInfo) ?? node.identityInfo);
+    const identityInfo = (): IdentityInfo =>
+      node === undefined
+        ? unknownIdentityInfo
+        : (seams.identityInfo?.(node.identityInfo) ?? node.identityInfo);
     const plainNetwork = network.connect(
       identity.memberId,
       process,
@@ -267,7 +275,7 @@ export class WorldMember {
         url: flags.self.peerUrls[0]!,
         clusterId: identity.clusterId,
         members: () => node?.members() ?? [],
-        past,
+        identityInfo,
         hasLeaderContact: () => node?.hasLeaderContact ?? false,
       },
     );
@@ -291,8 +299,8 @@ export class WorldMember {
       watchHub,
       onRestored: () => {
         this.restores++;
-        tripwire.guard(() => invariants.installed(id, observedLog.lastMark!));
-        state.startAt(observedLog.lastMark!.index);
+        tripwire.guard(() => invariants.installed(id, observedLog.lastSnapshot!));
+        state.startAt(observedLog.lastSnapshot!.index);
         watchHub.storeReplaced();
       },
       wal: log2,
@@ -304,7 +312,7 @@ export class WorldMember {
       quotaBytes: Number.MAX_SAFE_INTEGER,
       snapshotEntriesMin: settings.snapshotEntriesMin,
       snapshotLogBytesMin: settings.snapshotLogBytesMin,
-      ...(this.#isAskedTooMuch ? { appliedLogBytesMax: APPLIED_LOG_BYTES_MAX } : {}),
+      ...(this.#hasGreedyClient ? { appliedLogBytesMax: APPLIED_LOG_BYTES_MAX } : {}),
       slowApplyMs: 1_000,
       onFatal: this.#options.onFatal,
     });
@@ -324,11 +332,11 @@ export class WorldMember {
     await node.publish([`http://m${id}:2379`]);
   }
 
-  readonly #ask = async (urls: readonly string[]): Promise<ClusterMembers> => {
+  readonly #fetchMembers = async (urls: readonly string[]): Promise<ClusterMembers> => {
     const { network, id, process } = this.#options;
     for (const url of urls) {
-      const answer = await network.ask(id, process, url, ASK_TIMEOUT_MS).catch(() => undefined);
-      if (answer !== undefined) return answer;
+      const result = await network.fetchMembers(id, process, url, QUERY_TIMEOUT_MS).catch(() => undefined);
+      if (result !== undefined) return result;
     }
     throw new UsageError("no member of the cluster responded", "Start one.");
   };
@@ -349,7 +357,7 @@ export class WorldMember {
     const { database } = this;
     const lessor = seams.lessor?.(new Lessor()) ?? new Lessor();
     const yieldControl = (): Promise<void> => {
-      this.turns.turnEnds();
+      this.eventLoop.iterationEnds();
       return new Promise((resolve) => process.clock.defer(resolve));
     };
     const disk =
@@ -370,13 +378,13 @@ export class WorldMember {
       append.call(engine, records);
       this.#appended.push(...records);
       // The disk engine loads each batch asynchronously, so it always yields.
-      if (disk === undefined) this.turns.appended(records);
+      if (disk === undefined) this.eventLoop.appended(records);
     };
     if (disk !== undefined) {
       const { compactStep } = disk;
       disk.compactStep = (revision, recordsMax) => {
         // Notify after the current synchronous work, when the compactor has registered this batch.
-        queueMicrotask(() => this.onBite());
+        queueMicrotask(() => this.onCompactionBatch());
         return compactStep.call(disk, revision, recordsMax);
       };
     }
@@ -388,7 +396,7 @@ export class WorldMember {
       deletesPerSliceMax: this.#deletesPerSliceMax,
       txnKeysMax: TXN_KEYS_MAX,
     });
-    const state = new ObservedState(store, lessor, id, this.#observers, this.turns);
+    const state = new ObservedState(store, lessor, id, this.#observers, this.eventLoop);
     this.#observed = state;
     seams.state?.(state);
     if (disk === undefined) return inMemory(state);
@@ -480,14 +488,14 @@ export class WorldMember {
   }
 
   /** Number of bytes by which the WAL exceeds the amount that a restart should have to replay. */
-  get logBytesTooMany(): number {
+  get excessLogBytes(): number {
     const { wal, snapshots } = pathsIn(`${DATA_DIR}/member`);
     const dueBytes = Math.max(APPLIED_LOG_BYTES_MAX, 2 * this.fs.bytesIn(snapshots));
     return this.fs.bytesIn(wal) - dueBytes - LATE_LOG_BYTES_MAX;
   }
 
   /** Returns the file names of incomplete snapshots. */
-  async snapshotDrafts(): Promise<string[]> {
+  async partialSnapshots(): Promise<string[]> {
     const names = await this.fs.readDirectory(pathsIn(`${DATA_DIR}/member`).snapshots);
     return names.filter((name) => name.endsWith(".tmp"));
   }
@@ -504,14 +512,14 @@ export class WorldMember {
   }
 }
 
-type Observers = Pick<WorldMemberOptions, "invariants" | "golden" | "tripwire">;
+type Observers = Pick<FullMemberOptions, "invariants" | "golden" | "tripwire">;
 
 /** Wraps the WAL and reports submitted and durable writes to the invariant checks. */
 class ObservedLog implements MemberLog {
   readonly #inner: MemberLog;
   readonly #id: bigint;
   readonly #observers: Observers;
-  lastMark: SnapshotMetadata | undefined;
+  lastSnapshot: SnapshotMetadata | undefined;
 
   constructor(inner: MemberLog, id: bigint, observers: Observers) {
     this.#inner = inner;
@@ -532,7 +540,7 @@ class ObservedLog implements MemberLog {
     const { invariants, tripwire } = this.#observers;
     tripwire.guard(() => invariants.installs(this.#id, metadata));
     await this.#inner.appendSnapshotRecord(metadata);
-    this.lastMark = metadata;
+    this.lastSnapshot = metadata;
   }
 
   release(index: number): void {
@@ -546,13 +554,13 @@ class ObservedLog implements MemberLog {
  */
 class ObservedState extends StateMachine {
   readonly #id: bigint;
-  readonly #turns: TurnMeter;
+  readonly #eventLoop: EventLoopMeter;
   observers: Observers;
   #next = 1;
 
-  constructor(store: Store, lessor: Lessor, id: bigint, observers: Observers, turns: TurnMeter) {
+  constructor(store: Store, lessor: Lessor, id: bigint, observers: Observers, eventLoop: EventLoopMeter) {
     super(store, lessor);
-    this.#turns = turns;
+    this.#eventLoop = eventLoop;
     this.#id = id;
     this.observers = observers;
   }
@@ -583,13 +591,13 @@ class ObservedState extends StateMachine {
   }
 
   override apply(command: Command, _isAwaited?: boolean, isLoaded?: boolean): unknown {
-    this.#turns.commandBegins();
+    this.#eventLoop.commandBegins();
     try {
-      const answer = super.apply(command, true, isLoaded);
-      if (answer instanceof Promise) return answer.then((value) => this.#answered(value));
-      return this.#answered(answer);
+      const result = super.apply(command, true, isLoaded);
+      if (result instanceof Promise) return result.then((value) => this.#recordResult(value));
+      return this.#recordResult(result);
     } catch (error) {
-      if (error instanceof RequestError) this.#answered(error.code);
+      if (error instanceof RequestError) this.#recordResult(error.code);
       throw error;
     }
   }
@@ -597,22 +605,22 @@ class ObservedState extends StateMachine {
   override beginRestore(): StateRestore {
     const restore = super.beginRestore();
     const finish: StateRestore["finish"] = (place) => {
-      readBesideRestore(this.store, this.observers);
+      readDuringRestore(this.store, this.observers);
       restore.finish(place);
     };
     return { ...restore, finish };
   }
 
-  #answered<T>(answer: T): T {
+  #recordResult<T>(result: T): T {
     const { store, lessor } = this;
     const rest = `${store.currentRevision} ${store.compactRevision} ${lessor.leaseTimeMs} ${lessor.size}`;
-    this.#applied(hashValue(answer, hashText(rest)));
-    return answer;
+    this.#applied(hashValue(result, hashText(rest)));
+    return result;
   }
 
-  #applied(answer: number): void {
+  #applied(result: number): void {
     const { invariants, tripwire } = this.observers;
     const index = this.#next++;
-    tripwire.guard(() => invariants.applies(this.#id, index, answer));
+    tripwire.guard(() => invariants.applies(this.#id, index, result));
   }
 }

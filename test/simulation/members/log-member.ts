@@ -23,7 +23,7 @@ export interface LogMemberSizes {
 }
 
 /** The result of one proposal of the current incarnation, with its sequence number. */
-export type LogAnswer = readonly [sequence: number, result: unknown];
+export type LogResult = readonly [sequence: number, result: unknown];
 
 export interface LogSnapshot {
   readonly chunks: readonly Uint8Array[];
@@ -38,7 +38,7 @@ export class LogMember {
   readonly durable: DurableState | undefined;
   readonly #applier: Applier;
   /** Results collected since the last `takeResults()`. */
-  #answers: LogAnswer[] = [];
+  #results: LogResult[] = [];
 
   private constructor(state: StateMachine, run: Run, durable?: DurableState) {
     this.state = state;
@@ -55,8 +55,8 @@ export class LogMember {
         matches: () => true,
         cachedCommand: () => undefined,
         takeForwardedCommand: () => undefined,
-        resolve: (sequence, answer) => this.#answers.push([sequence, answer]),
-        reject: (sequence, error) => this.#answers.push([sequence, error.message]),
+        resolve: (sequence, result) => this.#results.push([sequence, result]),
+        reject: (sequence, error) => this.#results.push([sequence, error.message]),
         confChange: none,
         membersChanged: none,
         emptyEntry: none,
@@ -94,7 +94,7 @@ export class LogMember {
     await this.#applier.applyEntries(entries);
   }
 
-  beginRun(run: Run): void {
+  beginIncarnation(run: Run): void {
     this.#applier.beginIncarnation(run);
   }
 
@@ -103,10 +103,10 @@ export class LogMember {
     this.#applier.stop();
   }
 
-  takeAnswers(): LogAnswer[] {
-    const answers = this.#answers;
-    this.#answers = [];
-    return answers;
+  takeResults(): LogResult[] {
+    const results = this.#results;
+    this.#results = [];
+    return results;
   }
 
   async snapshot(): Promise<LogSnapshot> {
@@ -127,7 +127,7 @@ export class LogMember {
   }
 
   /** Returns a summary of all the state that the log determines, for comparing members. */
-  async told() {
+  async summary() {
     const { store, lessor, position } = this.state;
     const { finishedCompactRevision: _, ...meta } = this.state.meta();
     const { liveKeys, sizeInUseBytes } = store.stats();

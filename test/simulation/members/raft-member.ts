@@ -24,14 +24,14 @@ import type { RaftInvariants } from "../invariants/raft-invariants.ts";
 import { hashText, type Random } from "../random.ts";
 
 /** The durable state of a member. */
-export interface CoreDisk {
+export interface RaftDisk {
   hardState: HardState;
   /** The entries after the snapshot. */
   entries: Entry[];
   snapshot: Snapshot | undefined;
 }
 
-export interface CoreSettings {
+export interface RaftMemberSettings {
   readonly raft: Pick<
     RaftConfig,
     | "electionTicks"
@@ -51,12 +51,12 @@ export interface CoreSettings {
   readonly snapshotEntries: number;
   readonly keepEntries: number;
   /** Returns whether the simulation has healed, in which case disks are fast. */
-  readonly isAtPeace: () => boolean;
+  readonly isHealed: () => boolean;
   /** The initial voters. */
   readonly voters: readonly bigint[];
 }
 
-export interface CoreEvents {
+export interface RaftMemberEvents {
   /** Called when a member applies one of its own proposals. */
   acknowledged(id: bigint, data: string, index: number): void;
   read(id: bigint, context: string, index: number): void;
@@ -66,7 +66,7 @@ export interface CoreEvents {
 
 const MEMBER_IDS_MAX = 100;
 
-export function emptyDisk(): CoreDisk {
+export function emptyDisk(): RaftDisk {
   return { hardState: emptyHardState, entries: [], snapshot: undefined };
 }
 
@@ -74,16 +74,16 @@ export function emptyDisk(): CoreDisk {
  * The smallest correct driver of `RawNode`, with a slow disk and a network. Its state machine is a running
  * hash of the applied strings.
  */
-export class CoreMember implements PeerHandler {
+export class RaftMember implements PeerHandler {
   readonly id: bigint;
   readonly process: SimProcess;
   readonly raw: RawNode;
   readonly #network: PeerNetwork;
-  readonly #disk: CoreDisk;
+  readonly #disk: RaftDisk;
   readonly #random: Random;
-  readonly #settings: CoreSettings;
+  readonly #settings: RaftMemberSettings;
   readonly #invariants: RaftInvariants;
-  readonly #events: CoreEvents;
+  readonly #events: RaftMemberEvents;
   readonly #log: MemoryLog;
   readonly #proposed = new Set<string>();
   #writes: Message[] = [];
@@ -97,11 +97,11 @@ export class CoreMember implements PeerHandler {
     readonly id: bigint;
     readonly process: SimProcess;
     readonly network: PeerNetwork;
-    readonly disk: CoreDisk;
+    readonly disk: RaftDisk;
     readonly random: Random;
-    readonly settings: CoreSettings;
+    readonly settings: RaftMemberSettings;
     readonly invariants: RaftInvariants;
-    readonly events: CoreEvents;
+    readonly events: RaftMemberEvents;
     /** Whether this is the first start of a founding member. */
     readonly isNew: boolean;
   }) {
@@ -282,7 +282,7 @@ export class CoreMember implements PeerHandler {
   }
 
   #delayMs(meanMs: number): number {
-    return this.#random.around(this.#settings.isAtPeace() ? Math.min(meanMs, 0.1) : meanMs);
+    return this.#random.around(this.#settings.isHealed() ? Math.min(meanMs, 0.1) : meanMs);
   }
 
   /** Writes all queued messages as one batch. */

@@ -11,17 +11,17 @@ import { SimProcess } from "../environment/process.ts";
 import { VirtualTime } from "../environment/virtual-time.ts";
 import { FaultCounts } from "../fault-counts.ts";
 import { RaftInvariants } from "../invariants/raft-invariants.ts";
-import { InvariantBroken } from "../invariants/violation.ts";
+import { InvariantViolation } from "../invariants/violation.ts";
 import { Random, TraceHash } from "../random.ts";
-import { type CoreDisk, CoreMember, type CoreSettings, emptyDisk } from "./raft-member.ts";
+import { emptyDisk, type RaftDisk, RaftMember, type RaftMemberSettings } from "./raft-member.ts";
 
-export interface CoreRun {
+export interface RaftSimulationOptions {
   readonly seed: number;
   readonly safetyMs: number;
   readonly members?: number | undefined;
 }
 
-export interface CoreOutcome {
+export interface RaftSimulationOutcome {
   readonly seed: number;
   readonly traceHash: string;
   readonly events: number;
@@ -39,32 +39,32 @@ const HEAL_ELECTIONS = 20;
  *
  * @throws InvariantViolation if an invariant is violated.
  */
-export async function runCoreWorld(run: CoreRun): Promise<CoreOutcome> {
-  return await new CoreWorld(run).run();
+export async function runRaftSimulation(run: RaftSimulationOptions): Promise<RaftSimulationOutcome> {
+  return await new RaftSimulation(run).run();
 }
 
-class CoreWorld {
-  readonly #run: CoreRun;
+class RaftSimulation {
+  readonly #run: RaftSimulationOptions;
   readonly #trace = new TraceHash();
   readonly #time = new VirtualTime(this.#trace);
   readonly #counts = new FaultCounts();
   readonly #nemesis: Random;
   readonly #clients: Random;
-  readonly #settings: CoreSettings;
+  readonly #settings: RaftMemberSettings;
   readonly #network: SimNetwork;
   readonly #invariants: RaftInvariants;
-  readonly #members = new Map<bigint, CoreMember>();
-  readonly #disks = new Map<bigint, CoreDisk>();
+  readonly #members = new Map<bigint, RaftMember>();
+  readonly #disks = new Map<bigint, RaftDisk>();
   readonly #acknowledged = new Map<string, number>();
   /** For each read context, the lowest index that the read may return. */
   readonly #reads = new Map<string, number>();
-  #readsAnswered = 0;
+  #readsCompleted = 0;
   #proposals = 0;
   #nextId: bigint;
   #incarnations = 0;
-  #isAtPeace = false;
+  #isHealed = false;
 
-  constructor(run: CoreRun) {
+  constructor(run: RaftSimulationOptions) {
     this.#run = run;
     const { seed } = run;
     const random = new Random(seed, "settings");
@@ -73,7 +73,7 @@ class CoreWorld {
     const count = run.members ?? random.pick([1, 2, 3, 3, 3, 4, 5, 5, 7]);
     const voters = Array.from({ length: count }, (_, i) => BigInt(i + 1));
     this.#nextId = BigInt(count + 1);
-    this.#settings = drawSettings(random, voters, () => this.#isAtPeace);
+    this.#settings = drawSettings(random, voters, () => this.#isHealed);
     this.#network = new SimNetwork(
       this.#time,
       new Random(seed, "network"),
@@ -84,7 +84,7 @@ class CoreWorld {
     for (const id of voters) this.#start(id, true);
   }
 
-  async run(): Promise<CoreOutcome> {
+  async run(): Promise<RaftSimulationOutcome> {
     try {
       this.#scheduleClients();
       this.#scheduleFaults();
@@ -92,16 +92,16 @@ class CoreWorld {
       this.#heal();
       await this.#converge();
     } catch (error) {
-      if (error instanceof InvariantBroken) throw error;
+      if (error instanceof InvariantViolation) throw error;
       const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-      throw new InvariantBroken("the core does not fail", detail);
+      throw new InvariantViolation("the core does not fail", detail);
     }
     return {
       seed: this.#run.seed,
       traceHash: this.#trace.hex,
       events: this.#time.eventsRun,
       acknowledged: this.#acknowledged.size,
-      reads: this.#readsAnswered,
+      reads: this.#readsCompleted,
       leaders: this.#invariants.leadersSeen,
       counts: this.#counts,
     };
@@ -110,7 +110,7 @@ class CoreWorld {
   async #runUntil(untilMs: number): Promise<void> {
     while (this.#time.step(untilMs)) {
       // Only snapshot transfers use promises, so there is no need to yield before the first one.
-      if (this.#counts.of("snapshots sent") > 0) await turn();
+      if (this.#counts.of("snapshots sent") > 0) await nextIteration();
     }
   }
 
@@ -118,7 +118,7 @@ class CoreWorld {
     const { seed } = this.#run;
     const incarnation = this.#incarnations++;
     const random = new Random(seed, `member ${id} ${incarnation}`);
-    const drift = this.#isAtPeace ? 0 : 0.1;
+    const drift = this.#isHealed ? 0 : 0.1;
     const process = new SimProcess(this.#time, `m${id}.${incarnation}`, {
       offsetMs: random.below(1_000_000),
       rate: 1 + drift * (random.fraction() - 0.5),
@@ -128,12 +128,12 @@ class CoreWorld {
       disk = emptyDisk();
       this.#disks.set(id, disk);
     }
-    const member = new CoreMember({
+    const member = new RaftMember({
       ...{ id, process, disk, random, isNew, settings: this.#settings, invariants: this.#invariants },
       network: this.#network.connect(id, process),
       events: {
         acknowledged: (_, data, index) => this.#acknowledged.set(data, index),
-        read: (_, context, index) => this.#readAnswered(context, index),
+        read: (_, context, index) => this.#checkRead(context, index),
         removed: () => this.#retire(member),
       },
     });
@@ -141,20 +141,20 @@ class CoreWorld {
   }
 
   /** Stops a removed member after a delay, which lets other members learn of the change from it. */
-  #retire(member: CoreMember): void {
+  #retire(member: RaftMember): void {
     this.#time.after(1_000, "retire", () => {
       member.process.kill();
       if (this.#members.get(member.id) === member) this.#members.delete(member.id);
     });
   }
 
-  #readAnswered(context: string, index: number): void {
+  #checkRead(context: string, index: number): void {
     const least = this.#reads.get(context);
     // Ignore a response to a read that is not being tracked.
     if (least === undefined) return;
-    this.#readsAnswered++;
+    this.#readsCompleted++;
     if (index < least) {
-      throw new InvariantBroken(
+      throw new InvariantViolation(
         "reads are not stale",
         `${context} got index ${index}, ${least} was committed before`,
       );
@@ -165,7 +165,7 @@ class CoreWorld {
     return [...this.#members.values()].map(describeMember).join("\n");
   }
 
-  #running(): CoreMember[] {
+  #running(): RaftMember[] {
     return [...this.#members.values()].filter((member) => !member.process.isKilled);
   }
 
@@ -173,7 +173,7 @@ class CoreWorld {
     const meanMs = this.#clients.pick([2, 10, 40]);
     const next = (): void => {
       this.#time.after(this.#clients.around(meanMs), "client", () => {
-        if (this.#isAtPeace) return;
+        if (this.#isHealed) return;
         const running = this.#running().filter((member) => !member.process.isPaused);
         if (running.length > 0) this.#act(this.#clients.pick(running));
         next();
@@ -182,7 +182,7 @@ class CoreWorld {
     next();
   }
 
-  #act(member: CoreMember): void {
+  #act(member: RaftMember): void {
     if (this.#clients.chance(0.3)) {
       const context = `read ${this.#reads.size} of ${member.process.name}`;
       this.#reads.set(context, this.#invariants.committedMax);
@@ -198,7 +198,7 @@ class CoreWorld {
     const enabled = kinds.slice(0, this.#nemesis.between(1, kinds.length));
     const next = (): void => {
       this.#time.after(this.#nemesis.around(meanMs), "fault", () => {
-        if (this.#isAtPeace) return;
+        if (this.#isHealed) return;
         this.#fault(this.#nemesis.pick(enabled));
         next();
       });
@@ -217,7 +217,7 @@ class CoreWorld {
         this.#counts.add("partitions");
         this.#network.setBlocked(drawPartition(this.#nemesis, [...this.#members.keys()]));
         this.#time.after(this.#nemesis.around(3_000), "end of partition", () => {
-          if (!this.#isAtPeace && this.#nemesis.chance(0.7)) this.#network.setBlocked(() => false);
+          if (!this.#isHealed && this.#nemesis.chance(0.7)) this.#network.setBlocked(() => false);
         });
         return;
       case "pause":
@@ -241,17 +241,17 @@ class CoreWorld {
     }
   }
 
-  #crash(member: CoreMember): void {
+  #crash(member: RaftMember): void {
     this.#counts.add("crashes");
     member.crash();
     this.#time.after(this.#nemesis.around(1_500), "restart", () => this.#restart(member));
   }
 
-  #restart(member: CoreMember): void {
+  #restart(member: RaftMember): void {
     if (this.#members.get(member.id) === member && member.process.isKilled) this.#start(member.id);
   }
 
-  #changeMembership(leader: CoreMember): void {
+  #changeMembership(leader: RaftMember): void {
     const { voters, learners } = leader.confState;
     const choice = this.#nemesis.below(4);
     if (choice === 0 && voters.length + learners.length < 7) {
@@ -274,7 +274,7 @@ class CoreWorld {
   }
 
   #heal(): void {
-    this.#isAtPeace = true;
+    this.#isHealed = true;
     this.#network.setBlocked(() => false);
     this.#network.isDisturbed = false;
     for (const member of this.#members.values()) {
@@ -320,11 +320,11 @@ class CoreWorld {
       return;
     }
     const detail = `${reason} after ${HEAL_ELECTIONS * 2} election timeouts`;
-    throw new InvariantBroken("liveness after healing", `${detail}\n${this.#describe()}`);
+    throw new InvariantViolation("liveness after healing", `${detail}\n${this.#describe()}`);
   }
 }
 
-function describeMember({ id, raw, appliedIndex, process }: CoreMember): string {
+function describeMember({ id, raw, appliedIndex, process }: RaftMember): string {
   const { voters, learners, votersOutgoing } = raw.confState;
   const state = `${raw.role} of ${raw.leader} in term ${raw.term}, last ${raw.lastIndex}`;
   const conf = `voters ${voters}, learners ${learners}, outgoing ${votersOutgoing}`;
@@ -332,11 +332,15 @@ function describeMember({ id, raw, appliedIndex, process }: CoreMember): string 
   return `  member ${id} ${up}: ${state}, committed ${raw.committed}, applied ${appliedIndex}, ${conf}`;
 }
 
-function turn(): Promise<void> {
+function nextIteration(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-function drawSettings(random: Random, voters: readonly bigint[], isAtPeace: () => boolean): CoreSettings {
+function drawSettings(
+  random: Random,
+  voters: readonly bigint[],
+  isHealed: () => boolean,
+): RaftMemberSettings {
   const checkQuorum = random.chance(0.7);
   return {
     raft: {
@@ -355,7 +359,7 @@ function drawSettings(random: Random, voters: readonly bigint[], isAtPeace: () =
     applyMs: random.pick([0.1, 1, 20]),
     snapshotEntries: random.pick([10, 50, 1_000_000]),
     keepEntries: random.pick([0, 5, 50]),
-    isAtPeace,
+    isHealed,
     voters,
   };
 }

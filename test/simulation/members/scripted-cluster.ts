@@ -144,7 +144,7 @@ export class ScriptedMember {
 const pairOf = (from: ScriptedMember, to: ScriptedMember): string =>
   `${from.id}.${from.run} ${to.id}.${to.run}`;
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 export function urlOf(id: bigint): string {
   return `http://127.0.0.1:${2380 + Number(id)}`;
@@ -163,9 +163,9 @@ export class ScriptedCluster {
   onSend: (from: bigint, message: Message) => void = () => {};
   readonly #founders: readonly bigint[];
   /** Pairs of processes that have completed a handshake. */
-  readonly #introduced = new Set<string>();
+  readonly #connected = new Set<string>();
   /** Pairs of processes whose handshake was rejected. */
-  readonly #estranged = new Set<string>();
+  readonly #rejected = new Set<string>();
   readonly #changes: (id: bigint) => StartChanges & { readonly hasDatabase?: boolean };
 
   constructor(
@@ -345,7 +345,7 @@ export class ScriptedCluster {
       connectedSinceMs: (to) => {
         const peer = this.members.find((each) => each.id === to && each.run > 0);
         return peer === undefined ||
-          (this.#estranged.has(pairOf(from, peer)) && !this.#introduced.has(pairOf(from, peer)))
+          (this.#rejected.has(pairOf(from, peer)) && !this.#connected.has(pairOf(from, peer)))
           ? undefined
           : 0;
       },
@@ -357,7 +357,7 @@ export class ScriptedCluster {
   #deliver(from: bigint, message: Message): void {
     const target = this.members.find(({ id, run }) => id === message.to && run > 0);
     if (target === undefined || !this.passes(from, message.to, message)) return;
-    if (!this.#areIntroduced(this.member(from), target)) return;
+    if (!this.#connect(this.member(from), target)) return;
     target.take(() => target.handler?.receive([message]));
   }
 
@@ -365,12 +365,12 @@ export class ScriptedCluster {
    * Performs the handshake between two processes before their first message, as the real transport does.
    * Returns whether they are connected.
    */
-  #areIntroduced(from: ScriptedMember, to: ScriptedMember): boolean {
+  #connect(from: ScriptedMember, to: ScriptedMember): boolean {
     const pair = pairOf(from, to);
-    if (!from.isRunning || this.#introduced.has(pair)) return true;
+    if (!from.isRunning || this.#connected.has(pair)) return true;
     if (to.handler === undefined) return false;
     const isAdmitted = shakeHands(from, to, ({ handler }, reason) => handler?.mustStop(reason));
-    for (const each of [pair, pairOf(to, from)]) (isAdmitted ? this.#introduced : this.#estranged).add(each);
+    for (const each of [pair, pairOf(to, from)]) (isAdmitted ? this.#connected : this.#rejected).add(each);
     return isAdmitted;
   }
 
@@ -385,7 +385,7 @@ export class ScriptedCluster {
         versionKnown: clusterVersionKnown,
       },
       isConnected: (peer) =>
-        this.members.some((each) => each.id === peer && this.#introduced.has(pairOf(member, each))),
+        this.members.some((each) => each.id === peer && this.#connected.has(pairOf(member, each))),
       status: () => {
         const { node } = member;
         return {
@@ -440,9 +440,9 @@ export class ScriptedCluster {
   }
 
   /** Advances time until the condition holds. Throws on timeout. */
-  async until(isSo: () => boolean, timeoutMs = 20_000): Promise<void> {
-    for (let passedMs = 0; !isSo(); passedMs++) {
-      if (passedMs >= timeoutMs) throw new Error(`condition not met within ${timeoutMs} ms: ${isSo}`);
+  async until(condition: () => boolean, timeoutMs = 20_000): Promise<void> {
+    for (let passedMs = 0; !condition(); passedMs++) {
+      if (passedMs >= timeoutMs) throw new Error(`condition not met within ${timeoutMs} ms: ${condition}`);
       await this.#step();
     }
   }
@@ -460,8 +460,8 @@ export class ScriptedCluster {
 
   async #step(): Promise<void> {
     this.clock.advance(1);
-    await nextTurn();
-    await nextTurn();
+    await nextIteration();
+    await nextIteration();
   }
 }
 

@@ -39,11 +39,11 @@ export interface Seams {
   readonly log?: (log: MemberLog) => MemberLog;
   readonly recovered?: (recovered: NodeOptions["recovered"]) => NodeOptions["recovered"];
   readonly network?: (network: PeerNetwork, memberId: bigint) => PeerNetwork;
-  readonly past?: (past: IdentityInfo) => IdentityInfo;
+  readonly identityInfo?: (identityInfo: IdentityInfo) => IdentityInfo;
   /** Changes the name and peer URLs that are checked against the data directory. */
   readonly self?: (self: InitialMember) => InitialMember;
   /** Wraps the query that detects another process running as the same member. */
-  readonly ask?: (ask: FetchMembers) => FetchMembers;
+  readonly fetchMembers?: (fetchMembers: FetchMembers) => FetchMembers;
   readonly lessor?: (lessor: Lessor) => Lessor;
   readonly state?: (state: StateMachine) => void;
   readonly notify?: (notify: CommitListener, compactRevision: () => number) => CommitListener;

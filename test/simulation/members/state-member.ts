@@ -156,10 +156,10 @@ export async function digestOf(state: StateMachine): Promise<string> {
     (lease) => `${lease.id}:${lease.deadlineMs}:${[...(lessor.keysOf(lease.id) ?? [])].sort()}`,
   );
   view.close();
-  const beside = [lessor.leaseTimeMs, leases.join(" "), alarms.list().length];
+  const leasesAndAlarms = [lessor.leaseTimeMs, leases.join(" "), alarms.list().length];
   const revisions = [store.currentRevision, store.compactRevision];
   const { hash } = await hashing;
-  return [...revisions, hash, ...beside].join("|");
+  return [...revisions, hash, ...leasesAndAlarms].join("|");
 }
 
 /** Applies a command and, like a member, treats a `RequestError` as a normal result. */

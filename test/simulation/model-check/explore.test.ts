@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { explore } from "./explorer.ts";
-import { findPlanted } from "./injected-bugs.ts";
+import { findInjectedBug } from "./injected-bugs.ts";
 import { sceneOf } from "./settings.ts";
 
 describe("The model checker", function () {
@@ -8,12 +8,12 @@ describe("The model checker", function () {
 
   it("finds no violation in any order of events of two elections", async () => {
     const { settings } = sceneOf("two elections", { timeOuts: 2 });
-    const { states, isWhole, broken } = await explore(settings, 100_000);
-    assert.equal(broken, undefined);
-    assert.ok(isWhole && states > 1_000, `${states} states`);
+    const { states, isComplete, counterexample } = await explore(settings, 100_000);
+    assert.equal(counterexample, undefined);
+    assert.ok(isComplete && states > 1_000, `${states} states`);
   });
 
   it("detects an injected bug that allows two votes in one term", async () => {
-    assert.match((await findPlanted(21, 5_000)) ?? "", /^one vote per term: /);
+    assert.match((await findInjectedBug(21, 5_000)) ?? "", /^one vote per term: /);
   });
 });

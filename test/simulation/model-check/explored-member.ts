@@ -27,7 +27,7 @@ import { hashText } from "../random.ts";
 const ELECTION_TICKS = 3;
 
 /** The durable state that a member recovers after a crash. */
-export interface SmallDisk {
+export interface ModelDisk {
   hardState: HardState;
   /** The entries after the snapshot. */
   entries: readonly Entry[];
@@ -48,7 +48,7 @@ export interface MemberSettings {
 type Batch = Parameters<LogWriter["append"]>[0];
 
 /** The position of a pending operation in the order in which all operations started. */
-export interface Turn {
+export interface StartOrder {
   readonly number: number;
   /** Whether a later operation has overtaken this one. If so, it may complete at any time. */
   isLate: boolean;
@@ -60,7 +60,7 @@ interface Write {
   readonly snapshot: Snapshot | undefined;
   /** The responses that wait for this write, as text. They are part of the state's identity. */
   readonly waiting: string;
-  readonly turn: Turn;
+  readonly order: StartOrder;
   readonly done: () => void;
 }
 
@@ -85,17 +85,17 @@ class WatchedRaw extends RawNode {
  */
 export class ExploredMember {
   readonly id: bigint;
-  readonly disk: SmallDisk;
+  readonly disk: ModelDisk;
   readonly raw: WatchedRaw;
   readonly #consensus: RaftLoop;
   readonly #invariants: RaftInvariants;
   readonly #send: (messages: readonly Message[]) => void;
-  readonly #nextTurn: () => Turn;
+  readonly #nextOrder: () => StartOrder;
   readonly #deferred: (() => void)[] = [];
   readonly #writes: Write[] = [];
   readonly #isApplySlow: boolean;
   #applying:
-    | { readonly entries: readonly Entry[]; readonly turn: Turn; readonly done: () => void }
+    | { readonly entries: readonly Entry[]; readonly order: StartOrder; readonly done: () => void }
     | undefined;
   /** The most recently received snapshot. */
   #received: Snapshot | undefined;
@@ -104,18 +104,18 @@ export class ExploredMember {
 
   constructor(options: {
     readonly id: bigint;
-    readonly disk: SmallDisk;
+    readonly disk: ModelDisk;
     readonly settings: MemberSettings;
     readonly invariants: RaftInvariants;
     readonly send: (messages: readonly Message[]) => void;
-    readonly nextTurn: () => Turn;
+    readonly nextOrder: () => StartOrder;
   }) {
     const { id, disk, settings, invariants } = options;
     this.id = id;
     this.disk = disk;
     this.#invariants = invariants;
     this.#send = options.send;
-    this.#nextTurn = options.nextTurn;
+    this.#nextOrder = options.nextOrder;
     this.#isApplySlow = settings.isApplySlow;
     const { metadata } = disk.snapshot;
     this.#applied = { ...metadata, hash: stateIn(disk.snapshot) };
@@ -173,8 +173,8 @@ export class ExploredMember {
         readIndexConfirmed: () => {},
         leaderChanged: () => {},
         beforeCycle: () => {},
-        send: (messages) => this.#tell(messages),
-        sendSnapshot: (message) => this.#tell([message]),
+        send: (messages) => this.#checkAndSend(messages),
+        sendSnapshot: (message) => this.#checkAndSend([message]),
         install: (metadata) => this.#install(metadata),
       },
       onFailure: (error) => {
@@ -189,12 +189,12 @@ export class ExploredMember {
   }
 
   /** The start order of the batch that is being applied, if any. */
-  get applyTurn(): Turn | undefined {
-    return this.#applying?.turn;
+  get applyOrder(): StartOrder | undefined {
+    return this.#applying?.order;
   }
 
-  get writeTurns(): readonly Turn[] {
-    return this.#writes.map(({ turn }) => turn);
+  get writeOrders(): readonly StartOrder[] {
+    return this.#writes.map(({ order }) => order);
   }
 
   /** Runs the loop's deferred callbacks. Returns false if there were none. */
@@ -236,7 +236,7 @@ export class ExploredMember {
       const write = this.#writes.shift()!;
       this.#store(write);
       write.done();
-    } while (this.#writes.length > 0 && isOfNoUse(this.#writes[0]!));
+    } while (this.#writes.length > 0 && isSkippable(this.#writes[0]!));
   }
 
   /** Completes the batch that is being applied. */
@@ -248,7 +248,7 @@ export class ExploredMember {
   }
 
   /** Crashes the member and returns its disk. `isWritten` decides whether the pending writes survive. */
-  crash(isWritten: boolean): SmallDisk {
+  crash(isWritten: boolean): ModelDisk {
     if (isWritten) for (const write of this.#writes) this.#store(write);
     this.#consensus.stop();
     return this.disk;
@@ -266,16 +266,16 @@ export class ExploredMember {
     return index > this.disk.snapshot.metadata.index && this.#writes.length === 0;
   }
 
-  #tell(messages: readonly Message[]): void {
+  #checkAndSend(messages: readonly Message[]): void {
     for (const message of messages) this.#invariants.sent(this.id, message);
     this.#send(messages);
   }
 
   #write(batch: Batch, done: () => void, snapshot?: Snapshot): void {
     this.#invariants.writes(this.id, batch);
-    const write = { batch, done, snapshot, waiting: this.raw.waiting, turn: this.#nextTurn() };
+    const write = { batch, done, snapshot, waiting: this.raw.waiting, turn: this.#nextOrder() };
     // Like the real WAL, skip a write that only advances the commit index if nothing waits for it.
-    if (this.#writes.length === 0 && isOfNoUse(write)) this.#deferred.push(done);
+    if (this.#writes.length === 0 && isSkippable(write)) this.#deferred.push(done);
     else this.#writes.push(write);
   }
 
@@ -311,7 +311,7 @@ export class ExploredMember {
   #begin(entries: readonly Entry[]): Promise<void> | undefined {
     if (this.#isApplySlow) {
       return new Promise((done) => {
-        this.#applying = { entries, done, turn: this.#nextTurn() };
+        this.#applying = { entries, done, order: this.#nextOrder() };
       });
     }
     for (const entry of entries) this.#apply(entry);
@@ -366,7 +366,7 @@ export class ExploredMember {
   }
 }
 
-function isOfNoUse({ batch, snapshot, waiting }: Write): boolean {
+function isSkippable({ batch, snapshot, waiting }: Write): boolean {
   return (
     batch.entries.length === 0 && batch.isCommitAwaited !== true && waiting === "" && snapshot === undefined
   );

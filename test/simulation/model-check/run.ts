@@ -8,14 +8,14 @@
  */
 import { parseArgs } from "node:util";
 import { explore } from "./explorer.ts";
-import { findPlanted, plantedNumbers } from "./injected-bugs.ts";
+import { findInjectedBug, injectedBugMutants } from "./injected-bugs.ts";
 import { type Scene, scenes } from "./settings.ts";
 import { describeEvent } from "./small-world.ts";
 
 interface Options {
   readonly statesMax: number;
   readonly scenes: readonly Scene[];
-  readonly isPlanted: boolean;
+  readonly hasInjectedBugs: boolean;
 }
 
 /** Parses the command line. Throws on a usage error. */
@@ -32,41 +32,41 @@ function parseOptions(): Options {
   const chosen = scenes.filter(({ name }) => name.includes(values.scene));
   if (chosen.length === 0)
     throw new Error(`--scene must match one of: ${scenes.map(({ name }) => name).join("; ")}`);
-  return { statesMax, scenes: chosen, isPlanted: values["injected-bugs"] };
+  return { statesMax, scenes: chosen, hasInjectedBugs: values["injected-bugs"] };
 }
 
 /** Explores one scene and prints the result. Returns true if no invariant was violated. */
-async function lookAt({ name, settings }: Scene, statesMax: number): Promise<boolean> {
+async function checkScene({ name, settings }: Scene, statesMax: number): Promise<boolean> {
   const startMs = performance.now();
-  const { states, depth, isWhole, broken } = await explore(settings, statesMax);
+  const { states, depth, isComplete, counterexample } = await explore(settings, statesMax);
   const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
-  const extent = isWhole ? "all" : broken === undefined ? "the first" : "found among";
+  const extent = isComplete ? "all" : counterexample === undefined ? "the first" : "found among";
   console.log(`${name}: ${extent} ${states} states, up to ${depth} events deep, in ${seconds} s`);
-  if (broken === undefined) return true;
-  console.log(`  BROKEN: ${broken.reason}`);
-  for (const event of broken.events) console.log(`    ${describeEvent(event)}`);
+  if (counterexample === undefined) return true;
+  console.log(`  BROKEN: ${counterexample.reason}`);
+  for (const event of counterexample.events) console.log(`    ${describeEvent(event)}`);
   return false;
 }
 
 /** Returns true if every injected bug was detected. */
-async function lookForPlanted(statesMax: number): Promise<boolean> {
+async function findInjectedBugs(statesMax: number): Promise<boolean> {
   let missed = 0;
-  for (const number of plantedNumbers) {
-    const reason = await findPlanted(number, statesMax);
+  for (const number of injectedBugMutants) {
+    const reason = await findInjectedBug(number, statesMax);
     if (reason === undefined) missed++;
     console.log(
       `${reason === undefined ? "MISSED" : "found "}  mutant ${number}: ${reason ?? "no violation"}`,
     );
   }
-  console.log(`${plantedNumbers.length - missed} of ${plantedNumbers.length} injected bugs found`);
+  console.log(`${injectedBugMutants.length - missed} of ${injectedBugMutants.length} injected bugs found`);
   return missed === 0;
 }
 
-async function main({ statesMax, scenes: chosen, isPlanted }: Options): Promise<boolean> {
-  if (isPlanted) return await lookForPlanted(statesMax);
-  let isWell = true;
-  for (const scene of chosen) isWell = (await lookAt(scene, statesMax)) && isWell;
-  return isWell;
+async function main({ statesMax, scenes: chosen, hasInjectedBugs }: Options): Promise<boolean> {
+  if (hasInjectedBugs) return await findInjectedBugs(statesMax);
+  let isPassing = true;
+  for (const scene of chosen) isPassing = (await checkScene(scene, statesMax)) && isPassing;
+  return isPassing;
 }
 
 let options: Options | undefined;

@@ -1,6 +1,6 @@
 /** The scenes of the model checker. A scene sets how often each kind of event may occur. */
 
-import type { Bounds, WorldSettings } from "./small-world.ts";
+import type { Bounds, ModelSettings } from "./small-world.ts";
 
 const none: Bounds = {
   ...{ delays: 0, timeOuts: 0, crashes: 0, losses: 0 },
@@ -9,10 +9,10 @@ const none: Bounds = {
 
 export interface Scene {
   readonly name: string;
-  readonly settings: WorldSettings;
+  readonly settings: ModelSettings;
 }
 
-export const sceneOf = (name: string, bounds: Partial<Bounds>, rest: Partial<WorldSettings> = {}): Scene => ({
+export const sceneOf = (name: string, bounds: Partial<Bounds>, rest: Partial<ModelSettings> = {}): Scene => ({
   name,
   settings: {
     ...{ isPreVote: false, isQuorumChecked: false, isApplySlow: false, ...rest },

@@ -5,14 +5,14 @@
 
 import { emptyConfState, type Message } from "../../../src/server/raft/index.ts";
 import { RaftInvariants } from "../invariants/raft-invariants.ts";
-import { Tripwire } from "../invariants/violation.ts";
+import { ViolationRecorder } from "../invariants/violation.ts";
 import { hashText } from "../random.ts";
 import {
   ExploredMember,
   type MemberSettings,
+  type ModelDisk,
   messageText,
-  type SmallDisk,
-  type Turn,
+  type StartOrder,
 } from "./explored-member.ts";
 
 /**
@@ -33,7 +33,7 @@ export interface Bounds {
   readonly snapshots: number;
 }
 
-export interface WorldSettings extends MemberSettings {
+export interface ModelSettings extends MemberSettings {
   readonly bounds: Bounds;
 }
 
@@ -84,12 +84,12 @@ export function describeEvent(event: Event): string {
 
 interface Sent {
   readonly message: Message;
-  readonly turn: Turn;
+  readonly order: StartOrder;
 }
 
-interface UnderWay {
+interface Pending {
   readonly event: Event;
-  readonly turn: Turn;
+  readonly order: StartOrder;
 }
 
 const ids: readonly bigint[] = [1n, 2n, 3n];
@@ -105,20 +105,20 @@ const beginning = {
 };
 
 /** A deterministic cluster of three members, with the messages in flight between them. */
-export class SmallWorld {
-  readonly #settings: WorldSettings;
-  readonly #tripwire = new Tripwire();
+export class ClusterModel {
+  readonly #settings: ModelSettings;
+  readonly #tripwire = new ViolationRecorder();
   readonly #invariants = new RaftInvariants(0, this.#tripwire);
   readonly #members = new Map<bigint, ExploredMember>();
   /** The messages in flight on each directed link, in order, as on a connection. */
   readonly #links = new Map<number, Sent[]>();
-  #turns = 0;
+  #operationsStarted = 0;
   readonly #left: Record<keyof Bounds, number>;
   #proposed = 0;
   #failure: Error | undefined;
 
   /** Creates a bootstrapped cluster that has no leader yet. */
-  constructor(settings: WorldSettings) {
+  constructor(settings: ModelSettings) {
     this.#settings = settings;
     this.#left = { ...settings.bounds };
     this.#invariants.begins(beginning.snapshot.metadata);
@@ -126,28 +126,28 @@ export class SmallWorld {
     this.#settle();
   }
 
-  #start(id: bigint, disk: SmallDisk): void {
+  #start(id: bigint, disk: ModelDisk): void {
     const send = (messages: readonly Message[]): void => {
       for (const message of messages)
-        this.#links.get(linkOf(id, message.to))?.push({ message, turn: nextTurn() });
+        this.#links.get(linkOf(id, message.to))?.push({ message, order: nextOrder() });
     };
-    const nextTurn = (): Turn => ({ number: ++this.#turns, isLate: false });
+    const nextOrder = (): StartOrder => ({ number: ++this.#operationsStarted, isLate: false });
     for (const other of ids) this.#links.set(linkOf(other, id), []);
     for (const other of ids) if (!this.#links.has(linkOf(id, other))) this.#links.set(linkOf(id, other), []);
     this.#members.set(
       id,
       new ExploredMember({
-        ...{ id, disk, send, nextTurn, invariants: this.#invariants, settings: this.#settings },
+        ...{ id, disk, send, nextOrder, invariants: this.#invariants, settings: this.#settings },
       }),
     );
   }
 
   /** Returns the enabled events, starting with the oldest pending operation. */
   events(): Event[] {
-    const underWay = this.#underWay();
-    const events = underWay
-      .filter((each) => overtakenBy(each, underWay).length <= this.#left.delays)
-      .sort((left, right) => left.turn.number - right.turn.number)
+    const pending = this.#pending();
+    const events = pending
+      .filter((each) => overtakenBy(each, pending).length <= this.#left.delays)
+      .sort((left, right) => left.order.number - right.order.number)
       .map(({ event }) => event);
     const add = (kind: Kind, member: bigint, other?: bigint): void => {
       const bound = bounded[kind];
@@ -157,7 +157,7 @@ export class SmallWorld {
       for (const other of ids) if (this.#link(other, id).length > 0) add("lose", id, other);
       add("timeOut", id);
       add("crash", id);
-      if (member.writeTurns.length > 0) add("crashWritten", id);
+      if (member.writeOrders.length > 0) add("crashWritten", id);
       if (member.canTakeSnapshot) add("snapshot", id);
       if (!member.raw.isLeader) continue;
       add("propose", id);
@@ -170,18 +170,18 @@ export class SmallWorld {
    * Returns the operations that can complete next: the first message of each link, the first write of each
    * disk, and each apply batch.
    */
-  #underWay(): UnderWay[] {
-    const underWay: UnderWay[] = [];
+  #pending(): Pending[] {
+    const pending: Pending[] = [];
     for (const [id, member] of this.#members) {
-      const { writeTurns, applyTurn } = member;
-      if (writeTurns[0] !== undefined) underWay.push({ event: eventOf("write", id), turn: writeTurns[0] });
-      if (applyTurn !== undefined) underWay.push({ event: eventOf("apply", id), turn: applyTurn });
+      const { writeOrders, applyOrder } = member;
+      if (writeOrders[0] !== undefined) pending.push({ event: eventOf("write", id), order: writeOrders[0] });
+      if (applyOrder !== undefined) pending.push({ event: eventOf("apply", id), order: applyOrder });
       for (const other of ids) {
         const sent = this.#link(other, id)[0];
-        if (sent !== undefined) underWay.push({ event: eventOf("deliver", id, other), turn: sent.turn });
+        if (sent !== undefined) pending.push({ event: eventOf("deliver", id, other), order: sent.order });
       }
     }
-    return underWay;
+    return pending;
   }
 
   #link(from: bigint, to: bigint): Sent[] {
@@ -209,10 +209,10 @@ export class SmallWorld {
   }
 
   #overtake(event: Event): void {
-    const underWay = this.#underWay();
-    const next = underWay.find((each) => each.event === event) as UnderWay;
-    for (const { turn } of overtakenBy(next, underWay)) {
-      turn.isLate = true;
+    const pending = this.#pending();
+    const next = pending.find((each) => each.event === event) as Pending;
+    for (const { order } of overtakenBy(next, pending)) {
+      order.isLate = true;
       this.#left.delays--;
     }
   }
@@ -257,9 +257,9 @@ export class SmallWorld {
   }
 
   /** The message of the first invariant violation or member failure, if any. */
-  get broken(): string | undefined {
+  get violation(): string | undefined {
     const failures = [...this.#members.values()].map(({ failure }) => failure);
-    const first = this.#tripwire.broken ?? this.#failure ?? failures.find((failure) => failure !== undefined);
+    const first = this.#tripwire.first ?? this.#failure ?? failures.find((failure) => failure !== undefined);
     return first?.message;
   }
 
@@ -272,16 +272,16 @@ export class SmallWorld {
       ([link, sent]) => `${link}:${sent.map(({ message }) => messageText(message))}`,
     );
     const members = [...this.#members.values()].map((member) => member.describe());
-    const turns = [
-      ...[...this.#links].flatMap(([link, sent]) => sent.map(({ turn }) => ({ turn, of: link }))),
-      ...[...this.#members].flatMap(([id, { writeTurns, applyTurn }]) => [
-        ...writeTurns.map((turn) => ({ turn, of: Number(id) })),
-        ...(applyTurn === undefined ? [] : [{ turn: applyTurn, of: -Number(id) }]),
+    const orders = [
+      ...[...this.#links].flatMap(([link, sent]) => sent.map(({ order }) => ({ turn: order, of: link }))),
+      ...[...this.#members].flatMap(([id, { writeOrders, applyOrder }]) => [
+        ...writeOrders.map((order) => ({ turn: order, of: Number(id) })),
+        ...(applyOrder === undefined ? [] : [{ turn: applyOrder, of: -Number(id) }]),
       ]),
     ];
-    const order = turns
+    const order = orders
       .sort((left, right) => left.turn.number - right.turn.number)
-      .map(({ turn, of }) => `${of}${turn.isLate}`);
+      .map(({ turn: order, of }) => `${of}${order.isLate}`);
     const text = [
       ...members,
       ...links,
@@ -294,9 +294,9 @@ export class SmallWorld {
 }
 
 /** Returns the pending operations that would be newly overtaken if this one completed now. */
-function overtakenBy({ turn }: UnderWay, underWay: readonly UnderWay[]): UnderWay[] {
-  if (turn.isLate) return [];
-  return underWay.filter((other) => !other.turn.isLate && other.turn.number < turn.number);
+function overtakenBy({ order }: Pending, pending: readonly Pending[]): Pending[] {
+  if (order.isLate) return [];
+  return pending.filter((other) => !other.order.isLate && other.order.number < order.number);
 }
 
 function linkOf(from: bigint, to: bigint): number {

@@ -11,7 +11,7 @@ async function digests(cluster: ScriptedCluster) {
 
 describe("A snapshot that starts during a large range deletion", () => {
   it("does not record the deletion as applied, so a member that restarts from it matches the others", async () => {
-    let marked = 0;
+    let snapshotsDuringDelete = 0;
     // Only member 3 takes snapshots, after each batch of entries.
     const cluster = new ScriptedCluster([1n, 2n, 3n], (id) =>
       id === 3n ? { node: { snapshotEntriesMin: 1, snapshotLogBytesMin: 1 } } : {},
@@ -24,7 +24,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     const { store } = member.state;
     const openSnapshot = store.openSnapshot.bind(store);
     store.openSnapshot = (after) => {
-      if (store.isWriting) marked++;
+      if (store.isWriting) snapshotsDuringDelete++;
       return openSnapshot(after);
     };
     // Force two apply batches: Raft hands out at most 1 MiB at a time.
@@ -44,7 +44,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     // Kill the member before it writes its next snapshot.
     await cluster.pass(20);
     assert.equal(new Set(await digests(cluster)).size, 1, "before the restart");
-    assert.equal(marked, 1, "expected one snapshot to start during the deletion");
+    assert.equal(snapshotsDuringDelete, 1, "expected one snapshot to start during the deletion");
     cluster.kill(member.id, "clean");
     await cluster.start(member.id, { node: { snapshotEntriesMin: 1e9 } });
     await cluster.until(() => member.isServing);
@@ -119,13 +119,13 @@ describe("A member that restarts twice after its wall clock was set back", () =>
     await cluster.settle(put(member, "fourth"));
 
     // The old leader resumes, learns of the new leader, and forwards the queued proposals.
-    let answered = "";
+    let outcome = "";
     cluster.onSend = (from, { type }) => {
-      if (from !== old.id || type !== messageType.prop || answered !== "") return;
-      answered = "?";
+      if (from !== old.id || type !== messageType.prop || outcome !== "") return;
+      outcome = "?";
       put(member, "fifth").then(
-        () => (answered = "yes"),
-        (error: Error) => (answered = error.message),
+        () => (outcome = "yes"),
+        (error: Error) => (outcome = error.message),
       );
     };
     old.resume(() =>
@@ -133,13 +133,13 @@ describe("A member that restarts twice after its wall clock was set back", () =>
         makeMessage({ type: messageType.heartbeat, to: old.id, from: other.id, term: other.node.term }),
       ]),
     );
-    await cluster.until(() => answered !== "" && answered !== "?");
+    await cluster.until(() => outcome !== "" && outcome !== "?");
     await cluster.pass(2_000);
     const digests = await cluster.settle(Promise.all(cluster.members.map(({ state }) => digestOf(state))));
     assert.equal(new Set(digests).size, 1, "the members differ");
     for (const each of cluster.members) {
       const found = (await keyValues(each)).some(({ key }) => key === "fifth");
-      assert.ok(answered !== "yes" || found, `member ${each.id} has lost an acknowledged write`);
+      assert.ok(outcome !== "yes" || found, `member ${each.id} has lost an acknowledged write`);
     }
   });
 });
@@ -171,9 +171,9 @@ describe("A write that never reached the old leader", () => {
       await cluster.begin();
       const { leader } = cluster;
       await cluster.pass(200);
-      const [asked, next] = cluster.followers as [ScriptedMember, ScriptedMember];
-      cluster.passes = (from, to) => from !== asked.id && to !== asked.id;
-      const write = put(asked, "a");
+      const [origin, next] = cluster.followers as [ScriptedMember, ScriptedMember];
+      cluster.passes = (from, to) => from !== origin.id && to !== origin.id;
+      const write = put(origin, "a");
       await cluster.pass(5);
       leader.node.moveLeader(next.id).catch(() => {});
       await cluster.until(() => next.isLeader);

@@ -217,14 +217,14 @@ describe("The last voter", () => {
 });
 
 describe("A membership change while another is in progress", () => {
-  for (const asked of ["leader", "follower"] as const) {
-    it(`is rejected immediately by the ${asked}, and succeeds when retried later`, async () => {
+  for (const origin of ["leader", "follower"] as const) {
+    it(`is rejected immediately by the ${origin}, and succeeds when retried later`, async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n]);
       await cluster.begin();
       const { leader } = cluster;
       const [follower] = cluster.followers as [ScriptedMember];
       await cluster.pass(200);
-      const { node } = asked === "leader" ? leader : follower;
+      const { node } = origin === "leader" ? leader : follower;
       // Block replication, so that the first change cannot complete.
       cluster.passes = (_from, _to, { entries }) => entries.length === 0;
       leader.node.memberAdd([urlOf(4n)], true).catch(() => {});

@@ -13,8 +13,8 @@ async function setUp() {
   await cluster.begin();
   const { leader } = cluster;
   await cluster.pass(200);
-  const [asked, other] = cluster.followers as [ScriptedMember, ScriptedMember];
-  return { cluster, leader, asked, other };
+  const [origin, other] = cluster.followers as [ScriptedMember, ScriptedMember];
+  return { cluster, leader, asked: origin, other };
 }
 
 /** Returns the version of each key, which is the number of times it was written. */
@@ -36,9 +36,9 @@ describe("A forwarded write whose leader crashes", () => {
   ];
   for (const { name, passes } of cases) {
     it(`completes within two election timeouts and is applied once if it ${name}`, async () => {
-      const { cluster, leader, asked } = await setUp();
+      const { cluster, leader, asked: origin } = await setUp();
       cluster.passes = (_from, _to, message) => passes(message);
-      const writes = ["a", "b", "c"].map((key) => put(asked, key));
+      const writes = ["a", "b", "c"].map((key) => put(origin, key));
       await cluster.pass(10);
       cluster.kill(leader.id, "clean");
       cluster.passes = () => true;
@@ -54,14 +54,14 @@ describe("A forwarded write whose leader crashes", () => {
   }
 
   it("is applied once if the old leader resumes with the write still queued in its socket", async () => {
-    const { cluster, leader, asked, other } = await setUp();
+    const { cluster, leader, asked: origin, other } = await setUp();
     leader.pause();
-    const write = put(asked, "a");
+    const write = put(origin, "a");
     await cluster.settle(write);
-    assert.notEqual(asked.node.leaderId, leader.id);
+    assert.notEqual(origin.node.leaderId, leader.id);
     await cluster.settle(put(other, "b"));
     // Move leadership away from the originating member, which would recognize its own completed write.
-    asked.node.moveLeader(other.id).catch(() => {});
+    origin.node.moveLeader(other.id).catch(() => {});
     await cluster.until(() => other.isLeader);
     await cluster.pass(300);
     // The old leader first learns of the new leader, and then forwards the queued proposal to it.
@@ -71,18 +71,18 @@ describe("A forwarded write whose leader crashes", () => {
     await cluster.pass(2_000);
     const digests = await cluster.settle(Promise.all(cluster.members.map(({ state }) => digestOf(state))));
     assert.equal(new Set(digests).size, 1);
-    assert.deepEqual(await versions(asked), { a: 1, b: 1 });
+    assert.deepEqual(await versions(origin), { a: 1, b: 1 });
   });
 });
 
 describe("A forwarded write whose leader stays in office", () => {
   it("completes within two election timeouts and is applied once after a failed leadership transfer", async () => {
-    const { cluster, leader, asked, other } = await setUp();
+    const { cluster, leader, asked: origin, other } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.timeoutNow;
     const transfer = leader.node.moveLeader(other.id).catch((error: Error) => error.message);
     await cluster.pass(5);
     const fromMs = cluster.clock.nowMs();
-    await cluster.settle(Promise.all(["a", "b", "c"].map((key) => put(asked, key))));
+    await cluster.settle(Promise.all(["a", "b", "c"].map((key) => put(origin, key))));
     const tookMs = cluster.clock.nowMs() - fromMs;
     assert.ok(tookMs <= 2 * ELECTION_MS, `${tookMs} ms`);
     assert.equal(cluster.leader, leader);
@@ -93,9 +93,9 @@ describe("A forwarded write whose leader stays in office", () => {
   });
 
   it("completes within one election timeout if the forwarding message was lost", async () => {
-    const { cluster, asked } = await setUp();
+    const { cluster, asked: origin } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.prop;
-    const writes = ["a", "b", "c"].map((key) => put(asked, key));
+    const writes = ["a", "b", "c"].map((key) => put(origin, key));
     await cluster.pass(10);
     cluster.passes = () => true;
     const fromMs = cluster.clock.nowMs();
@@ -106,34 +106,34 @@ describe("A forwarded write whose leader stays in office", () => {
   });
 
   it("is retried only one command at a time while the cluster is slow to commit", async () => {
-    const { cluster, leader, asked, other } = await setUp();
-    let handedOn = 0;
+    const { cluster, leader, asked: origin, other } = await setUp();
+    let forwarded = 0;
     cluster.onSend = (from, { type, entries }) => {
-      if (from === asked.id && type === messageType.prop) handedOn += entries.length;
+      if (from === origin.id && type === messageType.prop) forwarded += entries.length;
     };
     // Stall both followers' disks, so that no majority can persist the writes.
     other.holdDisk();
-    asked.holdDisk();
-    const writes = Array.from({ length: 200 }, (_, at) => put(asked, `k${at}`));
+    origin.holdDisk();
+    const writes = Array.from({ length: 200 }, (_, at) => put(origin, `k${at}`));
     await cluster.pass(4_000);
-    asked.releaseDisk();
+    origin.releaseDisk();
     other.releaseDisk();
     await cluster.settle(Promise.all(writes));
     assert.equal(cluster.leader, leader);
-    assert.ok(handedOn <= 200 + 4 * 2, `${handedOn} commands were forwarded`);
-    assert.equal(new Set(Object.values(await versions(asked))).size, 1);
+    assert.ok(forwarded <= 200 + 4 * 2, `${forwarded} commands were forwarded`);
+    assert.equal(new Set(Object.values(await versions(origin))).size, 1);
   });
 });
 
 describe("A leader whose disk stalls", () => {
   it("transfers leadership to a member with a working disk, so that writes continue", async () => {
-    const { cluster, leader, asked } = await setUp();
+    const { cluster, leader, asked: origin } = await setUp();
     await cluster.pass(5 * ELECTION_MS);
     leader.holdDisk();
     const unsure = put(leader, "a").catch(() => {});
     await cluster.pass(3 * ELECTION_MS);
-    assert.notEqual(asked.node.leaderId, leader.id);
-    await cluster.settle(put(asked, "b"));
+    assert.notEqual(origin.node.leaderId, leader.id);
+    await cluster.settle(put(origin, "b"));
     leader.releaseDisk();
     await cluster.settle(unsure);
     await cluster.pass(500);
@@ -141,12 +141,12 @@ describe("A leader whose disk stalls", () => {
   });
 
   it("stays leader if the other members have no quorum without it", async () => {
-    const { cluster, leader, asked, other } = await setUp();
+    const { cluster, leader, asked: origin, other } = await setUp();
     cluster.kill(other.id, "clean");
     leader.holdDisk();
-    const write = put(asked, "a");
+    const write = put(origin, "a");
     await cluster.pass(3 * ELECTION_MS);
-    assert.equal(asked.node.leaderId, leader.id);
+    assert.equal(origin.node.leaderId, leader.id);
     leader.releaseDisk();
     await cluster.settle(write);
   });
@@ -186,9 +186,9 @@ describe("A leader whose disk stalls", () => {
 
 describe("A membership change forwarded to a leader whose disk then fails", () => {
   it("times out with an unknown outcome instead of being rejected as conflicting with itself", async () => {
-    const { cluster, leader, asked } = await setUp();
+    const { cluster, leader, asked: origin } = await setUp();
     leader.holdDisk();
-    const added = asked.node.memberAdd([urlOf(4n)], true).then(
+    const added = origin.node.memberAdd([urlOf(4n)], true).then(
       () => "done",
       (error: Error) => error.message,
     );
@@ -197,21 +197,21 @@ describe("A membership change forwarded to a leader whose disk then fails", () =
     await cluster.pass(10);
     cluster.kill(leader.id, "clean");
     assert.match(await cluster.settle(added), /request timed out/);
-    await cluster.until(() => asked.node.members().length === 4);
+    await cluster.until(() => origin.node.members().length === 4);
   });
 });
 
 describe("Removing the leader", () => {
   it("succeeds if the successor has not yet applied the entries of the previous term", async () => {
-    const { cluster, leader, asked } = await setUp();
+    const { cluster, leader, asked: origin } = await setUp();
     // The followers receive the write but not its commit index, and the successor cannot commit anything.
     const { raftIndex } = leader.node;
     cluster.passes = (from, to, { type, commit }) =>
       type === messageType.appResp ? to === leader.id : from !== leader.id || commit <= raftIndex;
     put(leader, "a").catch(() => {});
-    const removal = asked.node.memberRemove(leader.id);
+    const removal = origin.node.memberRemove(leader.id);
     removal.catch(() => {});
-    await cluster.until(() => asked.node.leaderId !== leader.id && asked.node.leaderId !== 0n);
+    await cluster.until(() => origin.node.leaderId !== leader.id && origin.node.leaderId !== 0n);
     await cluster.pass(200);
     cluster.passes = () => true;
     assert.equal((await cluster.settle(removal)).length, 2);

@@ -24,7 +24,7 @@ interface Run {
   readonly failures: readonly Error[];
 }
 
-const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** Advances the clock until `work` settles or `until` returns true. */
 async function drive<T>(
@@ -43,7 +43,7 @@ async function drive<T>(
   );
   while (outcome === undefined && !until()) {
     clock.advance(1);
-    await nextTurn();
+    await nextIteration();
   }
   if (outcome === undefined) return undefined;
   if ("error" in outcome) throw outcome.error;
@@ -60,25 +60,25 @@ async function runWorkload(fs: SimFs, commands: readonly Command[], seed: number
   const member = await drive(clock, startMember(fs, clock, seed), isOver);
   if (member === undefined) return { acknowledged, proposed, operations: fs.operations, failures: [] };
   const isRunning = (): boolean => !fs.isCrashed && member.failures.length === 0;
-  const answered = (): void => {
+  const onResult = (): void => {
     outstanding--;
     acknowledged++;
   };
-  const refused = (error: Error): void => {
+  const onError = (error: Error): void => {
     // A rejection by the state machine is a definite result. After "stopped" or a timeout, the outcome is
     // unknown.
-    if (isRunning() && !/stopped|timed out/.test(error.message)) answered();
+    if (isRunning() && !/stopped|timed out/.test(error.message)) onResult();
   };
   const work = (async () => {
     while (proposed < commands.length && isRunning()) {
       while (outstanding < OUTSTANDING_MAX && proposed < commands.length) {
         outstanding++;
         proposed++;
-        member.node.propose(commands[proposed - 1]! as never).then(answered, refused);
+        member.node.propose(commands[proposed - 1]! as never).then(onResult, onError);
       }
-      await nextTurn();
+      await nextIteration();
     }
-    while (outstanding > 0 && isRunning()) await nextTurn();
+    while (outstanding > 0 && isRunning()) await nextIteration();
     if (isRunning()) await member.close();
   })();
   await drive(clock, work, isOver);

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { runCoreWorld } from "../members/raft-simulation.ts";
+import { runRaftSimulation } from "../members/raft-simulation.ts";
 
 const isFull = process.env.METASTORE_FULL === "1";
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
@@ -12,7 +12,7 @@ describe("The Raft core under random faults", function () {
   it(`violates no invariant and converges after healing (seeds ${SEED} to ${SEED + SEEDS - 1})`, async () => {
     let acknowledged = 0;
     for (let seed = SEED; seed < SEED + SEEDS; seed++) {
-      const outcome = await runCoreWorld({ seed, safetyMs: SAFETY_MS }).catch((error: Error) => {
+      const outcome = await runRaftSimulation({ seed, safetyMs: SAFETY_MS }).catch((error: Error) => {
         error.message = `METASTORE_SEED=${seed}: ${error.message}`;
         throw error;
       });
@@ -22,9 +22,9 @@ describe("The Raft core under random faults", function () {
   });
 
   it("produces the same trace for the same seed", async () => {
-    const first = await runCoreWorld({ seed: SEED, safetyMs: 5_000 });
-    const second = await runCoreWorld({ seed: SEED, safetyMs: 5_000 });
-    const other = await runCoreWorld({ seed: SEED + 1, safetyMs: 5_000 });
+    const first = await runRaftSimulation({ seed: SEED, safetyMs: 5_000 });
+    const second = await runRaftSimulation({ seed: SEED, safetyMs: 5_000 });
+    const other = await runRaftSimulation({ seed: SEED + 1, safetyMs: 5_000 });
     assert.equal(first.traceHash, second.traceHash);
     assert.notEqual(first.traceHash, other.traceHash);
   });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import { RequestError } from "../../../src/lib/errors.ts";
 import { CrashingMember, type LogRead } from "../members/crashing-member.ts";
-import { type LogAnswer, LogMember, type LogMemberSizes } from "../members/log-member.ts";
+import { LogMember, type LogMemberSizes, type LogResult } from "../members/log-member.ts";
 import { Random } from "../random.ts";
 import { type LogShape, RandomLog } from "../workload/random-log.ts";
 
@@ -13,7 +13,7 @@ const MANY_KEYS_SHARE = 20;
 const STRETCHES = 4;
 const STRETCH_ENTRIES_MAX = 60;
 /** Errors that the disk engine may return instead of a result that does not fit in memory. */
-const cutAnswers = new Set(
+const oversizeErrors = new Set(
   (["responseLost", "responseTooLarge"] as const).map((code) => new RequestError(code).message),
 );
 
@@ -39,7 +39,7 @@ function sizesOf(random: Random): LogMemberSizes {
  * Large batches for the test with many keys. With small pages, a thousand scans of a thousand keys would take
  * minutes.
  */
-const largeTurns: LogMemberSizes = {
+const largeBatches: LogMemberSizes = {
   cacheSizeBytes: 65_536,
   deletesPerSliceMax: 1_000,
   partBytesMax: 4_194_304,
@@ -48,59 +48,59 @@ const largeTurns: LogMemberSizes = {
 /** A log with more keys than one time slice reads or deletes. */
 const manyKeys: LogShape = { keys: 1_200, valueBytesMax: 10, operationsMax: 100, isFull: true };
 
-function assertSameAnswers(memory: readonly LogAnswer[], disk: readonly LogAnswer[], isPart: boolean): void {
-  for (const [i, [sequence, answer]] of disk.entries()) {
-    if (typeof answer === "string" && cutAnswers.has(answer)) continue;
-    if (!isDeepStrictEqual(memory[i], [sequence, answer])) assert.deepEqual([sequence, answer], memory[i]);
+function assertSameResults(memory: readonly LogResult[], disk: readonly LogResult[], isPart: boolean): void {
+  for (const [i, [sequence, result]] of disk.entries()) {
+    if (typeof result === "string" && oversizeErrors.has(result)) continue;
+    if (!isDeepStrictEqual(memory[i], [sequence, result])) assert.deepEqual([sequence, result], memory[i]);
   }
   if (!isPart) assert.equal(disk.length, memory.length);
 }
 
 /** Asserts that the in-memory member returns the same result at the revision at which the read ran. */
 async function assertSameRead(memory: LogMember, { request, revision, response }: LogRead): Promise<void> {
-  const asked = request.revision > 0 ? request.revision : revision;
-  if (asked < memory.state.store.compactRevision) return;
-  const { kvs, more, count } = await memory.state.store.range({ ...request, revision: asked });
+  const readRevision = request.revision > 0 ? request.revision : revision;
+  if (readRevision < memory.state.store.compactRevision) return;
+  const { kvs, more, count } = await memory.state.store.range({ ...request, revision: readRevision });
   assert.deepEqual({ kvs: response.kvs, more: response.more, count: response.count }, { kvs, more, count });
 }
 
-const told = (member: LogMember) => member.told();
+const summaryOf = (member: LogMember) => member.summary();
 
 async function run(seed: number, hasManyKeys: boolean): Promise<void> {
   const random = new Random(seed, "members");
   const shape = hasManyKeys ? manyKeys : shapeOf(random);
-  const sizes = hasManyKeys ? largeTurns : sizesOf(random);
+  const sizes = hasManyKeys ? largeBatches : sizesOf(random);
   const log = new RandomLog(seed, shape);
   const disk = new CrashingMember(random, log, sizes);
   let memory = LogMember.inMemory(disk.run);
   await disk.start();
   for (let stretch = 0; stretch < STRETCHES; stretch++) {
-    memory.beginRun(disk.run);
+    memory.beginIncarnation(disk.run);
     for (let count = random.between(1, STRETCH_ENTRIES_MAX); count > 0; count--) {
       log.write(disk.run, memory.state);
       await memory.apply(log.entries.slice(-1));
     }
     if (random.chance(0.1)) {
-      memory.takeAnswers();
+      memory.takeResults();
       await disk.install(await memory.snapshot());
     } else {
-      const { answers, hasCrashed } = await disk.catchUp();
-      assertSameAnswers(memory.takeAnswers(), answers, hasCrashed);
+      const { results, hasCrashed } = await disk.catchUp();
+      assertSameResults(memory.takeResults(), results, hasCrashed);
     }
-    assert.deepEqual(await disk.ask(told), await told(memory));
+    assert.deepEqual(await disk.query(summaryOf), await summaryOf(memory));
     const { reads, snapshots } = disk.takeSeen();
     for (const read of reads) await assertSameRead(memory, read);
     for (const snapshot of snapshots) {
       const late = LogMember.inMemory(disk.run);
       await late.install(snapshot);
       await late.apply(log.entries.slice(snapshot.place.index));
-      assert.deepEqual(await told(late), await told(memory));
+      assert.deepEqual(await summaryOf(late), await summaryOf(memory));
     }
     if (random.chance(0.1)) {
       const next = LogMember.inMemory(disk.run);
-      await next.install(await disk.ask((member) => member.snapshot()));
+      await next.install(await disk.query((member) => member.snapshot()));
       memory = next;
-      assert.deepEqual(await told(memory), await disk.ask(told));
+      assert.deepEqual(await summaryOf(memory), await disk.query(summaryOf));
     }
     if (random.chance(0.2)) await disk.restart();
   }

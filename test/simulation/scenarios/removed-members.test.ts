@@ -25,13 +25,13 @@ describe("Removing one of two members", () => {
     leader.releaseDisk();
     leader.holdDisk();
     await cluster.pass(100);
-    const isTold = other.node.raftIndex >= index;
+    const isAnnounced = other.node.raftIndex >= index;
     await cluster.pass(1_500);
     if (other.failures.length > 0) cluster.kill(other.id, "clean");
     cluster.kill(leader.id, "dropped");
     await cluster.start(leader.id);
     await cluster.until(() => leader.isServing);
-    assert.ok(!isTold);
+    assert.ok(!isAnnounced);
   });
 });
 
@@ -54,10 +54,10 @@ describe("A membership change that would break the quorum", () => {
     };
     await cluster.settle(leader.node.memberRemove(gone.id));
     assert.equal(late.node.members().length, 4, "the member must not have applied the removal");
-    const refused = assert.rejects(late.node.memberRemove(late.id), /unhealthy cluster/);
+    const rejected = assert.rejects(late.node.memberRemove(late.id), /unhealthy cluster/);
     await cluster.pass(50);
     cluster.passes = () => true;
-    await cluster.settle(refused);
+    await cluster.settle(rejected);
     await cluster.settle(put(leader, "a"));
   });
 
@@ -119,10 +119,10 @@ describe("A write from a member that has since been removed", () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n, 4n]);
     await cluster.begin();
     const old = cluster.leader;
-    const [asked, next] = cluster.followers as [ScriptedMember, ScriptedMember];
+    const [origin, next] = cluster.followers as [ScriptedMember, ScriptedMember];
     await cluster.pass(200);
     old.pause();
-    await cluster.settle(put(asked, "a", "old"));
+    await cluster.settle(put(origin, "a", "old"));
     await cluster.until(() => cluster.members.some((each) => each !== old && each.isLeader));
     if (!next.isLeader) {
       const leader = cluster.members.find((each) => each !== old && each.isLeader);
@@ -130,7 +130,7 @@ describe("A write from a member that has since been removed", () => {
       await cluster.until(() => next.isLeader);
       await cluster.pass(300);
     }
-    await cluster.settle(next.node.memberRemove(asked.id));
+    await cluster.settle(next.node.memberRemove(origin.id));
     await cluster.settle(put(next, "a", "new"));
     await cluster.pass(2_000);
     const before = await read(next);

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { runWorld, type WorldRun } from "../simulation.ts";
+import { runSimulation, type SimulationOptions } from "../simulation.ts";
 
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
 const SEEDS = 2;
 const SAFETY_MS = 8_000;
 
-async function run(seed: number, rest: Partial<WorldRun> = {}) {
-  return await runWorld({ seed, safetyMs: SAFETY_MS, ...rest }).catch((error: Error) => {
+async function run(seed: number, rest: Partial<SimulationOptions> = {}) {
+  return await runSimulation({ seed, safetyMs: SAFETY_MS, ...rest }).catch((error: Error) => {
     error.message = `npm run test:simulation -- --seed ${seed} --time ${SAFETY_MS / 1000}s: ${error.message}`;
     throw error;
   });

@@ -20,7 +20,7 @@ const DESCRIPTORS_MAX = 256;
 const OWN_DESCRIPTORS = 64;
 
 /** An idle connection, with just the parts of a socket that the connection limiter uses. */
-export class SilentSocket extends EventEmitter {
+export class IdleSocket extends EventEmitter {
   readonly bytesRead = 0;
   isOpen = true;
 
@@ -42,8 +42,8 @@ export class ClientConnections {
 
   constructor(fs: SimFs, clock: Clock, log: Logger) {
     this.#server.on("connection", () => {});
-    const room = new ConnectionLimiter(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
-    room.attach(this.#server as Server);
+    const limiter = new ConnectionLimiter(clientConnectionsMax(DESCRIPTORS_MAX), clock, log);
+    limiter.attach(this.#server as Server);
     fs.areDescriptorsTaken = () => this.#open > DESCRIPTORS_MAX - OWN_DESCRIPTORS;
     // The HTTP code is loaded from disk on first use, which needs a file descriptor.
     this.#http = lazyListener(async () => {
@@ -52,8 +52,8 @@ export class ClientConnections {
     });
   }
 
-  connect(): SilentSocket {
-    const socket = new SilentSocket();
+  connect(): IdleSocket {
+    const socket = new IdleSocket();
     this.#open++;
     socket.once("close", () => this.#open--);
     this.#server.emit("connection", socket as unknown as Socket);
@@ -61,7 +61,7 @@ export class ClientConnections {
   }
 
   /** Sends an HTTP request. Resolves to false if the request was aborted. */
-  askHttp(): Promise<boolean> {
+  requestHttp(): Promise<boolean> {
     return new Promise((resolve) => {
       const response = { end: () => resolve(true), destroy: () => resolve(false) };
       this.#http.listener({} as IncomingMessage, response as unknown as ServerResponse);

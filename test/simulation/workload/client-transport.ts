@@ -4,7 +4,7 @@
 
 import { RequestError } from "../../../src/lib/errors.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
-import type { WorldMember } from "../members/full-member.ts";
+import type { FullMember } from "../members/full-member.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
 
@@ -24,14 +24,14 @@ const CLIENT_LATENCY_MS = 0.3;
 const BROKEN_CONNECTION_MS = 5;
 
 /** The transport from clients to members. Connections can break, and responses can be lost or late. */
-export class ClientDoor {
+export class ClientTransport {
   readonly #time: VirtualTime;
   readonly #random: Random;
-  readonly #members: () => readonly WorldMember[];
+  readonly #members: () => readonly FullMember[];
   /** Number of calls in flight. The run can end only when it is zero. */
   open = 0;
 
-  constructor(time: VirtualTime, random: Random, members: () => readonly WorldMember[]) {
+  constructor(time: VirtualTime, random: Random, members: () => readonly FullMember[]) {
     this.#time = time;
     this.#random = random;
     this.#members = members;
@@ -42,13 +42,13 @@ export class ClientDoor {
   }
 
   /** Picks a random serving member. Paused members are included, because clients cannot detect a pause. */
-  pick(random: Random): WorldMember | undefined {
+  pick(random: Random): FullMember | undefined {
     const serving = this.#members().filter((member) => member.client !== undefined);
     return serving.length === 0 ? undefined : random.pick(serving);
   }
 
   call<T>(
-    member: WorldMember,
+    member: FullMember,
     work: (node: ClientSide) => Promise<T>,
     timeoutMs: number,
   ): Promise<CallOutcome<T>> {
@@ -79,15 +79,15 @@ export class ClientDoor {
             return;
           }
           isSent = true;
-          const answered = (outcome: CallOutcome<T>): void => {
+          const respond = (outcome: CallOutcome<T>): void => {
             // A killed process never responds, and a paused one responds only after it resumes.
             member.process.run(() => {
               this.#time.after(this.#latencyMs(), "client response", () => end(outcome));
             });
           };
           work(node).then(
-            (value) => answered({ kind: "answered", value }),
-            (error: unknown) => answered(failureOf(error)),
+            (value) => respond({ kind: "answered", value }),
+            (error: unknown) => respond(failureOf(error)),
           );
         }),
       );

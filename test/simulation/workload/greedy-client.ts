@@ -8,10 +8,10 @@ import { assert } from "../../../src/lib/assert.ts";
 import type { ModelRequest, WriteOrRead } from "../../support/checkers/index.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
 import type { FaultCounts } from "../fault-counts.ts";
-import type { Tripwire } from "../invariants/violation.ts";
+import type { ViolationRecorder } from "../invariants/violation.ts";
 import { TXN_KEYS_MAX } from "../members/full-member.ts";
 import type { Random } from "../random.ts";
-import type { ClientDoor } from "./client-transport.ts";
+import type { ClientTransport } from "./client-transport.ts";
 import { CALL_TIMEOUT_MS, perform, type Recorder, recorded } from "./kv-client.ts";
 import { rangeRequest, txnRequest, txnResponse } from "./requests.ts";
 
@@ -23,14 +23,14 @@ const RANGES = TXN_KEYS_MAX / 10 + 1;
 const LEASE_FIRST = 0x7000_0000;
 const LEASE_KEYS = 12;
 const LARGE_VALUES = 6;
-const REFUSED_PUTS = 8;
+const REJECTED_PUTS = 8;
 const NO_LEASE = "6fffffff";
 
 interface GreedyContext {
-  readonly door: ClientDoor;
+  readonly transport: ClientTransport;
   readonly time: VirtualTime;
   readonly recorder: Recorder;
-  readonly tripwire: Tripwire;
+  readonly tripwire: ViolationRecorder;
   readonly counts: FaultCounts;
   readonly random: Random;
 }
@@ -49,18 +49,18 @@ export class GreedyClient {
 
   /** Checks that a historical read is also correct in the first transaction on an empty store. */
   async begin(): Promise<void> {
-    while (this.#context.door.pick(this.#random) === undefined) await this.#context.door.sleep(1);
-    await this.#writeAndReadPast();
+    while (this.#context.transport.pick(this.#random) === undefined) await this.#context.transport.sleep(1);
+    await this.#writeAndReadOldRevision();
   }
 
-  async ask(): Promise<void> {
+  async send(): Promise<void> {
     const asked = this.#random.below(10);
     if (asked < 3) await this.#write([this.#largePut("v")]);
-    else if (asked === 3) await this.#readAllOverAndOver();
-    else if (asked === 4) await this.#writeInVain();
+    else if (asked === 3) await this.#sendTooManyRanges();
+    else if (asked === 4) await this.#sendRejectedPuts();
     else if (asked === 5) await this.#deleteLargeValues();
     else if (asked === 6) await this.#revokeLeaseOfManyKeys();
-    else if (asked === 7) await this.#writeAndReadPast();
+    else if (asked === 7) await this.#writeAndReadOldRevision();
     else await this.#readAll(asked === 8);
   }
 
@@ -74,8 +74,8 @@ export class GreedyClient {
   }
 
   /** Sends large puts that are rejected at apply time. They still take up space in the log. */
-  async #writeInVain(): Promise<void> {
-    for (let i = 0; i < REFUSED_PUTS; i++) await this.#write([{ ...this.#largePut("v"), lease: NO_LEASE }]);
+  async #sendRejectedPuts(): Promise<void> {
+    for (let i = 0; i < REJECTED_PUTS; i++) await this.#write([{ ...this.#largePut("v"), lease: NO_LEASE }]);
   }
 
   /** Writes and then deletes values whose total size exceeds what a member may load at a time. */
@@ -86,26 +86,26 @@ export class GreedyClient {
 
   async #revokeLeaseOfManyKeys(): Promise<void> {
     const lease = (LEASE_FIRST + this.#leases++).toString(16);
-    const ask = (request: ModelRequest) => recorded(this.#context, CLIENT, this.#random, request);
-    await ask({ kind: "leaseGrant", lease, ttlSeconds: 5 });
+    const send = (request: ModelRequest) => recorded(this.#context, CLIENT, this.#random, request);
+    await send({ kind: "leaseGrant", lease, ttlSeconds: 5 });
     const put = (_: unknown, i: number): WriteOrRead => {
       return { kind: "put", key: `g${i}`, value: `${this.#values++}`, lease };
     };
     await this.#write(Array.from({ length: LEASE_KEYS }, put));
-    await ask({ kind: "leaseRevoke", lease });
+    await send({ kind: "leaseRevoke", lease });
   }
 
   /** Writes a key and reads an older revision in the same transaction. The read must not see the write. */
-  async #writeAndReadPast(): Promise<void> {
+  async #writeAndReadOldRevision(): Promise<void> {
     const put: WriteOrRead = { kind: "put", key: "p", value: `${this.#values++}`, lease: "" };
     await this.#write([put], async (node, request) => {
       assert(request.kind === "txn", "expected a transaction");
       const { success, ...rest } = txnRequest(request);
-      const past: RequestOp = { case: "range", request: rangeRequest("p", "q", node.kv.currentRevision) };
-      const asked = { kind: "txn" as const, request: { ...rest, success: [...success, past] } };
+      const oldRead: RequestOp = { case: "range", request: rangeRequest("p", "q", node.kv.currentRevision) };
+      const asked = { kind: "txn" as const, request: { ...rest, success: [...success, oldRead] } };
       try {
-        const { responses, ...answer } = await node.propose<"txn">(asked);
-        return txnResponse({ ...answer, responses: responses.slice(0, success.length) });
+        const { responses, ...result } = await node.propose<"txn">(asked);
+        return txnResponse({ ...result, responses: responses.slice(0, success.length) });
       } catch (error) {
         // Another client compacted the revision. Nothing was written, so retry with the put alone.
         if ((error as { code?: string }).code !== "compacted") throw error;
@@ -116,18 +116,18 @@ export class GreedyClient {
 
   /** Checks that a large read yields to the event loop regularly, both while scanning and while sorting. */
   async #readAll(isSorted: boolean): Promise<void> {
-    const { door, tripwire } = this.#context;
-    const member = door.pick(this.#random);
+    const { transport, tripwire } = this.#context;
+    const member = transport.pick(this.#random);
     if (member?.keysPerSlice === undefined) return;
-    const { keysPerSlice, turns } = member;
+    const { keysPerSlice, eventLoop } = member;
     const order = isSorted ? { sortOrder: sortOrder.ascend, sortTarget: sortTarget.value } : {};
     const request = { ...rangeRequest("a", "z", 0), ...order };
-    const outcome = await door.call(
+    const outcome = await transport.call(
       member,
       async (node) => {
-        const before = turns.ended;
+        const before = eventLoop.yields;
         const { kvs } = await node.kv.range(request);
-        return { keys: kvs.length, ended: turns.ended - before };
+        return { keys: kvs.length, ended: eventLoop.yields - before };
       },
       CALL_TIMEOUT_MS,
     );
@@ -142,15 +142,15 @@ export class GreedyClient {
    * Proposes a transaction with too many ranges, bypassing request validation. The state machine must reject
    * it.
    */
-  async #readAllOverAndOver(): Promise<void> {
-    const { door, tripwire, counts } = this.#context;
-    const member = door.pick(this.#random);
+  async #sendTooManyRanges(): Promise<void> {
+    const { transport, tripwire, counts } = this.#context;
+    const member = transport.pick(this.#random);
     if (member === undefined) return;
     const all: RequestOp = { case: "range", request: rangeRequest("k", "l", 0) };
     const txnOf = (success: RequestOp[]): TxnRequest => ({ compare: [], success, failure: [] });
     const ranges = txnOf(Array.from({ length: RANGES }, () => all));
     const request = this.#random.chance(0.5) ? ranges : txnOf([{ case: "txn", request: ranges }]);
-    const outcome = await door.call(
+    const outcome = await transport.call(
       member,
       (node) => node.propose<"txn">({ kind: "txn", request }),
       CALL_TIMEOUT_MS,

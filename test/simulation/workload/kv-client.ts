@@ -9,10 +9,10 @@ import type {
   WriteOrRead,
 } from "../../support/checkers/index.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
-import type { WorldMember } from "../members/full-member.ts";
+import type { FullMember } from "../members/full-member.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
-import type { CallOutcome, ClientDoor } from "./client-transport.ts";
+import type { CallOutcome, ClientTransport } from "./client-transport.ts";
 import { keyValueSeen, leaseId, rangeRequest, txnRequest, txnResponse } from "./requests.ts";
 
 export const CALL_TIMEOUT_MS = 9_000;
@@ -29,8 +29,8 @@ export async function perform(node: ClientSide, request: ModelRequest): Promise<
   switch (request.kind) {
     case "range": {
       await node.readBarrier();
-      const answer = node.kv.range(rangeRequest(request.key, request.rangeEnd, request.revision));
-      const response = answer instanceof Promise ? await answer : answer;
+      const result = node.kv.range(rangeRequest(request.key, request.rangeEnd, request.revision));
+      const response = result instanceof Promise ? await result : result;
       return { kind: "range", revision: response.header?.revision ?? 0, kvs: response.kvs.map(keyValueSeen) };
     }
     case "txn":
@@ -57,7 +57,7 @@ export async function perform(node: ClientSide, request: ModelRequest): Promise<
 }
 
 interface RecordedContext {
-  readonly door: ClientDoor;
+  readonly transport: ClientTransport;
   readonly time: VirtualTime;
   readonly recorder: Recorder;
 }
@@ -70,20 +70,20 @@ export async function recorded(
   request: ModelRequest,
   performed: typeof perform = perform,
 ): Promise<ModelResponse | undefined> {
-  const member = context.door.pick(random);
+  const member = context.transport.pick(random);
   return member && (await recordedAt(context, member, client, request, performed));
 }
 
 /** Executes one operation on the given member and records it in the history. */
 export async function recordedAt(
-  { door, time, recorder }: RecordedContext,
-  member: WorldMember,
+  { transport, time, recorder }: RecordedContext,
+  member: FullMember,
   client: number,
   request: ModelRequest,
   performed: typeof perform = perform,
 ): Promise<ModelResponse | undefined> {
   const callMs = time.nowMs;
-  const outcome = await door.call(member, (node) => performed(node, request), CALL_TIMEOUT_MS);
+  const outcome = await transport.call(member, (node) => performed(node, request), CALL_TIMEOUT_MS);
   const response = responseOf(outcome);
   if (outcome.kind === "failed") return undefined;
   const returnMs = response === undefined ? Number.POSITIVE_INFINITY : time.nowMs;
@@ -103,7 +103,7 @@ function responseOf(outcome: CallOutcome<ModelResponse>): ModelResponse | undefi
 export class KvClient {
   readonly #id: number;
   readonly #context: {
-    readonly door: ClientDoor;
+    readonly transport: ClientTransport;
     readonly time: VirtualTime;
     readonly recorder: Recorder;
   };
@@ -117,7 +117,7 @@ export class KvClient {
 
   constructor(options: {
     readonly id: number;
-    readonly door: ClientDoor;
+    readonly transport: ClientTransport;
     readonly time: VirtualTime;
     readonly recorder: Recorder;
     readonly random: Random;
@@ -135,7 +135,7 @@ export class KvClient {
 
   async run(): Promise<void> {
     while (!this.#isOver()) {
-      await this.#context.door.sleep(this.#random.around(this.#thinkMs));
+      await this.#context.transport.sleep(this.#random.around(this.#thinkMs));
       if (this.#isOver()) return;
       if (this.#random.chance(0.1)) await this.#readSerializable();
       else this.#learn(await recorded(this.#context, this.#id, this.#random, this.#draw()));
@@ -144,13 +144,13 @@ export class KvClient {
 
   /** Performs a serializable read, which returns the member's local state without contacting a quorum. */
   async #readSerializable(): Promise<void> {
-    const { door, time, recorder } = this.#context;
-    const member = door.pick(this.#random);
+    const { transport, time, recorder } = this.#context;
+    const member = transport.pick(this.#random);
     if (member === undefined) return;
     const callMs = time.nowMs;
     const work = async (node: ClientSide) =>
       node.kv.range({ ...rangeRequest("k", "l", 0), serializable: true });
-    const outcome = await door.call(member, work, CALL_TIMEOUT_MS);
+    const outcome = await transport.call(member, work, CALL_TIMEOUT_MS);
     if (outcome.kind !== "answered") return;
     const { header, kvs } = outcome.value;
     recorder.serializable.push({

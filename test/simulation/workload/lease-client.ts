@@ -4,12 +4,12 @@ import type {
   LeaseHistory,
   LeaseObservation,
   ModelResponse,
-  ToldTime,
+  ReportedTtl,
 } from "../../support/checkers/index.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
-import type { ClientDoor } from "./client-transport.ts";
+import type { ClientTransport } from "./client-transport.ts";
 import { CALL_TIMEOUT_MS, type Recorder, recorded } from "./kv-client.ts";
 import { leaseId } from "./requests.ts";
 
@@ -17,7 +17,7 @@ interface OpenLease {
   readonly lease: string;
   readonly ttlSeconds: number;
   readonly grant: { callMs: number; returnMs: number };
-  readonly told: ToldTime[];
+  readonly reportedTtls: ReportedTtl[];
   readonly renewals: { callMs: number; returnMs: number; outcome: "renewed" | "gone" | "unknown" }[];
   readonly revokes: { callMs: number; returnMs: number }[];
   readonly observations: LeaseObservation[];
@@ -31,7 +31,7 @@ interface OpenLease {
 export class LeaseClient {
   readonly #id: number;
   readonly #context: {
-    readonly door: ClientDoor;
+    readonly transport: ClientTransport;
     readonly time: VirtualTime;
     readonly recorder: Recorder;
   };
@@ -42,7 +42,7 @@ export class LeaseClient {
 
   constructor(options: {
     readonly id: number;
-    readonly door: ClientDoor;
+    readonly transport: ClientTransport;
     readonly time: VirtualTime;
     readonly recorder: Recorder;
     readonly random: Random;
@@ -56,14 +56,14 @@ export class LeaseClient {
 
   async run(): Promise<void> {
     while (!this.#isOver()) {
-      await this.#context.door.sleep(this.#random.around(500));
+      await this.#context.transport.sleep(this.#random.around(500));
       if (!this.#isOver()) await this.#hold();
     }
   }
 
   /** Checks the keys of all leases once more. Call this after healing. */
-  async lookAtAll(): Promise<void> {
-    for (const lease of this.leases) await this.#look(lease);
+  async checkAllKeys(): Promise<void> {
+    for (const lease of this.leases) await this.#checkKey(lease);
   }
 
   histories(deletedAtMs: ReadonlyMap<string, number>): LeaseHistory[] {
@@ -75,7 +75,7 @@ export class LeaseClient {
   }
 
   async #hold(): Promise<void> {
-    const { time, door } = this.#context;
+    const { time, transport } = this.#context;
     const ttlSeconds = this.#random.between(2, 5);
     const lease = (0x1000 * this.#id + 1 + this.#count++).toString(16);
     const callMs = time.nowMs;
@@ -93,42 +93,46 @@ export class LeaseClient {
       failure: [],
     });
     for (let left = this.#random.below(6); left > 0 && !this.#isOver(); left--) {
-      await door.sleep(this.#random.fraction() * ttlSeconds * 900);
+      await transport.sleep(this.#random.fraction() * ttlSeconds * 900);
       if (this.#random.chance(0.7)) await this.#renew(open);
-      if (this.#random.chance(0.5)) await this.#look(open);
-      if (this.#random.chance(0.3)) await this.#askTime(open);
+      if (this.#random.chance(0.5)) await this.#checkKey(open);
+      if (this.#random.chance(0.3)) await this.#queryTtl(open);
       if (open.renewals.at(-1)?.outcome === "gone") return;
     }
     if (this.#random.chance(0.3)) await this.#revoke(open);
   }
 
   async #renew(open: OpenLease): Promise<void> {
-    const { time, door } = this.#context;
-    const member = door.pick(this.#random);
+    const { time, transport } = this.#context;
+    const member = transport.pick(this.#random);
     if (member === undefined) return;
     const renewal = { callMs: time.nowMs, returnMs: Number.POSITIVE_INFINITY, outcome: "unknown" as const };
     const at = open.renewals.push(renewal) - 1;
-    const outcome = await door.call(member, (node) => node.leaseRenew(leaseId(open.lease)), CALL_TIMEOUT_MS);
+    const outcome = await transport.call(
+      member,
+      (node) => node.leaseRenew(leaseId(open.lease)),
+      CALL_TIMEOUT_MS,
+    );
     if (outcome.kind !== "answered") return;
     const result = outcome.value > 0 ? "renewed" : "gone";
     open.renewals[at] = { ...renewal, returnMs: time.nowMs, outcome: result };
   }
 
-  async #askTime(open: OpenLease): Promise<void> {
-    const { time, door } = this.#context;
-    const member = door.pick(this.#random);
+  async #queryTtl(open: OpenLease): Promise<void> {
+    const { time, transport } = this.#context;
+    const member = transport.pick(this.#random);
     if (member === undefined) return;
     const callMs = time.nowMs;
     const work = (node: ClientSide) => node.leaseTimeToLive(leaseId(open.lease), false);
-    const outcome = await door.call(member, work, CALL_TIMEOUT_MS);
+    const outcome = await transport.call(member, work, CALL_TIMEOUT_MS);
     if (outcome.kind !== "answered") return;
     const { ttl, grantedTtl } = outcome.value;
     // A negative TTL means that the lease has expired, but its pending revocation may still fail.
     if (grantedTtl === 0) open.observations.push({ kind: "gone", atMs: time.nowMs });
-    else open.told.push({ callMs, ttlSeconds: Math.max(0, ttl) });
+    else open.reportedTtls.push({ callMs, ttlSeconds: Math.max(0, ttl) });
   }
 
-  async #look(open: OpenLease): Promise<void> {
+  async #checkKey(open: OpenLease): Promise<void> {
     const callMs = this.#context.time.nowMs;
     const seen = await this.#do({ kind: "range", key: open.key, rangeEnd: "", revision: 0 });
     if (seen?.kind !== "range") return;

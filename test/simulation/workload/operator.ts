@@ -6,10 +6,10 @@
 import type { InitialMembers } from "../../../src/server/config/sections/members.ts";
 import type { MemberIdentity } from "../../../src/server/storage/index.ts";
 import { flagsOf, peerUrlOf } from "../flags.ts";
-import type { Caretaker, Disk, Place } from "../members/cluster.ts";
+import type { Disk, Host, OperatorHooks } from "../members/cluster.ts";
 import type { ClientSide } from "../members/seams.ts";
 import type { Random } from "../random.ts";
-import type { World } from "../simulation.ts";
+import type { Simulation } from "../simulation.ts";
 
 export const mistakes = [
   "disks lost",
@@ -21,7 +21,7 @@ export const mistakes = [
 export type Mistake = (typeof mistakes)[number];
 
 /** The errors by which the operator recognizes each mistake. */
-const refusals = {
+const startErrors = {
   startedBefore: /has already been bootstrapped, and the data directory does not hold its data/,
   directoryOfOther: /is the data directory of .*, but the flags describe/,
   runsElsewhere: /is already running at .* is a copy of its data directory/,
@@ -36,34 +36,34 @@ const doneBefore: ReadonlySet<string> = new Set([
 const CALL_TIMEOUT_MS = 9_000;
 const RETRY_MS = 500;
 /** Mean time until the operator notices a member that has formed a different cluster. */
-const LOOK_MS = 2_000;
+const NOTICE_MS = 2_000;
 
 /**
  * Makes occasional mistakes, reads the member's error, and repairs the mistake as
  * docs/operations/troubleshooting.md describes.
  */
-export class Operator implements Caretaker {
-  readonly #world: World;
+export class Operator implements OperatorHooks {
+  readonly #world: Simulation;
   readonly #random: Random;
   /**
    * The mistake that is not repaired yet. There is at most one, because otherwise a majority could lose its
    * data.
    */
-  #wrong:
-    | { readonly mistake: Mistake; readonly places: readonly Place[]; readonly disks?: readonly Disk[] }
+  #unrepaired:
+    | { readonly mistake: Mistake; readonly places: readonly Host[]; readonly disks?: readonly Disk[] }
     | undefined;
 
   #isFirstWrong = false;
   /** Number of membership changes and leadership transfers that the nemesis has in flight. */
-  changesUnderWay = 0;
+  changesInFlight = 0;
 
-  constructor(world: World, random: Random) {
+  constructor(world: Simulation, random: Random) {
     this.#world = world;
     this.#random = random;
   }
 
   get isBusy(): boolean {
-    return this.#wrong !== undefined;
+    return this.#unrepaired !== undefined;
   }
 
   /**
@@ -72,15 +72,15 @@ export class Operator implements Caretaker {
    */
   stopRemoved(): void {
     const named = this.#world.cluster.namedIds();
-    if (this.#wrong?.places.every(({ id }) => !named.includes(id))) this.#wrong = undefined;
+    if (this.#unrepaired?.places.every(({ id }) => !named.includes(id))) this.#unrepaired = undefined;
   }
 
-  blunder(mistake: Mistake): void {
+  makeMistake(mistake: Mistake): void {
     // Without strict reconfiguration checks, a removal could coincide with a disk loss and leave only one of
     // three members.
-    const isUnguarded = !this.#world.settings.isStrictReconfiguration && this.changesUnderWay > 0;
+    const isUnguarded = !this.#world.settings.isStrictReconfiguration && this.changesInFlight > 0;
     if (this.isBusy || isUnguarded) return;
-    const places = this.#random.shuffled(this.#sure());
+    const places = this.#random.shuffled(this.#eligibleHosts());
     const [place, other] = places;
     if (place === undefined || other === undefined) return;
     switch (mistake) {
@@ -116,8 +116,8 @@ export class Operator implements Caretaker {
    * bootstrap a different cluster.
    */
   firstFlags(flags: InitialMembers): InitialMembers {
-    const { settings, isAtPeace } = this.#world;
-    if (!settings.faults.includes("operator mistake") || isAtPeace || this.#isFirstWrong) return flags;
+    const { settings, isHealed } = this.#world;
+    if (!settings.faults.includes("operator mistake") || isHealed || this.#isFirstWrong) return flags;
     if (flags.members.length < 3 || !this.#random.chance(0.3)) return flags;
     // At most one member gets wrong flags, so that the others can form the cluster.
     this.#isFirstWrong = true;
@@ -138,18 +138,18 @@ export class Operator implements Caretaker {
    * have served. Otherwise a lost disk would look like a first start. Returns none if there are fewer than
    * three voters.
    */
-  #sure(): Place[] {
+  #eligibleHosts(): Host[] {
     const { cluster } = this.#world;
     const ids = cluster.namedIds();
-    const named = ids.map((id) => cluster.place(id));
+    const named = ids.map((id) => cluster.host(id));
     const voters = this.#voters();
-    const isSure = (place: Place | undefined): place is Place =>
+    const isEligible = (place: Host | undefined): place is Host =>
       place?.member?.client !== undefined &&
       !place.member.process.isPaused &&
       named.every(
         (each) => each?.member?.node?.members().find(({ id }) => id === place.id)?.name === `m${place.id}`,
       );
-    return voters.length < 3 ? [] : named.filter(isSure);
+    return voters.length < 3 ? [] : named.filter(isEligible);
   }
 
   /**
@@ -163,16 +163,16 @@ export class Operator implements Caretaker {
     return members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
   }
 
-  #begin(mistake: Mistake, places: readonly Place[], disks: readonly Disk[] = []): void {
+  #begin(mistake: Mistake, places: readonly Host[], disks: readonly Disk[] = []): void {
     this.#world.counts.add(mistake);
-    this.#wrong = { mistake, places, disks };
+    this.#unrepaired = { mistake, places, disks };
   }
 
   /**
    * Restarts a member on an empty disk. Half of the time the other members lose power too, so the member
    * cannot query them when it starts.
    */
-  #loseDisk(place: Place): void {
+  #loseDisk(place: Host): void {
     const { cluster, counts } = this.#world;
     const voters = this.#voters();
     const disk = cluster.hold(place);
@@ -187,16 +187,16 @@ export class Operator implements Caretaker {
       if (isSafe) this.#world.forget(place.id);
       else {
         counts.add("disks found again");
-        this.#wrong = undefined;
+        this.#unrepaired = undefined;
       }
       cluster.startOn(place, isSafe ? undefined : disk);
     });
   }
 
-  #swap(left: Place, right: Place): void {
+  #swap(left: Host, right: Host): void {
     const { cluster } = this.#world;
     const disks = [cluster.hold(left), cluster.hold(right)] as const;
-    this.#wrong = { ...this.#wrong!, disks };
+    this.#unrepaired = { ...this.#unrepaired!, disks };
     this.#after(this.#random.around(500), () => {
       cluster.startOn(left, disks[1]);
       cluster.startOn(right, disks[0]);
@@ -204,7 +204,7 @@ export class Operator implements Caretaker {
   }
 
   /** Starts an additional process on a copy of a running member's data directory. */
-  #copy(place: Place): void {
+  #copy(place: Host): void {
     const { cluster, tripwire } = this.#world;
     const { member } = place;
     const pauses = member!.process.pauses;
@@ -220,8 +220,8 @@ export class Operator implements Caretaker {
     cluster.startCopy(place, onOpened).then(
       () => {},
       (error: Error) => {
-        this.#wrong = undefined;
-        if (refusals.runsElsewhere.test(error.message)) this.#world.counts.add("rejected: a copy");
+        this.#unrepaired = undefined;
+        if (startErrors.runsElsewhere.test(error.message)) this.#world.counts.add("rejected: a copy");
       },
     );
   }
@@ -230,7 +230,7 @@ export class Operator implements Caretaker {
    * Starts a member on an earlier copy of its data directory. If there is no copy yet, makes copies for the
    * next time.
    */
-  #restoreBackup(places: readonly Place[]): void {
+  #restoreBackup(places: readonly Host[]): void {
     const saved = places.find(({ backup }) => backup !== undefined);
     if (saved?.backup !== undefined) this.#startOldCopy(saved, saved.backup);
     else for (const place of places) this.#world.cluster.backUp(place);
@@ -240,7 +240,7 @@ export class Operator implements Caretaker {
    * Starts a member on an old copy, but only if the other members hold everything that the copy lacks. Only a
    * leader could detect the rollback.
    */
-  #startOldCopy(place: Place, backup: Disk): void {
+  #startOldCopy(place: Host, backup: Disk): void {
     const { cluster } = this.#world;
     this.#begin("old copies started", [place]);
     const voters = this.#voters();
@@ -253,7 +253,7 @@ export class Operator implements Caretaker {
     });
   }
 
-  #wrongFlags({ id, flags }: Place, other: Place): InitialMembers {
+  #wrongFlags({ id, flags }: Host, other: Host): InitialMembers {
     const ids = this.#world.cluster.namedIds();
     return this.#random.pick([
       { ...flags, token: "other" },
@@ -264,10 +264,10 @@ export class Operator implements Caretaker {
     ]);
   }
 
-  opened(place: Place, { memberId }: MemberIdentity): void {
+  opened(place: Host, { memberId }: MemberIdentity): void {
     if (place.isStray) {
       this.#world.counts.add("members that made another cluster");
-      this.#after(this.#random.around(LOOK_MS), () => {
+      this.#after(this.#random.around(NOTICE_MS), () => {
         this.#world.cluster.hold(place);
         this.#world.cluster.startOn(place, undefined);
       });
@@ -278,48 +278,48 @@ export class Operator implements Caretaker {
     this.#world.tripwire.fail("a data directory is used only by its own member", detail);
   }
 
-  serves(place: Place): void {
+  serves(place: Host): void {
     const { tripwire } = this.#world;
     if (place.isStray)
       tripwire.guard(() =>
         tripwire.fail("a member with wrong flags serves no clients", `member ${place.id} serves`),
       );
-    if (this.#wrong?.places.includes(place) !== true) return;
-    if (this.#wrong.mistake === "disks lost") {
+    if (this.#unrepaired?.places.includes(place) !== true) return;
+    if (this.#unrepaired.mistake === "disks lost") {
       const detail = `member ${place.id} lost its data but serves clients`;
       tripwire.guard(() => tripwire.fail("a member that lost its data never serves", detail));
     }
     // Either the old copy has caught up, or the wrong flags were ignored.
-    this.#wrong = undefined;
+    this.#unrepaired = undefined;
   }
 
-  ended(place: Place, { name, message }: Error): boolean {
-    const wrong = this.#wrong?.places.includes(place) === true ? this.#wrong : undefined;
+  ended(place: Host, { name, message }: Error): boolean {
+    const wrong = this.#unrepaired?.places.includes(place) === true ? this.#unrepaired : undefined;
     const { cluster, counts } = this.#world;
     if (
       name === "StorageFailure" &&
       wrong?.mistake === "old copies started" &&
-      refusals.olderCopy.test(message)
+      startErrors.olderCopy.test(message)
     ) {
       counts.add("rejected: an older copy");
       this.#replace(place);
       return true;
     }
     if (name !== "UsageError") return false;
-    if (refusals.startedBefore.test(message)) {
+    if (startErrors.startedBefore.test(message)) {
       if (wrong?.mistake !== "disks lost") return false;
       counts.add("rejected: lost its data");
       this.#replace(place);
       return true;
     }
-    if (refusals.directoryOfOther.test(message)) {
+    if (startErrors.directoryOfOther.test(message)) {
       if (wrong === undefined) return false;
       counts.add("rejected: another member's directory");
       this.#putBack(place);
       return true;
     }
     // A member on its own disk has no running duplicate, so that error would be a bug.
-    if (place.member?.node !== undefined || refusals.runsElsewhere.test(message)) return false;
+    if (place.member?.node !== undefined || startErrors.runsElsewhere.test(message)) return false;
     counts.add("rejected: wrong flags");
     // Restart with correct, current flags on the same disk. Whatever the failed start left there must not
     // matter.
@@ -331,9 +331,9 @@ export class Operator implements Caretaker {
     return true;
   }
 
-  #putBack(place: Place): void {
+  #putBack(place: Host): void {
     const { cluster } = this.#world;
-    const { places, disks = [] } = this.#wrong!;
+    const { places, disks = [] } = this.#unrepaired!;
     const disk = cluster.hold(place);
     if (disks.length === 0) {
       this.#after(RETRY_MS, () => cluster.startOn(place, disk));
@@ -342,7 +342,7 @@ export class Operator implements Caretaker {
     if (!places.every(({ isHeld }) => isHeld)) return;
     this.#after(RETRY_MS, () => {
       for (const [i, each] of places.entries()) cluster.startOn(each, disks[i]);
-      this.#wrong = undefined;
+      this.#unrepaired = undefined;
     });
   }
 
@@ -350,22 +350,22 @@ export class Operator implements Caretaker {
    * Replaces a member like `metastore member replace`: removes it, adds a learner, and promotes the learner
    * once it has caught up.
    */
-  #replace(place: Place): void {
+  #replace(place: Host): void {
     const { cluster, counts } = this.#world;
     cluster.hold(place);
     const id = cluster.takeId();
     const promote = (): void => {
       cluster.startNamed();
-      if (!this.#world.isAtPeace) this.#askUntilDone((node) => node.memberPromote(id));
+      if (!this.#world.isHealed) this.#retryUntilDone((node) => node.memberPromote(id));
     };
-    this.#askUntilDone(
+    this.#retryUntilDone(
       (node) => node.memberRemove(place.id),
       () => {
         counts.add("members replaced");
         place.isRemoved = true;
-        this.#wrong = undefined;
-        if (!this.#world.isAtPeace)
-          this.#askUntilDone((node) => node.memberAdd([peerUrlOf(id)], true), promote);
+        this.#unrepaired = undefined;
+        if (!this.#world.isHealed)
+          this.#retryUntilDone((node) => node.memberAdd([peerUrlOf(id)], true), promote);
       },
     );
   }
@@ -374,15 +374,15 @@ export class Operator implements Caretaker {
    * Retries a membership change until it succeeds. An attempt without a response may have succeeded, so an
    * "already done" error counts as success.
    */
-  #askUntilDone(work: (node: ClientSide) => Promise<unknown>, then = (): void => {}): void {
-    const { door } = this.#world;
-    const again = (): void => this.#after(RETRY_MS, () => this.#askUntilDone(work, then));
-    const asked = door.pick(this.#random);
-    if (asked === undefined) {
+  #retryUntilDone(work: (node: ClientSide) => Promise<unknown>, then = (): void => {}): void {
+    const { transport } = this.#world;
+    const again = (): void => this.#after(RETRY_MS, () => this.#retryUntilDone(work, then));
+    const member = transport.pick(this.#random);
+    if (member === undefined) {
       again();
       return;
     }
-    void door.call(asked, work, CALL_TIMEOUT_MS).then((outcome) => {
+    void transport.call(member, work, CALL_TIMEOUT_MS).then((outcome) => {
       const isDone = outcome.kind === "refused" && doneBefore.has(outcome.error.code);
       if (outcome.kind === "answered" || isDone) then();
       else again();

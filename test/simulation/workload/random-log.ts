@@ -66,7 +66,7 @@ export class RandomLog {
    * Whether commands currently touch only single keys. The disk engine prefetches for many such commands
    * together.
    */
-  #isOfKeys = false;
+  #isSingleKeyPhase = false;
   /** Number of keys written so far by the initial fill. */
   #filled = 0;
   /** A command that often follows the previous one, because the previous one changes what it touches. */
@@ -85,7 +85,7 @@ export class RandomLog {
   write(run: Run, state: StateMachine): void {
     const random = this.#random;
     this.#state = state;
-    if (random.chance(0.05)) this.#isOfKeys = !this.#isOfKeys;
+    if (random.chance(0.05)) this.#isSingleKeyPhase = !this.#isSingleKeyPhase;
     const by = random.chance(0.6) ? run : { proposer: 2n, incarnationId: random.chance(0.03) ? 2 : 1 };
     const draw = random.below(100);
     if (draw === 0) this.#add(entryType.normal, new Uint8Array(0));
@@ -146,7 +146,7 @@ export class RandomLog {
       this.#next = () => ({ kind: "txn", request: this.#txn() });
       return { kind: "clusterVersion", version: clusterVersionKnown };
     }
-    return this.#besideKeys();
+    return this.#nonKeyCommand();
   }
 
   #grant(): Command {
@@ -156,7 +156,7 @@ export class RandomLog {
     return { kind: "leaseGrant", id: this.#lease(), ttl: random.between(2, 100), leaseTimeMs };
   }
 
-  #besideKeys(): Command {
+  #nonKeyCommand(): Command {
     const random = this.#random;
     const id = this.#lease();
     const leaseTimeMs = this.#leaseTimeMs;
@@ -196,7 +196,7 @@ export class RandomLog {
   /** Draws a key range that covers one, a few, many or all keys, or sometimes none. */
   #interval(): { key: ByteString; rangeEnd: ByteString } {
     const random = this.#random;
-    if (this.#isOfKeys) return { key: this.#key(), rangeEnd: EMPTY };
+    if (this.#isSingleKeyPhase) return { key: this.#key(), rangeEnd: EMPTY };
     const key = random.chance(0.1) ? OPEN_END : this.#key();
     const rangeEnd = random.pick([EMPTY, this.#key(), this.#key(), fromUtf8("l"), OPEN_END]);
     return { key, rangeEnd };
@@ -206,8 +206,14 @@ export class RandomLog {
   #revision(): number {
     const random = this.#random;
     const { currentRevision, compactRevision } = this.#state.store;
-    const past = random.between(Math.max(1, compactRevision - 1), currentRevision + 1);
-    return random.pick([past, past, currentRevision, currentRevision + random.below(3), compactRevision]);
+    const historical = random.between(Math.max(1, compactRevision - 1), currentRevision + 1);
+    return random.pick([
+      historical,
+      historical,
+      currentRevision,
+      currentRevision + random.below(3),
+      compactRevision,
+    ]);
   }
 
   /**
@@ -235,7 +241,7 @@ export class RandomLog {
     return {
       ...this.#interval(),
       limit: random.pick([0, 0, 1, 2, 5, 40, -1]),
-      revision: !this.#isOfKeys && random.chance(0.3) ? this.#revision() : 0,
+      revision: !this.#isSingleKeyPhase && random.chance(0.3) ? this.#revision() : 0,
       sortOrder: random.pick([0, 0, 1, 2]),
       sortTarget: random.pick([0, 0, 1, 2, 3, 4]),
       serializable: random.chance(0.5),

@@ -4,9 +4,9 @@ import { EMPTY, fromUtf8 } from "../../../src/lib/bytes.ts";
 import type { WatchDelivery, WatchStream } from "../../../src/server/mvcc/index.ts";
 import type { WatchHistory, WatchSeen } from "../../support/checkers/index.ts";
 import type { VirtualTime } from "../environment/virtual-time.ts";
-import type { WorldMember } from "../members/full-member.ts";
+import type { FullMember } from "../members/full-member.ts";
 import type { Random } from "../random.ts";
-import type { ClientDoor } from "./client-transport.ts";
+import type { ClientTransport } from "./client-transport.ts";
 import { eventSeen } from "./requests.ts";
 
 /**
@@ -15,7 +15,7 @@ import { eventSeen } from "./requests.ts";
  */
 export class WatchClient {
   readonly #id: number;
-  readonly #door: ClientDoor;
+  readonly #transport: ClientTransport;
   readonly #time: VirtualTime;
   readonly #random: Random;
   readonly #isOver: () => boolean;
@@ -26,7 +26,7 @@ export class WatchClient {
   readonly #responses: WatchSeen[] = [];
   /** The next revision to request, or 0 if it is not known yet. */
   #next: number;
-  #stream: { readonly member: WorldMember; readonly stream: WatchStream } | undefined;
+  #stream: { readonly member: FullMember; readonly stream: WatchStream } | undefined;
   #epoch = 0;
   #isOpened = false;
   /**
@@ -34,11 +34,11 @@ export class WatchClient {
    * because a later restore invalidates the knowledge.
    */
   #upToDateAt: number | undefined;
-  #isAtPeace = false;
+  #isHealed = false;
 
   constructor(options: {
     readonly id: number;
-    readonly door: ClientDoor;
+    readonly transport: ClientTransport;
     readonly time: VirtualTime;
     readonly random: Random;
     readonly isOver: () => boolean;
@@ -46,7 +46,7 @@ export class WatchClient {
   }) {
     const { random } = options;
     this.#id = options.id;
-    this.#door = options.door;
+    this.#transport = options.transport;
     this.#time = options.time;
     this.#random = random;
     this.#isOver = options.isOver;
@@ -82,16 +82,16 @@ export class WatchClient {
   async run(): Promise<void> {
     while (!this.#isOver()) {
       if (this.#stream === undefined || this.#stream.member.client === undefined) this.#open();
-      else if (!this.#isAtPeace && this.#random.chance(0.1)) this.#close();
-      else if (this.#random.chance(0.3)) this.#askProgress();
-      await this.#door.sleep(this.#random.around(300));
+      else if (!this.#isHealed && this.#random.chance(0.1)) this.#close();
+      else if (this.#random.chance(0.3)) this.#requestProgress();
+      await this.#transport.sleep(this.#random.around(300));
     }
     this.#close();
   }
 
   /** Stops switching members and stops reading slowly. */
   settle(): void {
-    this.#isAtPeace = true;
+    this.#isHealed = true;
   }
 
   /** Records a final progress notification, so that the checker requires all events up to `revision`. */
@@ -110,7 +110,7 @@ export class WatchClient {
   #open(): void {
     this.#close();
     this.#upToDateAt = undefined;
-    const member = this.#door.pick(this.#random);
+    const member = this.#transport.pick(this.#random);
     if (member === undefined) return;
     const epoch = this.#epoch;
     member.process.run(() => {
@@ -123,7 +123,7 @@ export class WatchClient {
       stream = node.watchHub.openStream({
         send: (delivery) => {
           if (epoch === this.#epoch) this.#delivered(delivery, member.restores);
-          return this.#isAtPeace || !this.#isTooFast(member, () => stream?.resume());
+          return this.#isHealed || !this.#appliesBackpressure(member, () => stream?.resume());
         },
       });
       this.#stream = { member, stream };
@@ -141,14 +141,14 @@ export class WatchClient {
   }
 
   /** Occasionally applies backpressure for a while. Returns true if it does. */
-  #isTooFast(member: WorldMember, resume: () => void): boolean {
+  #appliesBackpressure(member: FullMember, resume: () => void): boolean {
     if (!this.#random.chance(0.02)) return false;
     this.#upToDateAt = undefined;
     member.process.post(this.#random.around(400), "slow reader", resume);
     return true;
   }
 
-  #askProgress(): void {
+  #requestProgress(): void {
     const open = this.#stream;
     if (open !== undefined) open.member.process.run(() => open.stream.requestProgress());
   }

@@ -16,10 +16,10 @@ export interface LeaseHistory {
   readonly revokes: readonly LeaseCall[];
   readonly observations: readonly LeaseObservation[];
   /** The remaining TTLs that members reported. */
-  readonly told?: readonly ToldTime[];
+  readonly reportedTtls?: readonly ReportedTtl[];
 }
 
-export interface ToldTime {
+export interface ReportedTtl {
   readonly callMs: number;
   readonly ttlSeconds: number;
 }
@@ -64,11 +64,11 @@ export function checkLeases(leases: readonly LeaseHistory[], options: LeaseCheck
 
 function checkLease(history: LeaseHistory, options: LeaseCheckOptions): Violation[] {
   const violations: Violation[] = [];
-  const { lease, grant, renewals, revokes, observations, told = [] } = history;
+  const { lease, grant, renewals, revokes, observations, reportedTtls = [] } = history;
   const ttlMs = history.ttlSeconds * 1000;
-  const violate = (promise: string, detail: string): void => {
+  const violate = (guarantee: string, detail: string): void => {
     violations.push({
-      promise: `lease: ${promise}`,
+      guarantee: `lease: ${guarantee}`,
       detail: `lease ${lease} of ${history.ttlSeconds} s: ${detail}`,
     });
   };
@@ -85,7 +85,7 @@ function checkLease(history: LeaseHistory, options: LeaseCheckOptions): Violatio
     const starts = [grant, ...renewed].filter((call) => call.returnMs !== Number.POSITIVE_INFINITY);
     const safeUntilMs = Math.max(
       ...starts.map((call) => call.callMs + ttlMs / (1 + options.driftMax)),
-      ...told.map((time) => time.callMs + (time.ttlSeconds * 1000) / (1 + options.driftMax)),
+      ...reportedTtls.map((time) => time.callMs + (time.ttlSeconds * 1000) / (1 + options.driftMax)),
     );
     if (goneByMs < safeUntilMs) {
       violate("never early", `gone by ${goneByMs} ms, but guaranteed until ${Math.floor(safeUntilMs)} ms`);

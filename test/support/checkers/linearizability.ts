@@ -73,12 +73,12 @@ export function checkLinearizable<State, Request, Response, Op extends TimedOper
     ...{ previous: undefined, next: undefined },
   }));
   // Try operations with an unknown outcome last, because most of them explain nothing.
-  const answered = new OpenItems<Op>(items.filter((item) => item.returnMs !== Number.POSITIVE_INFINITY));
+  const completed = new OpenItems<Op>(items.filter((item) => item.returnMs !== Number.POSITIVE_INFINITY));
   const pending = new OpenItems<Op>(items.filter((item) => item.returnMs === Number.POSITIVE_INFINITY));
   const seen = new SeenStates(items.length);
   const frames: Frame<State, Op>[] = [];
   let state = model.init;
-  let cursor = firstCandidate(answered, pending);
+  let cursor = firstCandidate(completed, pending);
   let steps = 0;
   let longest: { readonly order: readonly Op[]; readonly state: State; readonly stuckAt: readonly Op[] } = {
     order: [],
@@ -92,19 +92,19 @@ export function checkLinearizable<State, Request, Response, Op extends TimedOper
   };
 
   for (;;) {
-    if (answered.isEmpty) return report("linearizable");
+    if (completed.isEmpty) return report("linearizable");
     if (cursor === undefined) {
       if (frames.length >= longest.order.length) {
-        const stuckAt = [...candidates(answered, pending)].map((item) => item.op);
+        const stuckAt = [...candidates(completed, pending)].map((item) => item.op);
         longest = { order: frames.map((frame) => frame.item.op), state, stuckAt };
       }
       const frame = frames.pop();
       if (frame === undefined) return report("violation");
       const { item } = frame;
-      (item.returnMs === Number.POSITIVE_INFINITY ? pending : answered).restore(item);
+      (item.returnMs === Number.POSITIVE_INFINITY ? pending : completed).restore(item);
       seen.unmark(item.index);
       state = frame.stateBefore;
-      cursor = nextCandidate(answered, pending, item);
+      cursor = nextCandidate(completed, pending, item);
       continue;
     }
     if (++steps > stepsMax) return report("unknown");
@@ -114,14 +114,14 @@ export function checkLinearizable<State, Request, Response, Op extends TimedOper
       seen.mark(index);
       if (seen.add(model.stateKey(after))) {
         frames.push({ item: cursor, stateBefore: state });
-        (cursor.returnMs === Number.POSITIVE_INFINITY ? pending : answered).remove(cursor);
+        (cursor.returnMs === Number.POSITIVE_INFINITY ? pending : completed).remove(cursor);
         state = after;
-        cursor = firstCandidate(answered, pending);
+        cursor = firstCandidate(completed, pending);
         continue;
       }
       seen.unmark(index);
     }
-    cursor = nextCandidate(answered, pending, cursor);
+    cursor = nextCandidate(completed, pending, cursor);
   }
 }
 
@@ -163,34 +163,34 @@ class OpenItems<Op> {
  * Returns the earliest return time among the operations not yet linearized. The next operation must have been
  * called by then.
  */
-function deadlineMs<Op>(answered: OpenItems<Op>): number {
+function deadlineMs<Op>(completed: OpenItems<Op>): number {
   let deadline = Number.POSITIVE_INFINITY;
-  for (let item = answered.first; item !== undefined && item.callMs <= deadline; item = item.next) {
+  for (let item = completed.first; item !== undefined && item.callMs <= deadline; item = item.next) {
     deadline = Math.min(deadline, item.returnMs);
   }
   return deadline;
 }
 
-function firstCandidate<Op>(answered: OpenItems<Op>, pending: OpenItems<Op>): Item<Op> | undefined {
-  if (answered.first !== undefined) return answered.first;
+function firstCandidate<Op>(completed: OpenItems<Op>, pending: OpenItems<Op>): Item<Op> | undefined {
+  if (completed.first !== undefined) return completed.first;
   return pending.first;
 }
 
 function nextCandidate<Op>(
-  answered: OpenItems<Op>,
+  completed: OpenItems<Op>,
   pending: OpenItems<Op>,
   item: Item<Op>,
 ): Item<Op> | undefined {
-  const deadline = deadlineMs(answered);
+  const deadline = deadlineMs(completed);
   const { next } = item;
   if (next !== undefined && next.callMs <= deadline) return next;
   if (item.returnMs === Number.POSITIVE_INFINITY) return undefined;
   return pending.first !== undefined && pending.first.callMs <= deadline ? pending.first : undefined;
 }
 
-function* candidates<Op>(answered: OpenItems<Op>, pending: OpenItems<Op>): Generator<Item<Op>> {
-  let item = firstCandidate(answered, pending);
-  for (; item !== undefined; item = nextCandidate(answered, pending, item)) yield item;
+function* candidates<Op>(completed: OpenItems<Op>, pending: OpenItems<Op>): Generator<Item<Op>> {
+  let item = firstCandidate(completed, pending);
+  for (; item !== undefined; item = nextCandidate(completed, pending, item)) yield item;
 }
 
 /** The visited search states. Each is a set of linearized operations and the model state that they led to. */

@@ -5,7 +5,7 @@
 
 import type { ModelRequest, Operation } from "./history.ts";
 import { describe } from "./revision-order.ts";
-import { refusal } from "./store-state.ts";
+import { errorText } from "./store-state.ts";
 import type { Violation } from "./violation.ts";
 
 interface Interval {
@@ -24,7 +24,7 @@ interface LeaseLife {
  *
  * @param rateMax - Maximum speed of a member's clock relative to the clients' clock.
  */
-export function checkRefusals(operations: readonly Operation[], rateMax = 1): Violation[] {
+export function checkRejections(operations: readonly Operation[], rateMax = 1): Violation[] {
   return [...checkLeases(operations, rateMax), ...checkRevisions(operations)];
 }
 
@@ -32,14 +32,14 @@ function checkLeases(operations: readonly Operation[], rateMax: number): Violati
   const violations: Violation[] = [];
   const lives = leaseLives(operations);
   const violate = (operation: Operation, why: string): void => {
-    violations.push({ promise: "lease existence", detail: `${describe(operation)}, but ${why}` });
+    violations.push({ guarantee: "lease existence", detail: `${describe(operation)}, but ${why}` });
   };
   for (const operation of operations) {
     const { request, response, callMs, returnMs } = operation;
     if (response === undefined) continue;
-    const refused = response.kind === "refused" ? response.error : undefined;
+    const error = response.kind === "refused" ? response.error : undefined;
     const leases = leasesNamed(request, response.kind === "txn" ? response.succeeded : undefined);
-    if (refused === refusal.leaseNotFound) {
+    if (error === errorText.leaseNotFound) {
       const explained = leases.some((lease) => {
         const life = lives.get(lease);
         if (life === undefined || life.grants.every((grant) => grant.returnMs >= callMs)) return true;
@@ -48,12 +48,12 @@ function checkLeases(operations: readonly Operation[], rateMax: number): Violati
         return life.grants.some((grant) => grant.callMs + (grant.ttlSeconds * 1000) / rateMax <= returnMs);
       });
       if (!explained) violate(operation, "the lease was granted and had neither expired nor been revoked");
-    } else if (refused === refusal.leaseExists) {
+    } else if (error === errorText.leaseExists) {
       const others = lives.get(leases[0]!)?.grants ?? [];
       if (!others.some((grant) => grant.callMs <= returnMs && !isSelf(grant, operation))) {
         violate(operation, "no other client granted it");
       }
-    } else if (refused === undefined && request.kind !== "leaseGrant") {
+    } else if (error === undefined && request.kind !== "leaseGrant") {
       for (const lease of leases) {
         const life = lives.get(lease);
         if (life === undefined || life.grants.every((grant) => grant.callMs > returnMs)) {
@@ -81,29 +81,29 @@ function checkRevisions(operations: readonly Operation[]): Violation[] {
   });
   const violate = (operation: Operation, why: string): void => {
     violations.push({
-      promise: "compacted and future revisions",
+      guarantee: "compacted and future revisions",
       detail: `${describe(operation)}, but ${why}`,
     });
   };
   for (const operation of operations) {
     const { request, response, callMs, returnMs } = operation;
     if (response === undefined || (request.kind !== "range" && request.kind !== "compaction")) continue;
-    const asked = request.revision;
-    if (request.kind === "range" && asked === 0) continue;
+    const requested = request.revision;
+    if (request.kind === "range" && requested === 0) continue;
     const isBeyond = (revision: number): boolean =>
-      request.kind === "range" ? revision > asked : revision >= asked;
+      request.kind === "range" ? revision > requested : revision >= requested;
     const others = compactions.filter((compaction) => compaction.operation !== operation);
     if (response.kind !== "refused") {
       const before = others.find(
         (other) => other.isKnown && other.operation.returnMs < callMs && isBeyond(other.revision),
       );
       if (before !== undefined) violate(operation, `${before.revision} was compacted by then`);
-    } else if (response.error === refusal.compacted) {
+    } else if (response.error === errorText.compacted) {
       const cause = others.some((other) => other.operation.callMs <= returnMs && isBeyond(other.revision));
       if (!cause) violate(operation, "no client compacted that revision");
-    } else if (response.error === refusal.futureRevision) {
+    } else if (response.error === errorText.futureRevision) {
       const seen = operations.find(
-        (other) => other.returnMs < callMs && other.response !== undefined && revisionOf(other) >= asked,
+        (other) => other.returnMs < callMs && other.response !== undefined && revisionOf(other) >= requested,
       );
       if (seen !== undefined) violate(operation, `${describe(seen)} had seen it`);
     }

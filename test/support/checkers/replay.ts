@@ -63,7 +63,7 @@ export class Replay {
 
   #inspect(state: StoreState, revision: number, events: readonly EventSeen[]): void {
     const report = (detail: string): void => {
-      this.problems.push({ promise: "log of revisions", detail: `revision ${revision}: ${detail}` });
+      this.problems.push({ guarantee: "log of revisions", detail: `revision ${revision}: ${detail}` });
     };
     if (revision !== state.revision + 1) report(`follows revision ${state.revision}`);
     if (events.length === 0) report("changes nothing");

@@ -43,7 +43,7 @@ interface Placed {
 }
 
 /** The possible causes of a revision that no completed operation accounts for. */
-interface Makers {
+interface Causes {
   /** Operations with an unknown outcome that fit the revision, most likely first. */
   readonly operations: readonly Operation[];
   /** A lease whose expiry would also explain the revision. */
@@ -70,9 +70,9 @@ class OrderCheck {
   }
 
   run(): RevisionOrder {
-    for (const { promise, detail } of this.#replay.problems) this.#violate(promise, detail);
+    for (const { guarantee, detail } of this.#replay.problems) this.#violate(guarantee, detail);
     if (this.#violations.length === 0) {
-      this.#placeAnswered();
+      this.#placeCompleted();
       this.#explainRest();
       this.#compareWithTime();
     }
@@ -84,23 +84,23 @@ class OrderCheck {
     };
   }
 
-  #placeAnswered(): void {
-    const answered = new Map<number, Operation[]>();
+  #placeCompleted(): void {
+    const completed = new Map<number, Operation[]>();
     for (const operation of this.#operations) {
       const { response } = operation;
       if (response === undefined || response.kind === "refused") continue;
-      const group = answered.get(response.revision) ?? [];
+      const group = completed.get(response.revision) ?? [];
       group.push(operation);
-      answered.set(response.revision, group);
+      completed.set(response.revision, group);
     }
     const seenBefore = highestBefore(
-      [...answered].flatMap(([revision, group]) =>
+      [...completed].flatMap(([revision, group]) =>
         group.map(({ returnMs }) => [returnMs, revision] as const),
       ),
     );
-    for (const revision of [...answered.keys()].sort((left, right) => left - right)) {
+    for (const revision of [...completed.keys()].sort((left, right) => left - right)) {
       if (revision > this.#replay.lastRevision || revision < 1) {
-        const operation = describe(answered.get(revision)![0]!);
+        const operation = describe(completed.get(revision)![0]!);
         this.#violate("lost write", `${operation} returned revision ${revision}, which is not in the log`);
         continue;
       }
@@ -109,7 +109,7 @@ class OrderCheck {
       const readers: Operation[] = [];
       // A revoke returns the same response whether or not it deleted keys. Consider it last, and never credit
       // it with a revision seen before its call.
-      for (const operation of answered.get(revision)!.sort((a, b) => isRevoke(a) - isRevoke(b))) {
+      for (const operation of completed.get(revision)!.sort((a, b) => isRevoke(a) - isRevoke(b))) {
         const isTaken = this.#claims.has(revision) || seenBefore(operation.callMs) >= revision;
         if (isRevoke(operation) && isTaken) readers.push(operation);
         else if (before !== undefined && makes(before, operation, made)) this.#claim(revision, operation);
@@ -160,7 +160,7 @@ class OrderCheck {
     const earliest = this.#earliestPositions();
     const granted = new Set<string>();
     for (const { request } of this.#operations) if (request.kind === "leaseGrant") granted.add(request.lease);
-    const makers = new Map<number, Makers>();
+    const causes = new Map<number, Causes>();
     for (let revision = 2; revision <= this.#replay.lastRevision; revision++) {
       const claim = this.#claims.get(revision);
       if (claim !== undefined && claim.request.kind !== "leaseRevoke") continue;
@@ -176,7 +176,7 @@ class OrderCheck {
         (operation): operation is Operation => operation !== undefined && makes(before, operation, events),
       );
       const lease = expiredLease(before, events);
-      makers.set(revision, {
+      causes.set(revision, {
         // Prefer other operations, because a revoke may have run at any time without deleting keys.
         operations: fitting
           .filter(({ callMs }) => earliest(callMs) < 2 * revision)
@@ -184,7 +184,7 @@ class OrderCheck {
         lease: lease !== undefined && granted.has(lease) ? lease : undefined,
         isDoubtful: fitting.length > 1,
       });
-      if (this.#pin(revision, makers, new Set())) continue;
+      if (this.#pin(revision, causes, new Set())) continue;
       const detail = `revision ${revision} (${describeEvents(events)}) was made by no operation`;
       const isFirm = written !== undefined || fitting.length === 0;
       this.#violate(
@@ -194,7 +194,7 @@ class OrderCheck {
       );
     }
     for (const [operation, revision] of this.#pinned) {
-      if (makers.get(revision)?.isDoubtful === true) this.#doubtful.add(operation);
+      if (causes.get(revision)?.isDoubtful === true) this.#doubtful.add(operation);
       this.#placed.push({ operation, position: 2 * revision });
     }
   }
@@ -203,9 +203,9 @@ class OrderCheck {
    * Assigns a cause to a revision. If all candidates are assigned to other revisions, tries to reassign one
    * of those revisions (Kuhn's bipartite matching). `tried` holds the revisions already visited.
    */
-  #pin(revision: number, makers: ReadonlyMap<number, Makers>, tried: Set<number>): boolean {
+  #pin(revision: number, causes: ReadonlyMap<number, Causes>, tried: Set<number>): boolean {
     tried.add(revision);
-    const { operations, lease } = makers.get(revision) as Makers;
+    const { operations, lease } = causes.get(revision) as Causes;
     const free = operations.find((operation) => !this.#pinned.has(operation));
     if (free !== undefined) {
       this.#pinned.set(free, revision);
@@ -217,7 +217,7 @@ class OrderCheck {
     }
     for (const operation of operations) {
       const other = this.#pinned.get(operation) as number;
-      if (tried.has(other) || !this.#pin(other, makers, tried)) continue;
+      if (tried.has(other) || !this.#pin(other, causes, tried)) continue;
       this.#pinned.set(operation, revision);
       return true;
     }
@@ -263,9 +263,9 @@ class OrderCheck {
     return count;
   }
 
-  #violate(promise: string, detail: string, isFirm = true): void {
+  #violate(guarantee: string, detail: string, isFirm = true): void {
     if (isFirm) this.#firmCount++;
-    this.#violations.push({ promise, detail });
+    this.#violations.push({ guarantee, detail });
   }
 }
 
@@ -333,8 +333,8 @@ export function lowerBound(values: readonly number[], bound: number): number {
 }
 
 export function describe({ client, callMs, returnMs, request, response }: Operation): string {
-  const answer = response === undefined ? "unknown" : JSON.stringify(response);
-  return `[client ${client}, ${callMs} to ${returnMs} ms: ${JSON.stringify(request)} -> ${answer}]`;
+  const outcome = response === undefined ? "unknown" : JSON.stringify(response);
+  return `[client ${client}, ${callMs} to ${returnMs} ms: ${JSON.stringify(request)} -> ${outcome}]`;
 }
 
 function describeEvents(events: readonly EventSeen[]): string {

@@ -37,10 +37,13 @@ export function checkOldReads(
     kvs: readonly KeyValueSeen[],
   ): void => {
     if (at > replay.lastRevision) {
-      violations.push({ promise: "serializable reads", detail: `${what} at ${at}, which was never reached` });
+      violations.push({
+        guarantee: "serializable reads",
+        detail: `${what} at ${at}, which was never reached`,
+      });
     } else if (!isSameList(keysInRange(replay.stateAt(at).keys, key, rangeEnd), kvs)) {
       const detail = `${what} of ${describeRange(key, rangeEnd)} at ${at} saw ${describeKvs(kvs)}`;
-      violations.push({ promise: "serializable reads", detail });
+      violations.push({ guarantee: "serializable reads", detail });
     }
   };
   for (const read of serializable) {

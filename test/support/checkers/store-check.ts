@@ -5,7 +5,7 @@
 
 import type { KeyValueSeen, ModelResponse, Operation, WatchHistory } from "./history.ts";
 import { checkLinearizable, stepsMaxDefault, type TimedOperation } from "./linearizability.ts";
-import { checkRefusals } from "./refusals.ts";
+import { checkRejections } from "./refusals.ts";
 import { Replay, type RevisionEvents } from "./replay.ts";
 import { canDeleteOnly, checkRevisionOrder, describe, type RevisionOrder } from "./revision-order.ts";
 import { checkOldReads, type SerializableRead } from "./serializable-check.ts";
@@ -54,7 +54,7 @@ const SEARCHED_MAX = 400;
 export function checkStoreHistory(history: StoreHistory, options: StoreCheckOptions = {}): StoreVerdict {
   const { operations } = history;
   const log = history.log ?? logFromResponses(operations, history.watches ?? []);
-  const violations: Violation[] = checkRefusals(operations, options.rateMax);
+  const violations: Violation[] = checkRejections(operations, options.rateMax);
   let order: RevisionOrder | undefined;
   let replay: Replay | undefined;
   if (log !== undefined) {
@@ -76,7 +76,7 @@ export function checkStoreHistory(history: StoreHistory, options: StoreCheckOpti
   if (search.kind === "violation") {
     const stuck = search.stuckAt.map((prepared) => describe(prepared.operation)).slice(0, 5);
     const detail = `no valid order extends beyond ${search.order.length} operations; revision ${search.state.revision}, next: ${stuck.join(" ")}`;
-    violations.push({ promise: "linearizability", detail });
+    violations.push({ guarantee: "linearizability", detail });
   }
   const isKnown = isOrdered || search.kind !== "unknown";
   return {
@@ -181,12 +181,12 @@ export function logFromResponses(
   operations: readonly Operation[],
   watches: readonly WatchHistory[],
 ): RevisionEvents[] | undefined {
-  const answered = new Map<number, Operation[]>();
+  const completed = new Map<number, Operation[]>();
   let last = 1;
   for (const operation of operations) {
     const { response } = operation;
     if (response === undefined || response.kind === "refused") continue;
-    answered.set(response.revision, [...(answered.get(response.revision) ?? []), operation]);
+    completed.set(response.revision, [...(completed.get(response.revision) ?? []), operation]);
     last = Math.max(last, response.revision);
   }
   const seenAt = revisionsOfValues(operations, watches);
@@ -203,7 +203,7 @@ export function logFromResponses(
   const log: RevisionEvents[] = [];
   let state: StoreState = { ...emptyStore, leases: undefined };
   for (let revision = 2; revision <= last; revision++) {
-    const candidates = answered.get(revision) ?? [];
+    const candidates = completed.get(revision) ?? [];
     const unknown = pending.get(revision);
     // A revoke returns the same response whether or not it deleted keys, so prefer other explanations.
     const isRevoke = (operation: Operation): number => Number(operation.request.kind === "leaseRevoke");

@@ -27,7 +27,7 @@ export const emptyStore: StoreState = {
   leases: new Set(),
 };
 
-export const refusal = {
+export const errorText = {
   compacted: "etcdserver: mvcc: required revision has been compacted",
   futureRevision: "etcdserver: mvcc: required revision is a future revision",
   leaseNotFound: "etcdserver: requested lease not found",
@@ -55,14 +55,14 @@ export function applyRequest(state: StoreState, request: ModelRequest): Outcome 
       return applyTxn(state, request);
     case "leaseGrant": {
       if (state.leases === undefined) return done(state, []);
-      if (state.leases.has(request.lease)) return refused(state, refusal.leaseExists);
+      if (state.leases.has(request.lease)) return rejected(state, errorText.leaseExists);
       return done({ ...state, leases: new Set(state.leases).add(request.lease) }, []);
     }
     case "leaseRevoke":
       return revoke(state, request.lease);
     case "compaction":
-      if (request.revision <= state.compactRevision) return refused(state, refusal.compacted);
-      if (request.revision > state.revision) return refused(state, refusal.futureRevision);
+      if (request.revision <= state.compactRevision) return rejected(state, errorText.compacted);
+      if (request.revision > state.revision) return rejected(state, errorText.futureRevision);
       return done({ ...state, compactRevision: request.revision }, []);
   }
 }
@@ -99,8 +99,8 @@ export function applyEvents(state: StoreState, events: readonly EventSeen[]): St
 
 function read(state: StoreState, request: Extract<ModelRequest, { kind: "range" }>): Outcome {
   const { key, rangeEnd, revision } = request;
-  if (revision > state.revision) return refused(state, refusal.futureRevision);
-  if (revision > 0 && revision < state.compactRevision) return refused(state, refusal.compacted);
+  if (revision > state.revision) return rejected(state, errorText.futureRevision);
+  if (revision > 0 && revision < state.compactRevision) return rejected(state, errorText.compacted);
   const kvs = revision > 0 ? [] : keysInRange(state.keys, key, rangeEnd);
   return { state, response: { kind: "range", revision: state.revision, kvs }, events: [] };
 }
@@ -111,7 +111,7 @@ function applyTxn(state: StoreState, request: Extract<ModelRequest, { kind: "txn
   const { leases } = state;
   for (const operation of operations) {
     if (operation.kind !== "put" || operation.lease === "" || leases === undefined) continue;
-    if (!leases.has(operation.lease)) return refused(state, refusal.leaseNotFound);
+    if (!leases.has(operation.lease)) return rejected(state, errorText.leaseNotFound);
   }
   const transaction = new Transaction(state);
   const results = operations.map((operation) => transaction.run(operation));
@@ -179,7 +179,7 @@ export function deletedKey(key: string, modRevision: number): KeyValueSeen {
 }
 
 function revoke(state: StoreState, lease: string): Outcome {
-  if (state.leases !== undefined && !state.leases.has(lease)) return refused(state, refusal.leaseNotFound);
+  if (state.leases !== undefined && !state.leases.has(lease)) return rejected(state, errorText.leaseNotFound);
   const leases = state.leases === undefined ? undefined : new Set(state.leases);
   leases?.delete(lease);
   const attached = [...state.keys.values()]
@@ -206,7 +206,7 @@ function done(state: StoreState, events: readonly EventSeen[]): Outcome {
   return { state, response: { kind: "done", revision: state.revision }, events };
 }
 
-function refused(state: StoreState, error: string): Outcome {
+function rejected(state: StoreState, error: string): Outcome {
   return { state, response: { kind: "refused", error }, events: [] };
 }
 

@@ -2,13 +2,13 @@
 
 /** A violated guarantee. `detail` gives the evidence: revisions, keys and times. */
 export interface Violation {
-  readonly promise: string;
+  readonly guarantee: string;
   readonly detail: string;
 }
 
 /** Formats up to `max` violations, one per line, for a failure message. */
 export function describeViolations(violations: readonly Violation[], max = 10): string {
-  const lines = violations.slice(0, max).map(({ promise, detail }) => `${promise}: ${detail}`);
+  const lines = violations.slice(0, max).map(({ guarantee, detail }) => `${guarantee}: ${detail}`);
   if (violations.length > max) lines.push(`and ${violations.length - max} more`);
   return lines.join("\n");
 }

@@ -10,7 +10,7 @@ import type { Violation } from "./violation.ts";
  * The guarantees of a watch. The first nine are the ones that etcd's robustness tests check; the others are
  * specific to this project.
  */
-export type WatchPromise =
+export type WatchGuarantee =
   | "filter"
   | "ordered"
   | "unique"
@@ -179,8 +179,8 @@ class WatchCheck {
       return;
     }
     if (revision < this.#due!) return;
-    const promise = this.#lastEvent < this.#start ? "resumable" : "reliable";
-    this.#expectNothingBetween(revision, promise, `an event of ${revision}`, atMs);
+    const guarantee = this.#lastEvent < this.#start ? "resumable" : "reliable";
+    this.#expectNothingBetween(revision, guarantee, `an event of ${revision}`, atMs);
     const expected = this.#matching(revision);
     if (!isSameEvents(expected, events)) {
       this.#violate(
@@ -219,12 +219,16 @@ class WatchCheck {
     }
   }
 
-  #expectNothingBetween(end: number, promise: WatchPromise, before: string, atMs: number): void {
+  #expectNothingBetween(end: number, guarantee: WatchGuarantee, before: string, atMs: number): void {
     const last = Math.min(end - 1, this.#replay.lastRevision);
     for (let revision = Math.max(2, this.#due!); revision <= last; revision++) {
       const missed = this.#matching(revision);
       if (missed.length === 0) continue;
-      this.#violate(promise, `received ${before}, but missed ${list(missed)} of revision ${revision}`, atMs);
+      this.#violate(
+        guarantee,
+        `received ${before}, but missed ${list(missed)} of revision ${revision}`,
+        atMs,
+      );
       break;
     }
     this.#due = Math.max(this.#due!, end);
@@ -235,8 +239,11 @@ class WatchCheck {
     return this.#replay.eventsAt(revision).filter((event) => isInRange(event.kv.key, key, rangeEnd));
   }
 
-  #violate(promise: WatchPromise, detail: string, atMs: number): void {
-    this.#violations.push({ promise: `watch: ${promise}`, detail: `${this.#name} at ${atMs} ms: ${detail}` });
+  #violate(guarantee: WatchGuarantee, detail: string, atMs: number): void {
+    this.#violations.push({
+      guarantee: `watch: ${guarantee}`,
+      detail: `${this.#name} at ${atMs} ms: ${detail}`,
+    });
   }
 }
 

@@ -16,59 +16,59 @@ const lease = (changed: Partial<LeaseHistory>): LeaseHistory => ({
 const renewed = (callMs: number, returnMs: number) => ({ callMs, returnMs, outcome: "renewed" as const });
 const gone = (atMs: number) => ({ kind: "gone" as const, atMs });
 const alive = (atMs: number) => ({ kind: "alive" as const, atMs });
-const promises = (history: LeaseHistory, changed: Partial<typeof options> = {}): string[] =>
-  checkLeases([history], { ...options, ...changed }).map(({ promise }) => promise.replace("lease: ", ""));
+const violated = (history: LeaseHistory, changed: Partial<typeof options> = {}): string[] =>
+  checkLeases([history], { ...options, ...changed }).map(({ guarantee }) => guarantee.replace("lease: ", ""));
 
 describe("checkLeases", () => {
   it("accepts a lease that lasts for its TTL and then expires", () => {
     const observations = [alive(9_000), gone(10_500)];
-    assert.deepEqual(promises(lease({ observations }), { quietFromMs: 0 }), []);
+    assert.deepEqual(violated(lease({ observations }), { quietFromMs: 0 }), []);
   });
 
   it("detects a lease that expires early", () => {
-    assert.deepEqual(promises(lease({ observations: [gone(9_000)] })), ["never early"]);
+    assert.deepEqual(violated(lease({ observations: [gone(9_000)] })), ["never early"]);
   });
 
   it("counts the TTL from the last acknowledged renewal", () => {
     const renewals = [renewed(8_000, 8_010)];
-    assert.deepEqual(promises(lease({ renewals, observations: [gone(17_000)] })), ["never early"]);
-    assert.deepEqual(promises(lease({ renewals, observations: [gone(18_000)] })), []);
+    assert.deepEqual(violated(lease({ renewals, observations: [gone(17_000)] })), ["never early"]);
+    assert.deepEqual(violated(lease({ renewals, observations: [gone(18_000)] })), []);
   });
 
   it("does not extend the guarantee for a renewal with an unknown outcome", () => {
     const renewals = [{ callMs: 8_000, returnMs: never, outcome: "unknown" as const }];
-    assert.deepEqual(promises(lease({ renewals, observations: [gone(10_001)] })), []);
+    assert.deepEqual(violated(lease({ renewals, observations: [gone(10_001)] })), []);
   });
 
   it("treats a renewal that finds no lease as evidence that the lease is gone", () => {
     const renewals = [{ callMs: 4_000, returnMs: 4_001, outcome: "gone" as const }];
-    assert.deepEqual(promises(lease({ renewals })), ["never early"]);
+    assert.deepEqual(violated(lease({ renewals })), ["never early"]);
   });
 
   it("tolerates fast clocks up to driftMax", () => {
     const history = lease({ observations: [gone(9_700)] });
-    assert.deepEqual(promises(history, { driftMax: 0.05 }), []);
-    assert.deepEqual(promises(history, { driftMax: 0.01 }), ["never early"]);
+    assert.deepEqual(violated(history, { driftMax: 0.05 }), []);
+    assert.deepEqual(violated(history, { driftMax: 0.01 }), ["never early"]);
   });
 
   it("allows a lease to end early after a revoke, even one with an unknown outcome", () => {
     const observations = [gone(3_000)];
-    assert.deepEqual(promises(lease({ revokes: [{ callMs: 2_000, returnMs: 2_001 }], observations })), []);
-    assert.deepEqual(promises(lease({ revokes: [{ callMs: 2_000, returnMs: never }], observations })), []);
-    assert.deepEqual(promises(lease({ revokes: [{ callMs: 3_500, returnMs: 3_501 }], observations })), [
+    assert.deepEqual(violated(lease({ revokes: [{ callMs: 2_000, returnMs: 2_001 }], observations })), []);
+    assert.deepEqual(violated(lease({ revokes: [{ callMs: 2_000, returnMs: never }], observations })), []);
+    assert.deepEqual(violated(lease({ revokes: [{ callMs: 3_500, returnMs: 3_501 }], observations })), [
       "never early",
     ]);
   });
 
   it("detects a lease that outlives its revocation", () => {
     const revokes = [{ callMs: 2_000, returnMs: 2_001 }];
-    assert.deepEqual(promises(lease({ revokes, observations: [alive(2_500)] })), ["revoked is gone"]);
+    assert.deepEqual(violated(lease({ revokes, observations: [alive(2_500)] })), ["revoked is gone"]);
   });
 
   it("detects a lease that reappears after it was gone", () => {
-    assert.deepEqual(promises(lease({ observations: [gone(11_000), alive(12_000)] })), ["gone is gone"]);
+    assert.deepEqual(violated(lease({ observations: [gone(11_000), alive(12_000)] })), ["gone is gone"]);
     const renewals = [renewed(12_000, 12_001)];
-    assert.deepEqual(promises(lease({ observations: [gone(11_000)], renewals })), [
+    assert.deepEqual(violated(lease({ observations: [gone(11_000)], renewals })), [
       "never early",
       "gone is gone",
     ]);
@@ -76,9 +76,9 @@ describe("checkLeases", () => {
 
   it("detects a lease that does not expire in a fault-free period", () => {
     const observations = [alive(20_000)];
-    assert.deepEqual(promises(lease({ observations })), []);
-    assert.deepEqual(promises(lease({ observations }), { quietFromMs: 1_000 }), ["not for ever"]);
-    assert.deepEqual(promises(lease({ observations }), { quietFromMs: 9_000 }), []);
+    assert.deepEqual(violated(lease({ observations })), []);
+    assert.deepEqual(violated(lease({ observations }), { quietFromMs: 1_000 }), ["not for ever"]);
+    assert.deepEqual(violated(lease({ observations }), { quietFromMs: 9_000 }), []);
   });
 
   it("accepts exactly the leases that end between their TTL and the expiry bound", () => {
@@ -96,9 +96,9 @@ describe("checkLeases", () => {
           observations: [alive(endMs - 1), gone(endMs)],
         });
         const expected = endAfter < 0 ? ["never early"] : endAfter > 2_001 ? ["not for ever"] : [];
-        const found = promises(history, { quietFromMs: 0 });
+        const found = violated(history, { quietFromMs: 0 });
         assert.deepEqual(
-          found.filter((promise) => promise !== "gone is gone"),
+          found.filter((guarantee) => guarantee !== "gone is gone"),
           expected,
         );
       }),

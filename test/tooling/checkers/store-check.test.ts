@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { createPrng, type Prng } from "../../../src/lib/prng.ts";
 import type { ModelRequest, ModelResponse, Operation, WriteOrRead } from "../../support/checkers/history.ts";
 import { checkStoreHistory, type StoreHistory } from "../../support/checkers/store-check.ts";
-import { refusal } from "../../support/checkers/store-state.ts";
+import { errorText } from "../../support/checkers/store-state.ts";
 import { describeViolations } from "../../support/checkers/violation.ts";
 import { type LegalHistory, legalHistory } from "./legal-history.ts";
 
@@ -104,7 +104,7 @@ describe("checkStoreHistory", () => {
     ),
     "a live lease that is reported as not found": history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 100 }, { kind: "done", revision: 1 }],
-      [2, 3, put("a", "x", "1"), { kind: "refused", error: refusal.leaseNotFound }],
+      [2, 3, put("a", "x", "1"), { kind: "refused", error: errorText.leaseNotFound }],
     ),
     "a put that succeeds with a revoked lease": history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 100 }, { kind: "done", revision: 1 }],
@@ -117,7 +117,7 @@ describe("checkStoreHistory", () => {
         2,
         3,
         { ...read("a"), kind: "range", key: "a", rangeEnd: "", revision: 1 },
-        { kind: "refused", error: refusal.compacted },
+        { kind: "refused", error: errorText.compacted },
       ],
     ),
     "a compacted revision that can be read": history(
@@ -132,7 +132,7 @@ describe("checkStoreHistory", () => {
         2,
         3,
         { kind: "range", key: "a", rangeEnd: "", revision: 2 },
-        { kind: "refused", error: refusal.futureRevision },
+        { kind: "refused", error: errorText.futureRevision },
       ],
     ),
     "a historical read that returns data from another revision": history(
@@ -278,12 +278,12 @@ describe("checkStoreHistory", () => {
       return true;
     },
   };
-  for (const [what, plant] of Object.entries(breakages)) {
+  for (const [what, inject] of Object.entries(breakages)) {
     it(`detects ${what} in random histories`, () => {
       fc.assert(
         fc.property(size, ({ seed, ...rest }) => {
           const history = legalHistory(seed, rest);
-          if (!plant(history, createPrng(seed))) return;
+          if (!inject(history, createPrng(seed))) return;
           assert.equal(checkStoreHistory(history).kind, "violation");
         }),
         { numRuns: 200 },

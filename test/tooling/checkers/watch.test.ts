@@ -5,7 +5,7 @@ import type { EventSeen, WatchHistory, WatchSeen } from "../../support/checkers/
 import { eventLogOf, Replay, type RevisionEvents } from "../../support/checkers/replay.ts";
 import { applyRequest, emptyStore, type StoreState } from "../../support/checkers/store-state.ts";
 import { describeViolations } from "../../support/checkers/violation.ts";
-import { checkWatches, countEvents, type WatchPromise } from "../../support/checkers/watch.ts";
+import { checkWatches, countEvents, type WatchGuarantee } from "../../support/checkers/watch.ts";
 import { legalHistory } from "./legal-history.ts";
 
 /** Returns a log with these revisions. 2: a=1; 3: b=2; 4: a=3 and b=4; 5: a deleted; 6: a=5; 7: b=6. */
@@ -50,15 +50,15 @@ const watch = (responses: WatchSeen[], changed: Partial<WatchHistory> = {}): Wat
   ...{ client: 1, key: "a", rangeEnd: "\0", startRevision: 2, prevKv: true, responses },
   ...changed,
 });
-const broken = (history: WatchHistory): string[] => [
-  ...new Set(checkWatches([history], replay).map(({ promise }) => promise.replace("watch: ", ""))),
+const violated = (history: WatchHistory): string[] => [
+  ...new Set(checkWatches([history], replay).map(({ guarantee }) => guarantee.replace("watch: ", ""))),
 ];
 
 describe("checkWatches", () => {
   const whole = [created, events(at(2), at(3)), events(at(4)), events(at(5), at(6), at(7))];
 
   it("accepts a watch that receives every event once and in order", () => {
-    assert.deepEqual(broken(watch(whole)), []);
+    assert.deepEqual(violated(watch(whole)), []);
     assert.equal(countEvents([watch(whole)]), 7);
   });
 
@@ -66,26 +66,26 @@ describe("checkWatches", () => {
     const progress = (revision: number): WatchSeen => ({ kind: "progress", atMs: 1, revision });
     const resumed: WatchSeen = { kind: "resumed", atMs: 2, fromRevision: 4 };
     const seen = [created, events(at(2), at(3)), progress(3), resumed, created, events(at(4)), events(at(5))];
-    assert.deepEqual(broken(watch([...seen, progress(5), events(at(6))])), []);
+    assert.deepEqual(violated(watch([...seen, progress(5), events(at(6))])), []);
   });
 
   it("accepts a watch that is cancelled as compacted and reopened at the compaction revision", () => {
     const seen: WatchSeen[] = [created, { kind: "compacted", atMs: 1, compactRevision: 6 }];
-    assert.deepEqual(broken(watch(seen)), []);
+    assert.deepEqual(violated(watch(seen)), []);
     assert.deepEqual(
-      broken(watch([...seen, { kind: "resumed", atMs: 2, fromRevision: 6 }, events(at(6))])),
+      violated(watch([...seen, { kind: "resumed", atMs: 2, fromRevision: 6 }, events(at(6))])),
       [],
     );
   });
 
   it("expects a watch without a start revision to begin with the next event", () => {
     const seen: WatchSeen[] = [{ kind: "created", atMs: 0, revision: 4 }, events(at(5)), events(at(6))];
-    assert.deepEqual(broken(watch(seen, { startRevision: 0 })), []);
+    assert.deepEqual(violated(watch(seen, { startRevision: 0 })), []);
   });
 
   const b = { key: "b" };
   const put6 = at(6)[0]!;
-  const cases: readonly (readonly [string, WatchPromise[], WatchHistory])[] = [
+  const cases: readonly (readonly [string, WatchGuarantee[], WatchHistory])[] = [
     [
       "an event for a key outside the watched range",
       ["filter"],
@@ -175,11 +175,11 @@ describe("checkWatches", () => {
       watch([created, events(at(4))], { startRevision: 6 }),
     ],
   ];
-  for (const [what, promises, history] of cases) {
+  for (const [what, guarantees, history] of cases) {
     it(`detects ${what}`, () => {
-      const found = broken(history);
-      for (const promise of promises)
-        assert.ok(found.includes(promise), `expected ${promise} among ${found}`);
+      const found = violated(history);
+      for (const guarantee of guarantees)
+        assert.ok(found.includes(guarantee), `expected ${guarantee} among ${found}`);
     });
   }
 
@@ -208,8 +208,8 @@ describe("checkWatches", () => {
           if (indexes.length < 2) continue;
           const left = indexes[prng.below(indexes.length - 1)]!;
           const responses = legal.responses.filter((_, i) => i !== left);
-          const isAskedAgain = responses.some((seen) => seen.kind === "resumed");
-          if (!isAskedAgain) assert.notDeepEqual(checkWatches([{ ...legal, responses }], state), []);
+          const isResumed = responses.some((seen) => seen.kind === "resumed");
+          if (!isResumed) assert.notDeepEqual(checkWatches([{ ...legal, responses }], state), []);
         }
       }),
       { numRuns: 200 },

@@ -90,7 +90,7 @@ describe("SimDiskDatabase", () => {
   });
 
   it("uses the given delays, and behaves identically for the same seed", async () => {
-    const course = async (seed: number): Promise<string> => {
+    const trace = async (seed: number): Promise<string> => {
       const events: string[] = [];
       const prng = createPrng(seed);
       const delay = async (operation: string): Promise<void> => {
@@ -107,7 +107,7 @@ describe("SimDiskDatabase", () => {
       await Promise.all(work);
       return events.join();
     };
-    assert.equal(await course(1), await course(1));
-    assert.notEqual(await course(1), await course(2));
+    assert.equal(await trace(1), await trace(1));
+    assert.notEqual(await trace(1), await trace(2));
   });
 });

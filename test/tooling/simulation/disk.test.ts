@@ -28,9 +28,9 @@ const failsWith =
     errorCode(error) === code;
 
 /** Runs a scenario with many seeds and returns the distinct outcomes, sorted. */
-async function outcomes(course: (seed: number) => Promise<string>): Promise<string[]> {
+async function outcomes(scenario: (seed: number) => Promise<string>): Promise<string[]> {
   const found = new Set<string>();
-  for (let seed = 0; seed < SEEDS; seed++) found.add(await course(seed));
+  for (let seed = 0; seed < SEEDS; seed++) found.add(await scenario(seed));
   return [...found].sort();
 }
 
@@ -92,17 +92,17 @@ describe("SimFs", () => {
       "directory,file": (fs) => fs.createDirectory("/data/directory/below"),
     };
     for (const [after, change] of Object.entries(changes)) {
-      const course = (mode: CrashMode, isSynced: boolean) => async (seed: number) => {
+      const scenario = (mode: CrashMode, isSynced: boolean) => async (seed: number) => {
         const { fs } = await setUp(seed);
         await change(fs);
         if (isSynced) await fs.syncDirectory("/data");
         return (await fs.reboot(mode, { seed }).readDirectory("/data")).join();
       };
-      assert.deepEqual(await outcomes(course("clean", false)), [after]);
-      assert.deepEqual(await outcomes(course("dropped", false)), ["file"]);
-      assert.deepEqual(await outcomes(course("torn", false)), [after, "file"].sort());
+      assert.deepEqual(await outcomes(scenario("clean", false)), [after]);
+      assert.deepEqual(await outcomes(scenario("dropped", false)), ["file"]);
+      assert.deepEqual(await outcomes(scenario("torn", false)), [after, "file"].sort());
       for (const mode of ["dropped", "torn"] as const)
-        assert.deepEqual(await outcomes(course(mode, true)), [after]);
+        assert.deepEqual(await outcomes(scenario(mode, true)), [after]);
     }
   });
 
@@ -121,14 +121,14 @@ describe("SimFs", () => {
   it("cannot open files or directories without file descriptors, but keeps open files usable", async () => {
     const { fs, file } = await setUp();
     fs.isWithoutDescriptors = true;
-    for (const refused of [
+    for (const operation of [
       () => fs.open(path, { access: "read" }),
       () => fs.open("/data/new", { access: "create" }),
       () => fs.readDirectory("/data"),
       () => fs.syncDirectory("/data"),
       () => fs.lock("/data/lock"),
     ]) {
-      await assert.rejects(refused, failsWith("EMFILE"));
+      await assert.rejects(operation, failsWith("EMFILE"));
     }
     await write(file, "ab");
     await file.sync();

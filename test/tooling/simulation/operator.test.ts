@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { FaultCounts } from "../../simulation/fault-counts.ts";
-import { plantedBugs } from "../../simulation/faults/injected-bugs.ts";
-import { InvariantBroken } from "../../simulation/invariants/violation.ts";
-import { runWorld, type WorldRun } from "../../simulation/simulation.ts";
+import { injectedBugs } from "../../simulation/faults/injected-bugs.ts";
+import { InvariantViolation } from "../../simulation/invariants/violation.ts";
+import { runSimulation, type SimulationOptions } from "../../simulation/simulation.ts";
 import { mistakes } from "../../simulation/workload/operator.ts";
 
 /** This seed covers the most kinds of mistakes. Further seeds run until every kind has occurred. */
@@ -33,9 +33,10 @@ const kinds = [
   "members replaced",
 ];
 
-async function run(seed: number, rest: Partial<WorldRun> = {}): Promise<FaultCounts> {
+async function run(seed: number, rest: Partial<SimulationOptions> = {}): Promise<FaultCounts> {
   const faults = ["operator mistake", "power loss", "restart"] as const;
-  return (await runWorld({ seed, safetyMs: SAFETY_MS, members: 3, faults, isHarsh: false, ...rest })).counts;
+  return (await runSimulation({ seed, safetyMs: SAFETY_MS, members: 3, faults, isHarsh: false, ...rest }))
+    .counts;
 }
 
 describe("The simulated operator", function () {
@@ -50,13 +51,13 @@ describe("The simulated operator", function () {
     assert.deepEqual(missing(), []);
   });
 
-  for (const { name, seams, faults } of plantedBugs.filter((bug) => canaries.includes(bug.name))) {
+  for (const { name, seams, faults } of injectedBugs.filter((bug) => canaries.includes(bug.name))) {
     it(`exposes the injected bug "${name}"`, async () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS_MAX; seed++) {
         try {
           await run(seed, { seams, faults });
         } catch (error) {
-          assert.ok(error instanceof InvariantBroken, String(error));
+          assert.ok(error instanceof InvariantViolation, String(error));
           return;
         }
       }

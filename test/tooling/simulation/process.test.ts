@@ -6,10 +6,10 @@ import { Random, TraceHash } from "../../simulation/random.ts";
 /**
  * Returns the order in which a resumed process handles input from two peers, a client request and a timer.
  */
-function woken(seed: number): string {
+function orderAfterResume(seed: number): string {
   const time = new VirtualTime(new TraceHash());
-  const unrest = { random: new Random(seed, "unrest"), turnRate: 0 };
-  const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, unrest);
+  const faults = { random: new Random(seed, "unrest"), turnRate: 0 };
+  const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, faults);
   const done: string[] = [];
   const arrive = (socket: string | undefined, what: string): void =>
     process.arrive(socket, () => {
@@ -28,28 +28,28 @@ function woken(seed: number): string {
 }
 
 describe("SimProcess with scheduling faults", () => {
-  const courses = new Set(Array.from({ length: 400 }, (_, seed) => woken(seed)));
+  const orders = new Set(Array.from({ length: 400 }, (_, seed) => orderAfterResume(seed)));
 
   it("drains its sockets in any order on resume, and keeps the order within each socket", () => {
-    assert.equal(courses.size, 24, "expected all orders of the four sources");
-    for (const course of courses) assert.match(course, /a1 a2/);
+    assert.equal(orders.size, 24, "expected all orders of the four sources");
+    for (const order of orders) assert.match(order, /a1 a2/);
   });
 
   it("handles all queued input before any deferred callback", () => {
-    for (const course of courses) assert.match(course, /^[^l]*( later){4}$/);
+    for (const order of orders) assert.match(order, /^[^l]*( later){4}$/);
   });
 
   it("stalls at random event-loop iterations and resumes by itself", () => {
     const time = new VirtualTime(new TraceHash());
-    const unrest = { random: new Random(1, "unrest"), turnRate: 0.1 };
-    const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, unrest);
-    let turns = 0;
+    const faults = { random: new Random(1, "unrest"), turnRate: 0.1 };
+    const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, faults);
+    let iterations = 0;
     const next = (): void => {
-      if (++turns < 200) process.clock.defer(next);
+      if (++iterations < 200) process.clock.defer(next);
     };
     next();
     while (time.step(1_000_000));
-    assert.equal(turns, 200);
+    assert.equal(iterations, 200);
     assert.ok(process.pauses > 0);
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { plantedBugs } from "../../simulation/faults/injected-bugs.ts";
-import { InvariantBroken } from "../../simulation/invariants/violation.ts";
-import { runWorld } from "../../simulation/simulation.ts";
+import { injectedBugs } from "../../simulation/faults/injected-bugs.ts";
+import { InvariantViolation } from "../../simulation/invariants/violation.ts";
+import { runSimulation } from "../../simulation/simulation.ts";
 
 const SEED = Number(process.env.METASTORE_SEED ?? 1);
 const SAFETY_MS = 8_000;
@@ -13,9 +13,9 @@ describe("The simulator", function () {
 
   it("produces the same trace for the same seed and a different one for another seed, even with latency spikes", async () => {
     const harsh = { seed: SEED, members: 3, safetyMs: 3_000, isHarsh: true };
-    const first = await runWorld(harsh);
-    const second = await runWorld(harsh);
-    const other = await runWorld({ ...harsh, seed: SEED + 1 });
+    const first = await runSimulation(harsh);
+    const second = await runSimulation(harsh);
+    const other = await runSimulation({ ...harsh, seed: SEED + 1 });
     assert.equal(first.traceHash, second.traceHash);
     assert.deepEqual(first.counts.entries(), second.counts.entries());
     assert.notEqual(first.traceHash, other.traceHash);
@@ -23,13 +23,13 @@ describe("The simulator", function () {
 
   for (const name of ["serve a read without ReadIndex", "acknowledge before quorum"]) {
     it(`detects the injected bug "${name}"`, async () => {
-      const bug = plantedBugs.find((planted) => planted.name === name);
+      const bug = injectedBugs.find((each) => each.name === name);
       assert.ok(bug !== undefined);
       for (let seed = 1; seed <= CANARY_SEEDS_MAX; seed++) {
         try {
-          await runWorld({ seed, safetyMs: SAFETY_MS, seams: bug.seams });
+          await runSimulation({ seed, safetyMs: SAFETY_MS, seams: bug.seams });
         } catch (error) {
-          assert.ok(error instanceof InvariantBroken, String(error));
+          assert.ok(error instanceof InvariantViolation, String(error));
           return;
         }
       }

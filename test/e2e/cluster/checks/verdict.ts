@@ -56,7 +56,7 @@ export async function verifyRun(
   const { recorder } = workload;
   const violations: Violation[] = [];
   const violate = (promise: string, detail: string): void => {
-    violations.push({ promise, detail });
+    violations.push({ guarantee: promise, detail });
   };
   await workload.stopClients();
   const { convergeLimitMs = 10_000, healedMs, quietFromMs } = options;

@@ -67,7 +67,7 @@ export async function withWorkload<T>(
  * any.
  */
 export function describeViolations(verdict: Verdict, recorder: Recorder): string[] {
-  const texts = verdict.violations.map(({ promise, detail }) => `${promise}: ${detail}`);
+  const texts = verdict.violations.map(({ guarantee, detail }) => `${guarantee}: ${detail}`);
   const errors = [...new Set(recorder.nonRetryableErrors)];
   return errors.length === 0 ? texts : [...texts, `non-retryable errors: ${errors.join("; ")}`];
 }
