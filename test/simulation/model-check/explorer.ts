@@ -1,6 +1,6 @@
 /** The state-space search of the model checker. See README.md in this directory. */
 
-import { ClusterModel, type Event, type ModelSettings } from "./small-world.ts";
+import { ClusterModel, type Event, type ModelSettings } from "./cluster-model.ts";
 
 export interface Exploration {
   readonly states: number;

@@ -7,10 +7,10 @@
  * is violated or an injected bug is missed, and with 64 on a usage error.
  */
 import { parseArgs } from "node:util";
+import { describeEvent } from "./cluster-model.ts";
 import { explore } from "./explorer.ts";
 import { findInjectedBug, injectedBugMutants } from "./injected-bugs.ts";
 import { type Scene, scenes } from "./settings.ts";
-import { describeEvent } from "./small-world.ts";
 
 interface Options {
   readonly statesMax: number;

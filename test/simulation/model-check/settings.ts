@@ -1,6 +1,6 @@
 /** The scenes of the model checker. A scene sets how often each kind of event may occur. */
 
-import type { Bounds, ModelSettings } from "./small-world.ts";
+import type { Bounds, ModelSettings } from "./cluster-model.ts";
 
 const none: Bounds = {
   ...{ delays: 0, timeOuts: 0, crashes: 0, losses: 0 },

@@ -27,7 +27,7 @@ export interface RevisionOrder {
  *
  * Responses carry revisions and values are unique, so the revision log determines the only possible order.
  * Each operation is checked against its position in the log, and the positions are checked against real time.
- * Errors and lease existence are checked in test/support/checkers/refusals.ts.
+ * Errors and lease existence are checked in test/support/checkers/rejections.ts.
  */
 export function checkRevisionOrder(operations: readonly Operation[], replay: Replay): RevisionOrder {
   return new OrderCheck(operations, replay).run();

@@ -5,7 +5,7 @@
 
 import type { KeyValueSeen, ModelResponse, Operation, WatchHistory } from "./history.ts";
 import { checkLinearizable, stepsMaxDefault, type TimedOperation } from "./linearizability.ts";
-import { checkRejections } from "./refusals.ts";
+import { checkRejections } from "./rejections.ts";
 import { Replay, type RevisionEvents } from "./replay.ts";
 import { canDeleteOnly, checkRevisionOrder, describe, type RevisionOrder } from "./revision-order.ts";
 import { checkOldReads, type SerializableRead } from "./serializable-check.ts";
