@@ -83,7 +83,7 @@ export class Operations {
   readonly #txnOpsMax: number;
   readonly #clock: Clock;
 
-  /** Throws UsageError if the JWT keys are unusable. */
+  /** Creates the operations of one member. Throws UsageError if the JWT keys are unusable. */
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
     this.guard = new RequestGuard(node, options);
@@ -107,8 +107,8 @@ export class Operations {
   }
 
   /**
-   * Like `authorizeRead`, for one part of a RangeStream. A serializable request waits for its revision, as in
-   * `range`.
+   * Checks the read permission for one chunk of a RangeStream and calls `read`. A serializable request for a
+   * future revision is retried once after a read barrier.
    */
   readPart<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const authorizedRead = () => this.authorizeRead(request, call, read);
@@ -195,8 +195,8 @@ export class Operations {
       const proposal = this.node.submitCommand<K>(command, undefined, call);
       return call.audit?.track(proposal) ?? proposal;
     }
-    // This check only keeps forbidden commands out of the log. The authoritative check runs when the command
-    // is applied.
+    // This permission check only keeps forbidden commands out of the Raft log. The authoritative check runs
+    // when the command is applied.
     return this.credentials.authorize(
       call,
       (caller) => authorizer.assertCommand(command, caller),
@@ -273,7 +273,7 @@ export class Operations {
     await runSliced(check(caller), () => yieldToEventLoop(this.#clock));
   }
 
-  /** Returns the result of `KvReader.lastChange` as a linearizable read. */
+  /** Returns the most recent change to a key that is still in the history. The read is linearizable. */
   async lastChange(key: ByteString, call: CallContext): Promise<LastChange | undefined> {
     this.guard.checkPreconditions(call, false);
     await this.node.readBarrier();

@@ -36,7 +36,7 @@ export class RequestGuard {
   /**
    * Checks that this member can serve the call.
    *
-   * @param isServedByLearner - True for the requests that a learner serves: Status and serializable ranges.
+   * @param isServedByLearner - True for the requests that a learner serves: Status, Snapshot and serializable ranges.
    * @throws RequestError `learner`, `invalidClientApiVersion` or `noLeader`.
    */
   checkPreconditions(context: CallContext, isServedByLearner: boolean): void {

@@ -5,13 +5,22 @@ import { IntMap } from "../../lib/collections/int-map.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Logger } from "../../lib/logger.ts";
 
-/** Heap that one open stream with ordinary headers uses, rounded up. */
+/** Heap that one open stream with ordinary headers uses, in bytes, rounded up. */
 const STREAM_BYTES = 4_096;
-/** A stream counts once more for every this many bytes of headers. Parsed headers take about twice their size. */
+/**
+ * A stream counts as one more stream toward the limit for every this many bytes of headers. Parsed headers
+ * take about twice their size.
+ */
 const HEADER_BYTES_PER_STREAM = 2_048;
-/** Share of the limit that an eviction frees if it can, so that a flood does not cause a search for every request. */
+/**
+ * Fraction of the stream limit that one eviction tries to free, so that a flood does not cause a search for
+ * every request.
+ */
 const EVICTED_SHARE = 1 / 16;
-/** Share of the limit below which anonymous connections are not evicted first. Every connection starts out anonymous. */
+/**
+ * Anonymous connections are evicted first only if they hold at least this fraction of the stream limit. Every
+ * connection starts out anonymous.
+ */
 const ANONYMOUS_SHARE = 1 / 16;
 const WARNING_INTERVAL_MS = 10_000;
 
@@ -25,14 +34,14 @@ export function streamWeightOf(headerBytes: number): number {
   return 1 + Math.floor(headerBytes / HEADER_BYTES_PER_STREAM);
 }
 
-/** The streams of one connection. */
+/** One connection's share of the process-wide stream limit. */
 export interface StreamAccount {
   /** Counts a new stream. Returns false if the stream must be rejected. */
   acquire(weight: number): boolean;
   release(weight: number): void;
   /** Records that the connection has presented valid credentials. */
   markAuthenticated(): void;
-  /** Releases everything. Later calls have no effect. */
+  /** Releases all streams of the connection from the limit. Later calls have no effect. */
   close(): void;
 }
 

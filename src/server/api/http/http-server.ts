@@ -26,7 +26,7 @@ export type HttpAddress = { readonly host: string; readonly port: number } | { r
 
 export interface HttpServerOptions {
   readonly listener: RequestListener;
-  /** If undefined, the server does not listen and only serves sockets passed to `serve`. */
+  /** The address to listen on. If undefined, the server only serves sockets that are passed to `serve`. */
   readonly address: HttpAddress | undefined;
   readonly tls: TlsSource | undefined;
   /**
@@ -34,9 +34,9 @@ export interface HttpServerOptions {
    * is rejected before the upload.
    */
   readonly bodyBytesMax: number;
-  /** If undefined, the number of connections is unlimited. */
+  /** Limits the number of open connections. If undefined, there is no limit. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
-  /** If undefined, any number of requests may be open. */
+  /** Limits the number of open requests. If undefined, there is no limit. */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
   readonly log: Logger;

@@ -8,8 +8,8 @@ export interface LazyListener {
 }
 
 /**
- * Returns a listener that calls `create` on first use. Earlier requests wait, in order, until `create`
- * resolves. If it rejects, their connections are closed.
+ * Returns a listener that calls `create` on first use. Requests wait, in order, until `create` resolves. If
+ * it rejects, their connections are closed.
  */
 export function lazyListener(create: () => Promise<RequestListener>): LazyListener {
   let created: RequestListener | undefined;

@@ -16,7 +16,10 @@ const REQUEST_WEIGHT = 4;
  */
 const STRING_OVERHEAD_BYTES = 16;
 
-/** Reports valid credentials to the socket's stream account, and to the HTTP/2 connection that carries the socket, if any. */
+/**
+ * Records that the client on this socket has authenticated, so that the stream limit evicts anonymous
+ * connections first. The event also reaches the HTTP/2 connection that carries the socket, if any.
+ */
 export function markAuthenticated(socket: Socket): void {
   socket.emit("authenticated");
 }
@@ -30,7 +33,8 @@ export function withinStreamLimit(listener: RequestListener, limit: StreamLimit)
   const openAccount = (socket: Socket): StreamAccount => {
     const account = limit.open(socket.remoteAddress ?? "unknown", () => socket.destroy());
     accounts.set(socket, account);
-    // Pipelined responses that never started do not emit "close".
+    // Release all of the socket's requests when it closes, because pipelined responses that never started do
+    // not emit "close".
     socket.once("close", account.close);
     socket.once("authenticated", account.markAuthenticated);
     return account;

@@ -68,8 +68,8 @@ function queryHandlers({ node, guard, credentials }: ServiceContext): Record<str
       const { isEnabled: enabled, revision: authRevision } = users;
       return encodeAuthStatusResponse({ header: header(), enabled, authRevision });
     },
-    // This is not an async function, because that would keep the request's bytes in memory while the login is
-    // queued.
+    // The Authenticate handler is not an async function, because that would keep the request's bytes in
+    // memory while the login is queued.
     Authenticate: (bytes, call) => {
       const { name, password } = decodeAuthenticateRequest(bytes);
       call.audit?.setRequest({ name });

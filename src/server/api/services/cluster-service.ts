@@ -14,7 +14,7 @@ import type { ServiceContext } from "./shared/service-context.ts";
 
 /**
  * Creates the handlers of the `etcdserverpb.Cluster` gRPC service, which lists and changes the membership. As
- * in etcd, its response headers carry no revision. The node, not this service, checks whether a change is
+ * in etcd, its response headers carry no revision. `ServerNode`, not this service, checks whether a change is
  * safe.
  */
 export function createClusterService(context: ServiceContext): Record<string, MethodHandler> {

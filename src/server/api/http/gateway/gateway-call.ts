@@ -16,8 +16,9 @@ import { HttpError, sendBody, statusByCode } from "../errors.ts";
 import { markAuthenticated } from "../request-limit.ts";
 
 /**
- * How long a request on a half-closed connection still counts as awaited. A client that times out and one that only shuts down its
- * sending side after the request (as `nc` does) look the same to the server.
+ * Time from the start of an HTTP request during which a half-closed connection does not mean that the client
+ * has left. A client that times out and one that only shuts down its sending side after the request (as `nc`
+ * does) look the same to the server.
  */
 const HALF_CLOSE_GRACE_MS = 500;
 
@@ -37,7 +38,10 @@ export class GatewayCall implements CallContext {
   readonly #startMs: number;
   readonly #listeners: (() => void)[] = [];
 
-  /** @param onTimeout - Called when the client's deadline (`grpc-timeout`) passes. */
+  /**
+   * Creates the call context of an HTTP request. `onTimeout` is called when the client's deadline
+   * (`grpc-timeout`) passes.
+   */
   constructor(
     req: IncomingMessage,
     res: ServerResponse,

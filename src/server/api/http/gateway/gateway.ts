@@ -39,8 +39,8 @@ const COMMON_NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 /**
- * For each response type that a write can have, a function that returns whether a given response is from a
- * write.
+ * Maps the protobuf type of a response to a function that returns whether that response comes from a write.
+ * Types that only reads produce are absent.
  */
 const isWriteResponse: Readonly<Record<string, (message: Buffer) => boolean>> = {
   "etcdserverpb.PutResponse": () => true,

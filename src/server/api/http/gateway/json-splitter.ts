@@ -35,9 +35,11 @@ export class JsonSplitter {
   #isEscaped = false;
 
   /**
-   * @param bytesMax - Maximum size of one object, in bytes.
-   * @param onEvicted - Called if an incomplete object is evicted from the process-wide budget for request
-   *   bodies.
+   * Creates a splitter for one request body.
+   *
+   * @param bytesMax - Maximum size of one JSON object, in bytes.
+   * @param onEvicted - Called if an incomplete object is evicted from the process-wide memory budget for
+   *   request bodies.
    */
   constructor(bytesMax: number, onEvicted: () => void) {
     this.#bytesMax = bytesMax;

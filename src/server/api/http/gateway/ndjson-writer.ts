@@ -12,8 +12,8 @@ import { StreamBackpressure } from "../io/stream-backpressure.ts";
 import { responseYieldQueue } from "../io/yield-queue.ts";
 
 /**
- * Messages of at least this size are converted incrementally, because the conversion takes a millisecond or
- * more.
+ * Response messages of at least this many bytes are converted to JSON incrementally, because the conversion
+ * takes a millisecond or more.
  */
 const LARGE_BYTES = 1 << 16;
 

@@ -5,7 +5,7 @@
 
 import { limits } from "../../../../lib/limits.ts";
 
-/** A body that is charged to a budget. */
+/** An HTTP request or response body that counts against a memory budget. */
 interface Holder {
   readonly heldBytes: number;
   onEvicted(): void;
@@ -99,7 +99,7 @@ export class PartialBody {
     if (this.#isEnded) return;
     const length = this.#length + chunk.length;
     if (length > this.heldBytes) this.#grow(Math.min(Math.max(length, 2 * this.#length), this.#bytesMax));
-    // Growing may have evicted this very body.
+    // Growing the buffer may have exceeded the memory budget and evicted this body.
     if (this.#isEnded) return;
     chunk.copy(this.#buffer, this.#length);
     this.#length = length;

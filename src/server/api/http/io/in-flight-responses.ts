@@ -41,8 +41,8 @@ export class InFlightResponses {
     if (responses === undefined) return;
     responses.add(res);
     if (this.#isClosing) res.shouldKeepAlive = false;
-    // The response is complete. Whatever the socket has not accepted yet stays in memory and is charged to
-    // the budget.
+    // The response is complete. Bytes that the socket has not accepted yet stay in memory and count against
+    // the budget for unread responses.
     res.once("prefinish", () => {
       if (res.writableLength === 0) return;
       res.once(

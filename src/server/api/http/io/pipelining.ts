@@ -31,8 +31,8 @@ export function inRequestOrder(listener: RequestListener): RequestListener {
     res.once("close", () => {
       connection.open -= 1;
     });
-    // The first request starts immediately. Later ones wait for the previous response to close, which only
-    // the response that currently owns the socket does.
+    // The first request on a connection starts immediately. A pipelined request starts when the previous
+    // response has closed.
     if (connection.open === 1) {
       listener(req, res);
       return;

@@ -8,8 +8,8 @@ import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
 
 /**
- * Interval between progress checks. While the response budget is exhausted, a client must read a tenth of its
- * backlog per interval.
+ * Interval between checks of a streaming client's reading progress. While the memory budget for unread
+ * responses is exhausted, a client must read a tenth of its backlog per interval.
  */
 const CHECK_INTERVAL_MS = 10_000;
 
@@ -25,13 +25,19 @@ export class StreamBackpressure {
   readonly #onStalled: () => void;
   #bytes = 0;
   #messages = 0;
-  /** Size of the backlog of which the client must read a tenth before the next check. */
+  /**
+   * Size of the response backlog, in bytes, against which progress is measured. The client must read a tenth
+   * of it before the next check.
+   */
   #baselineBytes = 0;
   /** Bytes of the writes that have completed since the last check. */
   #flushedBytes = 0;
   #checkTimer: Timer | undefined;
 
-  /** @param onStalled - Called just before the connection is closed because the client is not reading. */
+  /**
+   * Starts tracking a streaming response. `onStalled` is called just before the connection is closed because
+   * the client is not reading.
+   */
   constructor(res: ServerResponse, clock: Clock, onStalled: () => void) {
     this.#res = res;
     this.#clock = clock;

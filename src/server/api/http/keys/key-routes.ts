@@ -96,7 +96,7 @@ export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Ro
   router.use(async (req, res) => {
     const { remoteAddress, remotePort } = req.socket;
     const audit = options.audit?.(`${req.method} ${req.url}`, `${remoteAddress}:${remotePort}`);
-    // The record is written when the operation ends, whether or not the client is still connected.
+    // The audit record is written when the operation ends, whether or not the client is still connected.
     try {
       await serve(await options.operations(req, audit), req, res);
       audit?.finish({ status: res.statusCode });

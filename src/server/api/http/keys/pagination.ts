@@ -6,7 +6,9 @@ import type { KeyValue, RangeRequest, RangeResponse } from "../../../../codec/in
 import { keyAfter } from "../../../../lib/bytes.ts";
 import type { KeyOperations } from "./key-operations.ts";
 
-/** Number of keys in the first page. It is small because each value can be a megabyte or more. */
+/**
+ * Number of keys in the first page of a listing. It is small because each value can be a megabyte or more.
+ */
 const FIRST_PAGE_KEYS = 4;
 const PAGE_BYTES = 1 << 20;
 /** Estimated memory used per key in addition to the bytes of the key and its value. */

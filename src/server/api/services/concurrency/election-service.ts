@@ -109,8 +109,8 @@ class Observer {
     this.#queue = queue;
     this.#context = context;
     this.#writable = createWritableWaiter(stream);
-    // Register only one listener. Each leader gets its own EventReader, and a call can see any number of
-    // leaders.
+    // Register one cancellation listener for the whole Observe call. Each election leader gets its own
+    // EventReader, and a call can see any number of leaders.
     stream.context.onCancel(() => this.#events?.notifyCancelled());
   }
 
@@ -134,7 +134,10 @@ class Observer {
     }
   }
 
-  /** Reports the leader at `revision` and its later values. Returns the revision at which the leader changes. */
+  /**
+   * Sends the election's leader at `revision` and each later value of its key. Returns the revision at which
+   * the leader changes, or 0 (the current revision) if the history has been compacted.
+   */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
     const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);
     const readRevision = revision === CURRENT_REVISION ? (header?.revision ?? 0) : revision;

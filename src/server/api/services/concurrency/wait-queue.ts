@@ -31,8 +31,8 @@ import type { ServiceContext } from "../shared/service-context.ts";
 import { EventReader } from "./event-reader.ts";
 
 /**
- * TTL of the lease that is granted if the caller supplies none. It equals the default session TTL of etcd's
- * Go client.
+ * TTL of the lease that is granted if a Lock or Campaign request supplies none. It equals the default session
+ * TTL of etcd's Go client.
  */
 const OWN_LEASE_SECONDS = 60;
 
@@ -43,9 +43,9 @@ export interface Waiter {
 }
 
 interface EnqueuedWaiter extends Waiter {
-  /** The revision at which this call wrote the key. */
+  /** The revision at which this call wrote its lock or election key. */
   readonly modRevision: number;
-  /** True if no older key existed when this key was written. */
+  /** True if the lock or election had no older key when this key was written. */
   readonly isFirst: boolean;
   readonly header: ResponseHeader | undefined;
 }
@@ -53,19 +53,22 @@ interface EnqueuedWaiter extends Waiter {
 /** The result of waiting for a lock or for leadership. */
 export interface Acquisition extends Waiter {
   readonly lease: bigint;
-  /** The header of the transaction that created or found the key. */
+  /** Response header of the transaction that created or found the waiter's key. */
   readonly enqueueHeader: ResponseHeader | undefined;
-  /** The header of the request that showed that no older key is left. */
+  /** Response header of the request that showed that the waiter's key is the oldest in the queue. */
   readonly header: ResponseHeader | undefined;
 }
 
 export interface AcquireRequest {
   readonly name: ByteString;
-  /** If 0, a new lease is granted, which the client has to keep alive. */
+  /**
+   * The lease to attach the waiter's key to. If 0, a new lease is granted, which the client has to keep
+   * alive.
+   */
   readonly lease: bigint;
   /** The value of the key. If undefined, an existing key keeps its value. */
   readonly value: ByteString | undefined;
-  /** The error message if the key is deleted while the call waits. */
+  /** The error message to return if the waiter's key is deleted while the call waits. */
   readonly expiredMessage: string;
 }
 
@@ -93,7 +96,8 @@ export class WaitQueue {
     try {
       waiter = await this.#enqueue(name, lease, value, call);
       const header = waiter.isFirst ? waiter.header : await this.#untilFirst(request, waiter, caller, call);
-      // The client could neither renew nor revoke a lease whose id it never receives.
+      // Fail if the client has left, so that the lease granted for it is revoked. The client could neither
+      // renew nor revoke a lease whose id it never receives.
       if (isOwnLease && call.isAbandoned) throw new RequestError("timeout");
       return {
         key: waiter.key,
@@ -104,7 +108,8 @@ export class WaitQueue {
       };
     } catch (error) {
       if (isOwnLease) await this.#revoke(lease, error);
-      // If the first transaction has an unknown outcome, nothing is deleted: a retry with the same lease may hold the key by now.
+      // If the transaction that creates the key has an unknown outcome, nothing is deleted, because a retry
+      // with the same lease may hold the key by now.
       else if (waiter !== undefined) await this.#remove(name, waiter);
       throw error;
     }
@@ -137,7 +142,10 @@ export class WaitQueue {
     return { key, createRevision, modRevision, isFirst, header: response.header };
   }
 
-  /** Resolves when no older key is left. Rejects if the call is cancelled or the key has been deleted. */
+  /**
+   * Resolves when the waiter's key is the oldest in the queue. Rejects if the call is cancelled or the key
+   * has been deleted.
+   */
   async #untilFirst(
     { name, expiredMessage }: AcquireRequest,
     { key, createRevision }: Waiter,
@@ -169,14 +177,18 @@ export class WaitQueue {
     }
   }
 
-  /** Changes the value of the key and keeps its lease. Rejects with "election: not leader" if the key no longer exists. */
+  /**
+   * Changes the value of an election key and keeps its lease. Rejects with "election: not leader" if the key
+   * no longer exists.
+   */
   async setValue(
     { key, createRevision }: Waiter,
     value: ByteString,
     call: CallContext,
   ): Promise<TxnResponse> {
     const put = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: true };
-    // The first comparison alone would also hold for revision 0 and a missing key.
+    // Also require that the key exists. Comparing only the create revision would succeed for revision 0 and a
+    // missing key.
     const compare = [
       isCreatedAt(key, createRevision),
       { ...isCreatedAt(key, 0), result: compareResult.greater },
@@ -189,7 +201,7 @@ export class WaitQueue {
     return response;
   }
 
-  /** Deletes the key, if it still exists, with the permissions of the client. */
+  /** Deletes a waiter's key, if it still exists, with the permissions of the client. */
   async withdraw(waiter: Waiter, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     return completeHeader(
@@ -198,7 +210,10 @@ export class WaitQueue {
     );
   }
 
-  /** Reads the oldest key of `name` at `revision`, or at the current revision if that is 0. */
+  /**
+   * Reads the oldest key of the lock or election `name` at `revision`, or at the current revision if that is
+   * 0.
+   */
   oldest(
     name: ByteString,
     revision: number,
@@ -221,7 +236,10 @@ export class WaitQueue {
     return (await this.#context.operations.leaseGrant({ id: 0n, ttl: OWN_LEASE_SECONDS }, call)).id;
   }
 
-  /** Deletes the key of a failed call. The member does this itself, because the client may have left or lost its permission. */
+  /**
+   * Deletes the key of a failed Lock or Campaign call. The member does this on its own authority, because the
+   * client may have left or lost its permission.
+   */
   async #remove(name: ByteString, waiter: EnqueuedWaiter): Promise<void> {
     const { node, log } = this.#context;
     try {

@@ -25,7 +25,10 @@ const budgets = {
 };
 
 interface DiskRead<T> {
-  /** Number of keys that may be loaded before their sizes are known; see {@link unseenKeys}. */
+  /**
+   * Number of keys that the read may load from disk before their sizes are known. Memory is reserved for
+   * each.
+   */
   readonly keyCount: number;
   /** Maximum size of a value, in bytes. */
   readonly valueBytesMax: number;
@@ -80,8 +83,8 @@ export function unseenKeys({ rangeEnd }: RangeRequest): number {
 }
 
 /**
- * Returns the sum of {@link unseenKeys} over a read-only transaction, including its comparisons and both
- * branches.
+ * Returns how many keys a read-only transaction may load before their sizes are known, counting its
+ * comparisons and both branches.
  */
 export function unseenKeysOfTxn({ compare, success, failure }: TxnRequest): number {
   let count = compare.length;

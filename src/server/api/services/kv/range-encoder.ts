@@ -70,7 +70,10 @@ export class RangeEncoder {
     return this.#queue.enqueue(async () => partsOfRange(await read()), call);
   }
 
-  /** Like {@link readAndEncode}, for a read-only transaction. */
+  /**
+   * Queues a large read-only transaction and encodes its result. The read is deferred too, to bound memory
+   * use.
+   */
   readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
     return this.#queue.enqueue(async () => partsOfTxn(await read()), call);
   }

@@ -67,8 +67,8 @@ async function sendChunks(
   let { revision } = request;
   let firstRevision: number | undefined;
   for (;;) {
-    // Wait before reading. Chunks that are read ahead for thousands of stalled clients would also exhaust the
-    // memory.
+    // Wait for the memory budget before reading the next chunk. Chunks read ahead for thousands of stalled
+    // clients would exhaust the memory.
     if (responseBudget.isFull) await responseBudget.waitForCapacity();
     if (stream.context.isCancelled) return;
     const limit = Math.min(chunkKeys, keysMax - sentKeys);

@@ -25,9 +25,12 @@ export class KeepAliveCall {
   readonly #stream: DuplexStream;
   readonly #context: ServiceContext;
   readonly #pending: PendingRenewal[] = [];
-  /** Shared by all calls. A renewal of a closed call counts until it settles. */
+  /**
+   * Number of pending lease renewals over all LeaseKeepAlive calls. A renewal of a closed call counts until
+   * it settles.
+   */
   readonly #total: { pendingCount: number };
-  /** True once a renewal has passed the permission check. */
+  /** True once a lease renewal on this stream has passed the permission check. */
   #isAdmitted = false;
   #isHalfClosed = false;
   #isClosed = false;
@@ -121,7 +124,10 @@ export class KeepAliveCall {
     if (this.#canRead()) this.#stream.resume();
   }
 
-  /** One pending renewal is always allowed, so no stream depends on another one to make progress. */
+  /**
+   * Returns whether the stream may read another renewal request. One pending renewal is always allowed, so no
+   * stream depends on another one to make progress.
+   */
   #canRead(): boolean {
     if (this.#pending.length === 0) return true;
     return (

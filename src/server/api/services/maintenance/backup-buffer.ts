@@ -7,7 +7,9 @@ import { writeFully } from "../../../../lib/fs/file-operations.ts";
 import type { FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
 
-/** Maximum number of bytes buffered in memory before the producer waits for the client. */
+/**
+ * Maximum number of backup bytes that are buffered in memory before reading the store waits for the client.
+ */
 const MEMORY_BYTES = 1 << 20;
 /**
  * Size of each durable write to the spill file, in bytes. Small writes keep the WAL from waiting behind the
@@ -15,14 +17,17 @@ const MEMORY_BYTES = 1 << 20;
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
-/** Length of the pause after each write, as a multiple of the time spent producing and writing that data. */
+/**
+ * Length of the pause after each write to the spill file, as a multiple of the time spent producing and
+ * writing that data.
+ */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;
 
 /**
  * Buffers a backup between the store and the client.
  *
- * Reading the store blocks compaction, so a slow client must not prolong it. Once the producer has waited for
+ * While the store is being read, compaction cannot free space, so a slow client must not prolong the read. Once the producer has waited for
  * the client for `limits.backupHoldMsMax` in total, the rest of the backup is spilled to a file and the store
  * is released.
  */
@@ -43,8 +48,10 @@ export class BackupBuffer {
   #changed: Deferred<void> = createDeferred();
 
   /**
-   * @param openFile - Opens the spill file and is called at most once. If it returns undefined because the
-   *   disk is too full, the producer keeps waiting for the client.
+   * Creates an empty backup buffer.
+   *
+   * @param openFile - Opens the spill file and is called at most once. If it returns undefined, for example
+   *   because the disk is too full, the producer keeps waiting for the client.
    */
   constructor(openFile: () => Promise<FsFile | undefined>, clock: Clock) {
     this.#openFile = openFile;

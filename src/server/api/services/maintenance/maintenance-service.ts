@@ -73,8 +73,8 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   };
 
   /**
-   * etcd hashes its database file here. Clients only compare the result between members, so the hash of the
-   * key-value history serves the same purpose.
+   * Handles the Hash RPC. etcd hashes its database file, but clients only compare the result between members,
+   * so the hash of the key-value history serves the same purpose.
    */
   const hash: UnaryHandler = (_bytes, call) => {
     guard.checkPreconditions(call, false);

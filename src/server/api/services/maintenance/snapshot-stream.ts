@@ -70,7 +70,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
   const writable = createWritableWaiter(stream);
   let sentBytes = 0;
   const header = { clusterId, memberId, metadata };
-  // The total size is known before any data is read.
+  // The backup's total size is known before any data is read.
   const { sizeBytes, pieces } = encodeBackup({ header, state, note }, () => yieldToEventLoop(clock));
   const buffer = new BackupBuffer(async () => spillFiles?.open(sizeBytes), clock);
   const filled = buffer.fill(pieces).finally(() => state.close());
@@ -133,7 +133,10 @@ async function* blobs(
   yield { blob: buffered.subarray(-digestBytes), isLast: true };
 }
 
-/** Waits for `wait`. Throws StatusError if that takes longer than `limits.backupStallMsMax`. */
+/**
+ * Waits for the backup's client to read. Throws StatusError if that takes longer than
+ * `limits.backupStallMsMax`.
+ */
 async function withStallTimeout(wait: Promise<void>, clock: ServiceContext["clock"]): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     const timer = clock.after(limits.backupStallMsMax, () => {

@@ -22,9 +22,11 @@ import type { ByteString } from "../../../../lib/bytes.ts";
 
 /** Approximate number of bytes encoded per batch, which takes a few milliseconds. */
 export const BATCH_BYTES = 1 << 20;
-/** Number of bytes copied per batch when the parts are joined. */
+/** Number of bytes copied per event-loop iteration when the encoded parts of a response are joined. */
 const COPIED_BYTES = 16 << 20;
-/** Estimated cost of a key in addition to the bytes of the key and its value. */
+/**
+ * Estimated encoding cost of a key-value pair, in bytes, in addition to the bytes of the key and its value.
+ */
 const KEY_OVERHEAD_BYTES = 64;
 /**
  * Size from which a response counts as large, in bytes. Smaller responses are cheap enough to leave unread on
@@ -117,7 +119,10 @@ export function isLongTxn(response: TxnResponse): boolean {
   return bytesOfTxn(response, BATCH_BYTES) >= BATCH_BYTES;
 }
 
-/** Like {@link isLarge}, for all results of a transaction together. */
+/**
+ * Returns whether the results of a transaction together are large enough to be deferred while the budget for
+ * unread responses is exhausted.
+ */
 export function isLargeTxn(response: TxnResponse): boolean {
   return bytesOfTxn(response, LARGE_BYTES) >= LARGE_BYTES;
 }

@@ -17,6 +17,8 @@ export class SpillFiles {
   #lastNumber = 0;
 
   /**
+   * Creates the factory for spill files.
+   *
    * @param directory - A directory used only for these files. Leftovers of a previous process are removed
    *   when the first file is opened.
    */
@@ -28,8 +30,8 @@ export class SpillFiles {
   }
 
   /**
-   * Opens a file for about `sizeBytes` bytes. Returns undefined if that fails or the disk is too full. The
-   * WAL and snapshots need the space more, and a backup still works without the file.
+   * Opens a spill file for about `sizeBytes` bytes. Returns undefined if that fails or the disk is too full.
+   * The WAL and snapshots have priority for disk space, and a backup still works without the file.
    */
   async open(sizeBytes: number): Promise<FsFile | undefined> {
     const number = ++this.#lastNumber;

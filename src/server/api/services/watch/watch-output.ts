@@ -29,8 +29,8 @@ export class LongWatchResponseQueue {
   }
 
   /**
-   * Queues a delivery. Resolves when all its messages have been passed to `send`, or when `isWanted` returns
-   * false.
+   * Queues a long watch response. Resolves when all its messages have been passed to `send`, or when
+   * `isWanted` returns false.
    */
   enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#tail = this.#tail.then(async () => {
@@ -62,8 +62,8 @@ export class WatchOutput {
   #drained: Deferred<void> | undefined;
 
   /**
-   * Replaces the stream's `onDrain` callback. `onWritable` is called when the output accepts responses again
-   * after being full.
+   * Creates the output of one Watch call, replacing the stream's `onDrain` callback. `onWritable` is called
+   * when the output accepts responses again after being full.
    */
   constructor(
     stream: ServerStream,
@@ -81,7 +81,10 @@ export class WatchOutput {
     });
   }
 
-  /** True if the hub should stop sending events and the call should stop reading requests. */
+  /**
+   * True if so many responses are unsent that the watch hub should stop sending events and the call should
+   * stop reading requests.
+   */
   get isFull(): boolean {
     const { queuedBytes, queuedMessages } = this.#stream;
     return (
@@ -90,7 +93,7 @@ export class WatchOutput {
     );
   }
 
-  /** Sends or queues a delivery; it is never dropped. Returns false if the output is now full. */
+  /** Sends or queues a watch response; it is never dropped. Returns false if the output is now full. */
   send(delivery: WatchDelivery): boolean {
     if (this.#waiting.length === 0) {
       const messages = this.#encodeNow(delivery);
@@ -102,7 +105,7 @@ export class WatchOutput {
     return !this.isFull;
   }
 
-  /** Drops the queued deliveries. */
+  /** Drops the queued watch responses. */
   close(): void {
     this.#waiting = [];
     this.#waitingBytes = 0;
@@ -110,8 +113,8 @@ export class WatchOutput {
   }
 
   /**
-   * Encodes a delivery synchronously. Returns undefined if it must be queued because it is long, or because
-   * it is large and the budget for unread responses is exhausted.
+   * Encodes a watch response synchronously. Returns undefined if it must be queued, either because it needs
+   * incremental encoding or because it is large and the budget for unread responses is exhausted.
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;

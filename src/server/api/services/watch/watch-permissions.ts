@@ -3,9 +3,12 @@
 import { type Clock, type Timer, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { AuthStore } from "../../../auth/index.ts";
 
-/** Delay between an auth change and the review, so that a burst of changes causes only one review. */
+/**
+ * Delay between an auth change and rechecking the permissions of open watches, so that a burst of changes
+ * causes only one recheck.
+ */
 const REVIEW_DELAY_MS = 100;
-/** Number of calls reviewed per event-loop iteration. */
+/** Number of Watch calls whose permissions are rechecked per event-loop iteration. */
 const CALLS_PER_BATCH = 100;
 
 /** A long-lived call whose user can lose a permission while it runs. */
@@ -14,7 +17,7 @@ export interface PermittedCall {
   review(): Promise<void>;
 }
 
-/** Reviews all open Watch calls shortly after a user, role or permission changes. */
+/** Rechecks the permissions of all open Watch calls shortly after a user, role or permission changes. */
 export class WatchPermissions {
   readonly #clock: Clock;
   readonly #calls = new Set<PermittedCall>();
@@ -42,8 +45,8 @@ export class WatchPermissions {
   }
 
   /**
-   * Reviews the calls of each batch concurrently, because there may be thousands and identifying a user can
-   * take a read barrier.
+   * Rechecks the permissions of all Watch calls. The calls of a batch are checked concurrently, because there
+   * may be thousands and identifying a user can require a read barrier.
    */
   async #review(): Promise<void> {
     const calls = [...this.#calls];

@@ -1,4 +1,7 @@
-/** Encodes the deliveries of the watch hub as WatchResponse messages. */
+/**
+ * Encodes what the watch hub delivers (events, acknowledgements, progress notifications) as WatchResponse
+ * messages.
+ */
 
 import { type Event, encodeEvent, encodeWatchResponse, type WatchResponse } from "../../../../codec/index.ts";
 import type { WatchDelivery, WatchEvent } from "../../../mvcc/index.ts";
@@ -7,11 +10,11 @@ import { joinParts, type ResponseParts } from "../shared/chunked-encoder.ts";
 
 const noEvents: Event[] = [];
 /**
- * Maximum size of a response that is encoded synchronously. With tiny events this takes tens of milliseconds
- * at most.
+ * Maximum size of a watch response that is encoded synchronously, in bytes. Even with tiny events this takes
+ * tens of milliseconds at most.
  */
 const SYNC_BYTES_MAX = 4 << 20;
-/** Number of bytes encoded per batch of a longer response. */
+/** Number of bytes encoded per batch of a watch response that is too large to encode synchronously. */
 const BATCH_BYTES = 1 << 20;
 /**
  * Estimated cost of an event in addition to its keys and values. It is larger than the overhead of the
@@ -47,7 +50,8 @@ export class WatchResponseEncoder {
   #last: LastDelivery | undefined;
 
   /**
-   * @param fragmentBytesMax - A response of at least this size is split if its watcher requested `fragment`.
+   * Creates the encoder. A response of at least `fragmentBytesMax` bytes is split if its watcher requested
+   * `fragment`.
    */
   constructor(member: HeaderSource, fragmentBytesMax: number) {
     this.#member = member;
@@ -55,8 +59,8 @@ export class WatchResponseEncoder {
   }
 
   /**
-   * Returns one message or a sequence of fragments, or undefined if the delivery is so long that it needs
-   * `encodeInBatches`.
+   * Encodes a watch response as one message or a sequence of fragments. Returns undefined if the response is
+   * so long that it needs `encodeInBatches`.
    */
   encode(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (delivery.events.length === 0) return this.#messagesOf(delivery, []);
@@ -70,8 +74,8 @@ export class WatchResponseEncoder {
   }
 
   /**
-   * Encodes a long delivery incrementally. Yields each message once it is complete, and undefined where the
-   * caller should only yield to the event loop.
+   * Encodes a long watch response incrementally. Yields each message once it is complete, and yields
+   * undefined when the caller should only let the event loop run.
    */
   *encodeInBatches(delivery: WatchDelivery): Generator<Buffer | undefined, void, void> {
     const response = this.#responseOf(delivery);

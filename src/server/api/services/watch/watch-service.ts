@@ -169,7 +169,8 @@ class WatchCall implements WatchSink, PermittedCall {
     const response = { watchId: -1, created: true, canceled: true, cancelReason: reasonOf(error) };
     this.#stream.context.audit?.finish({ code: codeNameOf(error.grpc) });
     this.#deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
-    // A full queue takes far more memory than the stream limit assumes, so a client without any permission must not fill it.
+    // Stop reading until the rejection is sent. A full send queue takes far more memory than the stream limit
+    // assumes, so a client without any permission must not be able to fill it.
     if (this.#caller === undefined) this.#stream.pauseUntilSent?.();
   }
 
