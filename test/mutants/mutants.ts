@@ -2,6 +2,7 @@ import { apiMutants } from "./catalog/api-mutants.ts";
 import { leaseMutants } from "./catalog/lease-mutants.ts";
 import { mvccMutants } from "./catalog/mvcc-mutants.ts";
 import { nodeMutants } from "./catalog/node-mutants.ts";
+import { nodeSnapshotMutants } from "./catalog/node-snapshot-mutants.ts";
 import { peerMutants } from "./catalog/peer-mutants.ts";
 import { raftMutants } from "./catalog/raft-mutants.ts";
 import { stateMutants } from "./catalog/state-mutants.ts";
@@ -9,6 +10,7 @@ import { storageMutants } from "./catalog/storage-mutants.ts";
 import { watchMutants } from "./catalog/watch-mutants.ts";
 import type { Area, Mutant } from "./mutant.ts";
 
+/** All mutants, by the folder of src/server that they change. */
 export const mutantsOf: Readonly<Record<Area, readonly Mutant[]>> = {
   raft: raftMutants,
   storage: storageMutants,
@@ -16,7 +18,7 @@ export const mutantsOf: Readonly<Record<Area, readonly Mutant[]>> = {
   watch: watchMutants,
   lease: leaseMutants,
   state: stateMutants,
-  node: nodeMutants,
+  node: [...nodeMutants, ...nodeSnapshotMutants],
   peer: peerMutants,
   api: apiMutants,
 };

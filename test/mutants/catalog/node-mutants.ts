@@ -43,7 +43,7 @@ export const nodeMutants: readonly Mutant[] = [
     rule: "entries and hard state that accompany a snapshot are written after the snapshot",
     file: "raft-loop.ts",
     from: "          this.#persistEntries({ ...message, snapshot: undefined });\n",
-    to: "          this.#respond(message.responses);\n",
+    to: "          this.#deliverResponses(message.responses);\n",
   },
   {
     number: 106,
@@ -125,8 +125,8 @@ export const nodeMutants: readonly Mutant[] = [
     number: 116,
     rule: "a command from an earlier incarnation does not resolve a pending proposal",
     file: "applier.ts",
-    from: "this.#ownSequence = sequenceReader(options.incarnation);",
-    to: "this.#ownSequence = (entry) => decodeCommandEntry(entry)?.id.sequence ?? 0;",
+    from: "this.#isOurs(id) && this.#sink.matches(id.sequence, data) ? id.sequence : 0",
+    to: "id.proposer === this.#incarnation.proposer ? id.sequence : 0",
   },
   {
     number: 118,

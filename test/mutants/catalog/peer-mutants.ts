@@ -1,5 +1,6 @@
 import type { Mutant } from "../mutant.ts";
 
+/** Mutants of the admission rules for peer connections. */
 export const peerMutants: readonly Mutant[] = [
   {
     number: 701,
