@@ -34,8 +34,8 @@ export const controls: readonly Control[] = [
     validator: "linearizable",
     run: { ...run, fault: "isolate-leader" },
     file: "src/server/api/operations.ts",
-    from: "request.serializable ? this.#readHere(permitted) : this.node.readBarrier().then(permitted)",
-    to: "this.#readHere(permitted) /* no read barrier */",
+    from: "return request.serializable\n      ? this.#readSerializable(authorizedRead)",
+    to: "return true /* no read barrier */ ? this.#readSerializable(authorizedRead)",
   },
   {
     name: "a watch that drops one revision",

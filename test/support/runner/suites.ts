@@ -31,7 +31,7 @@ const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles
 const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 const clusterFiles = matching(/^test\/e2e\/cluster\//).filter((file) => !operatorFiles.includes(file));
 
-/** Every test file that no other group claims, so that a new file cannot be left out by accident. */
+/** Every test file that is in no other group, so that a new file cannot be left out by accident. */
 const unitFiles = matching(/^test\/(?!e2e\/(cluster|docs)|compatibility)/).filter(
   (file) => ![...commandFiles, ...toolFiles].includes(file),
 );
@@ -99,7 +99,10 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: script("test:simulation", `--seeds 20 --seed ${seed} --time 30s --harsh --storage ${storage}`),
     isOneTest: true,
   })),
-  { name: "Simulator finds past defects again", command: script("test:simulation", "--mended --sample") },
+  {
+    name: "Simulator detects reintroduced bugs",
+    command: script("test:simulation", "--regressions --sample"),
+  },
   {
     name: "Clusters under faults, and the runbook",
     command: mocha(...clusterFiles, ...runbookFiles),
@@ -116,7 +119,7 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     name: "etcd's robustness suite",
     command: script("test:robustness", `--runs 60 --jobs 2 --seed ${seed}`),
   },
-  { name: "etcd's robustness suite catches the controls", command: script("test:robustness", "--controls") },
+  { name: "etcd's robustness suite detects injected bugs", command: script("test:robustness", "--controls") },
   { name: "Memory limits, memory engine", command: script("test:memory", "--engine memory") },
   {
     name: "Memory limits, RocksDB",
