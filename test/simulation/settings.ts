@@ -21,9 +21,9 @@ export const faultKinds = [
   "left behind",
   "leader move",
   "operator mistake",
-  "stranger",
+  "malformed entry",
   "greedy client",
-  "crowd",
+  "connection flood",
   "memory revert",
   "rolling replacement",
 ] as const;
@@ -87,9 +87,9 @@ export function drawSimulationSettings(
   // These faults and the corruption check are drawn last, so that the seeds cited in documents keep their
   // meaning.
   const late: readonly FaultKind[] = [
-    "stranger",
+    "malformed entry",
     "greedy client",
-    "crowd",
+    "connection flood",
     "memory revert",
     "rolling replacement",
   ];
@@ -145,16 +145,16 @@ export function drawSimulationSettings(
   const hasGreedyClient = faults === undefined && random.chance(GREEDY_SHARE);
   const hasFlood = faults === undefined && random.chance(FLOOD_SHARE);
   const more: FaultKind[] = [];
-  if (hasMalformedEntries) more.push("stranger");
+  if (hasMalformedEntries) more.push("malformed entry");
   if (hasGreedyClient) more.push("greedy client");
-  if (hasFlood) more.push("crowd");
+  if (hasFlood) more.push("connection flood");
   if (faults === undefined && random.chance(MEMORY_REVERT_SHARE)) more.push("memory revert");
   if (faults === undefined && random.chance(REPLACEMENT_SHARE)) more.push("rolling replacement");
   const all = [...settings.faults, ...more];
   const drawn = {
     ...settings,
     network,
-    lateness: latencySpikes,
+    latencySpikes: latencySpikes,
     isCompared,
     faults: all,
     appendBytesMax: 1_048_576,

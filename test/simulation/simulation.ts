@@ -102,9 +102,9 @@ export class Simulation {
   readonly operator: Operator;
   readonly #run: SimulationOptions;
   readonly #trace = new TraceHash();
-  readonly tripwire = new ViolationRecorder();
+  readonly violationRecorder = new ViolationRecorder();
   readonly #invariants: RaftInvariants;
-  readonly #golden = new GoldenHistory(this.tripwire);
+  readonly #golden = new GoldenHistory(this.violationRecorder);
   readonly #recorder: Recorder = { operations: [], serializable: [] };
   readonly #clients: KvClient[] = [];
   readonly #watchers: WatchClient[] = [];
@@ -124,11 +124,11 @@ export class Simulation {
     this.time = new VirtualTime(this.#trace, run.onTrace);
     this.network = new SimNetwork(this.time, new Random(seed, "network"), this.settings.network, this.counts);
     const founders = Array.from({ length: this.settings.members }, (_, i) => BigInt(i + 1));
-    this.#invariants = new RaftInvariants(founders.length, this.tripwire);
+    this.#invariants = new RaftInvariants(founders.length, this.violationRecorder);
     this.network.onSend = (from, message) => {
       // A member that bootstrapped a different cluster by mistake sends with an id that is unknown here.
       if (this.cluster.host(from) !== undefined)
-        this.tripwire.guard(() => this.#invariants.sent(from, message));
+        this.violationRecorder.guard(() => this.#invariants.sent(from, message));
     };
     this.transport = new ClientTransport(this.time, new Random(seed, "door"), () => this.cluster.members());
     this.#greedyClient = new GreedyClient({
@@ -136,7 +136,7 @@ export class Simulation {
         transport: this.transport,
         time: this.time,
         recorder: this.#recorder,
-        tripwire: this.tripwire,
+        violationRecorder: this.violationRecorder,
         counts: this.counts,
       },
       random: new Random(seed, "greedy client"),
@@ -152,7 +152,7 @@ export class Simulation {
         counts: this.counts,
         settings: this.settings,
       },
-      ...{ invariants: this.#invariants, golden: this.#golden, tripwire: this.tripwire },
+      ...{ invariants: this.#invariants, golden: this.#golden, violationRecorder: this.violationRecorder },
       ...{ seams: run.seams ?? {}, operatorHooks: this.operator },
       onTrace: run.onTrace,
     });
@@ -203,7 +203,7 @@ export class Simulation {
       // Let all the promise callbacks that the event triggered run.
       await drainMicrotasks();
       this.cluster.observe();
-      if (this.tripwire.first !== undefined) throw this.tripwire.first;
+      if (this.violationRecorder.first !== undefined) throw this.violationRecorder.first;
     }
   }
 
@@ -213,7 +213,7 @@ export class Simulation {
     const { seed } = this.#run;
     const { clients, watchers, leaseholders, keys, thinkMs } = this.settings;
     const common = {
-      ...{ door: this.transport, time: this.time, recorder: this.#recorder },
+      ...{ transport: this.transport, time: this.time, recorder: this.#recorder },
       isOver: () => this.#isOver,
     };
     for (let id = 1; id <= clients; id++) {
@@ -242,7 +242,7 @@ export class Simulation {
   burst(writes: number): void {
     const burst = ++this.#bursts;
     const random = new Random(this.#run.seed, `burst ${this.time.nowMs}`);
-    const context = { door: this.transport, time: this.time, recorder: this.#recorder };
+    const context = { transport: this.transport, time: this.time, recorder: this.#recorder };
     const write = async (client: number): Promise<void> => {
       for (let i = 0; i < writes / BURST_CLIENTS && !this.#isHealed; i++) {
         const put = {
@@ -264,7 +264,10 @@ export class Simulation {
 
   #track(work: Promise<void>): void {
     work.catch((error: Error) => {
-      this.tripwire.first ??= new InvariantViolation("clients do not fail", error.stack ?? error.message);
+      this.violationRecorder.first ??= new InvariantViolation(
+        "clients do not fail",
+        error.stack ?? error.message,
+      );
     });
   }
 
@@ -309,7 +312,7 @@ export class Simulation {
     for (const watcher of this.#watchers) watcher.settle();
     await this.runUntil(this.time.nowMs + RECOVER_MS, () => !this.operator.isBusy);
     if (this.operator.isBusy) {
-      this.tripwire.fail(
+      this.violationRecorder.fail(
         "operator mistakes can be repaired",
         `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
       );
@@ -349,15 +352,15 @@ export class Simulation {
       const write = { kind: "txn" as const, compares: [], success: [put], failure: [] };
       const callMs = this.time.nowMs;
       const wrote = await this.transport.call(member, (node) => perform(node, write), CALL_TIMEOUT_MS);
-      const response = wrote.kind === "answered" ? wrote.value : undefined;
+      const response = wrote.kind === "completed" ? wrote.value : undefined;
       const returnMs = response === undefined ? Number.POSITIVE_INFINITY : this.time.nowMs;
       this.#recorder.operations.push({ client: 0, callMs, returnMs, request: write, response });
       const read = await this.transport.call(member, (node) => perform(node, request), CALL_TIMEOUT_MS);
-      isWritten ||= response !== undefined && read.kind === "answered";
+      isWritten ||= response !== undefined && read.kind === "completed";
     };
     while (!isWritten) {
       if (this.time.nowMs >= untilMs) {
-        this.tripwire.fail(
+        this.violationRecorder.fail(
           "liveness after healing",
           `no write succeeds within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
         );
@@ -372,7 +375,7 @@ export class Simulation {
     const allServe = (): boolean => this.cluster.namedMembers().every(({ client }) => client !== undefined);
     await this.runUntil(this.time.nowMs + RECOVER_MS, allServe);
     if (!allServe())
-      this.tripwire.fail(
+      this.violationRecorder.fail(
         "every member follows the leader",
         `not within ${RECOVER_MS} ms\n${this.cluster.describe()}`,
       );
@@ -394,7 +397,7 @@ export class Simulation {
     this.#track(Promise.all(changes).then(() => {}));
     await this.runUntil(this.time.nowMs + CHANGES_MS, () => responses === changes.length);
     if (responses < changes.length)
-      this.tripwire.fail(
+      this.violationRecorder.fail(
         "membership changes get a response",
         `${responses} of ${changes.length} within ${CHANGES_MS} ms`,
       );
@@ -402,10 +405,10 @@ export class Simulation {
 
   async #runLivenessChecks(): Promise<void> {
     const common = {
-      door: this.transport,
+      transport: this.transport,
       time: this.time,
       recorder: this.#recorder,
-      tripwire: this.tripwire,
+      violationRecorder: this.violationRecorder,
     };
     const livenessChecks = new LivenessChecks({ ...common, random: new Random(this.#run.seed, "trials") });
     let isDone = false;
@@ -417,7 +420,10 @@ export class Simulation {
     );
     await this.runUntil(this.time.nowMs + LIVENESS_CHECKS_MS, () => isDone);
     if (!isDone)
-      this.tripwire.fail("liveness checks finish after healing", `not within ${LIVENESS_CHECKS_MS} ms`);
+      this.violationRecorder.fail(
+        "liveness checks finish after healing",
+        `not within ${LIVENESS_CHECKS_MS} ms`,
+      );
   }
 
   /**
@@ -432,7 +438,7 @@ export class Simulation {
         isServed = result;
       });
       await drainMicrotasks();
-      if (!isServed) this.tripwire.fail("HTTP is served after healing", `not by member ${id}`);
+      if (!isServed) this.violationRecorder.fail("HTTP is served after healing", `not by member ${id}`);
     }
   }
 
@@ -450,7 +456,7 @@ export class Simulation {
       this.#track(check());
       await this.runUntil(this.time.nowMs + 500, () => isClean);
     }
-    if (!isClean) this.tripwire.fail("no partial snapshot remains", String(drafts));
+    if (!isClean) this.violationRecorder.fail("no partial snapshot remains", String(drafts));
   }
 
   async #untilEqual(): Promise<void> {
@@ -468,7 +474,10 @@ export class Simulation {
       return isEqual && this.cluster.namedMembers().every((member) => member.client !== undefined);
     });
     if (!isEqual) {
-      this.tripwire.fail("all members converge", `not within ${CONVERGE_MS} ms\n${this.cluster.describe()}`);
+      this.violationRecorder.fail(
+        "all members converge",
+        `not within ${CONVERGE_MS} ms\n${this.cluster.describe()}`,
+      );
     }
     await this.#compareStates(this.cluster.namedMembers());
     this.#checkLogs();
@@ -484,7 +493,10 @@ export class Simulation {
     if (!faults.includes("greedy client") || faults.includes("failing disk")) return;
     for (const { id, excessLogBytes } of this.cluster.namedMembers()) {
       if (excessLogBytes <= 0) continue;
-      this.tripwire.fail("a log stays short", `the WAL of member ${id} is ${excessLogBytes} bytes too large`);
+      this.violationRecorder.fail(
+        "a log stays short",
+        `the WAL of member ${id} is ${excessLogBytes} bytes too large`,
+      );
     }
   }
 
@@ -508,7 +520,7 @@ export class Simulation {
     const other = digests?.findIndex((digest) => digest !== digests![0]) ?? 0;
     if (other < 0) return;
     const detail = `members ${members[0]!.id} and ${members[other]!.id}:\n${digests?.[0]}\n${digests?.[other]}`;
-    this.tripwire.fail("converged members have equal states", detail);
+    this.violationRecorder.fail("converged members have equal states", detail);
   }
 
   // ---- History checks.

@@ -31,20 +31,20 @@ const FREE_BYTES_MAX = 100_000;
 
 /** Injects random faults, one after another, until the simulation heals. */
 export class Nemesis {
-  readonly #world: Simulation;
+  readonly #simulation: Simulation;
   readonly #random: Random;
   #bursts = 0;
 
-  constructor(world: Simulation, random: Random) {
-    this.#world = world;
+  constructor(simulation: Simulation, random: Random) {
+    this.#simulation = simulation;
     this.#random = random;
   }
 
   start(): void {
-    const { faults, faultMs, latencySpikes } = this.#world.settings;
+    const { faults, faultMs, latencySpikes } = this.#simulation.settings;
     const next = (): void => {
-      this.#world.time.after(this.#random.around(faultMs), "fault", () => {
-        if (this.#world.isHealed) return;
+      this.#simulation.time.after(this.#random.around(faultMs), "fault", () => {
+        if (this.#simulation.isHealed) return;
         this.#inject(this.#random.pick(faults));
         next();
       });
@@ -69,7 +69,7 @@ export class Nemesis {
   }
 
   #inject(kind: FaultKind): void {
-    const running = this.#world.cluster.members().filter((member) => !member.process.isPaused);
+    const running = this.#simulation.cluster.members().filter((member) => !member.process.isPaused);
     // Prefer the leader, where a fault has the largest effect.
     const leaders = running.filter((member) => member.node?.leaderId === member.id);
     const member =
@@ -83,18 +83,22 @@ export class Nemesis {
     switch (kind) {
       case "crash":
         this.#count("crashes");
-        this.#world.cluster.crash(member, random.pick(["clean", "dropped", "torn"]), random.around(1_500));
+        this.#simulation.cluster.crash(
+          member,
+          random.pick(["clean", "dropped", "torn"]),
+          random.around(1_500),
+        );
         return;
       case "power loss":
         this.#count("power losses");
         for (const one of running) {
           if (random.chance(0.8))
-            this.#world.cluster.crash(one, random.pick(["dropped", "torn"]), random.around(1_000));
+            this.#simulation.cluster.crash(one, random.pick(["dropped", "torn"]), random.around(1_000));
         }
         return;
       case "restart":
         this.#count("restarts");
-        this.#world.cluster.restart(member, random.around(500));
+        this.#simulation.cluster.restart(member, random.around(500));
         return;
       case "partition":
         this.#partition();
@@ -106,12 +110,12 @@ export class Nemesis {
         return;
       case "clock drift":
         this.#count("clock drifts");
-        member.process.setRate(1 + this.#world.settings.driftMax * (2 * random.fraction() - 1));
+        member.process.setRate(1 + this.#simulation.settings.driftMax * (2 * random.fraction() - 1));
         return;
       case "slow disk":
         this.#count("slow disks");
-        this.#world.cluster.slowDisk(member, random.pick([20, 100]));
-        this.#later(random.around(3_000), "fast disk", () => this.#world.cluster.slowDisk(member, 1));
+        this.#simulation.cluster.slowDisk(member, random.pick([20, 100]));
+        this.#later(random.around(3_000), "fast disk", () => this.#simulation.cluster.slowDisk(member, 1));
         return;
       case "failing disk":
         this.#failDisk(member, random.pick(["EIO", "ENOSPC", "full", "no descriptors"]));
@@ -127,22 +131,22 @@ export class Nemesis {
         this.#bursts++;
         this.#count("members left behind");
         const follower = running.find((one) => one.node?.leaderId !== one.id) ?? member;
-        this.#world.cluster.crash(follower, "clean", 2_000 + random.around(1_000));
-        this.#world.burst(BURST_WRITES);
+        this.#simulation.cluster.crash(follower, "clean", 2_000 + random.around(1_000));
+        this.#simulation.burst(BURST_WRITES);
         return;
       }
       case "operator mistake":
-        this.#world.operator.makeMistake(random.pick(mistakes));
+        this.#simulation.operator.makeMistake(random.pick(mistakes));
         return;
-      case "stranger":
+      case "malformed entry":
         this.#count("malformed entries");
-        this.#world.network.injectProposal(member.id, malformedEntry(random));
+        this.#simulation.network.injectProposal(member.id, malformedEntry(random));
         return;
       case "greedy client":
         this.#count("greedy requests");
-        this.#world.sendGreedyRequest();
+        this.#simulation.sendGreedyRequest();
         return;
-      case "crowd":
+      case "connection flood":
         this.#floodConnections(member);
         return;
       case "memory revert":
@@ -166,7 +170,7 @@ export class Nemesis {
     this.#count("memory reverts");
     member.process.pause();
     for (const entry of discardedProposals(member.id, member.state!, this.#random.between(1, 5)))
-      this.#world.network.injectProposal(leader.id, entry);
+      this.#simulation.network.injectProposal(leader.id, entry);
     this.#later(this.#random.around(500), "memory restored", () => member.process.resume());
   }
 
@@ -174,14 +178,14 @@ export class Nemesis {
    * Opens more idle client connections than the member can hold, and checks that it still accepts a new one.
    */
   #floodConnections(member: FullMember): void {
-    this.#count("crowds");
+    this.#count("connection floods");
     const { connections } = member;
     const sockets = Array.from({ length: FLOOD_CONNECTIONS }, () => connections.connect());
     const last = connections.connect();
     if (!last.isOpen) {
       const detail = `member ${member.id} rejected a new connection while ${FLOOD_CONNECTIONS} idle ones were open`;
-      this.#world.tripwire.guard(() =>
-        this.#world.tripwire.fail("idle connections are evicted for new ones", detail),
+      this.#simulation.violationRecorder.guard(() =>
+        this.#simulation.violationRecorder.fail("idle connections are evicted for new ones", detail),
       );
     }
     this.#later(this.#random.around(3_000), "end of connection flood", () => {
@@ -191,7 +195,7 @@ export class Nemesis {
 
   /** Makes one disk operation fail, or temporarily exhausts the disk space or the file descriptors. */
   #failDisk(member: FullMember, how: "EIO" | "ENOSPC" | "full" | "no descriptors"): void {
-    const { cluster } = this.#world;
+    const { cluster } = this.#simulation;
     if (how === "EIO" || how === "ENOSPC") {
       this.#count("failing disks");
       cluster.failDisk(member, how);
@@ -209,9 +213,9 @@ export class Nemesis {
   }
 
   #partition(): void {
-    const { network } = this.#world;
+    const { network } = this.#simulation;
     this.#count("partitions");
-    network.setBlocked(drawPartition(this.#random, this.#world.cluster.ids()));
+    network.setBlocked(drawPartition(this.#random, this.#simulation.cluster.ids()));
     const isFlapping = this.#random.chance(0.2);
     this.#later(this.#random.around(isFlapping ? 300 : 4_000), "end of partition", () => {
       if (isFlapping && this.#random.chance(0.8)) this.#partition();
@@ -222,7 +226,7 @@ export class Nemesis {
   /** Periodically holds back the messages on some links and releases them together later. */
   #holdMessagesPeriodically(meanMs: number): void {
     this.#later(this.#random.around(meanMs), "messages held", () => {
-      const { network, cluster, time } = this.#world;
+      const { network, cluster, time } = this.#simulation;
       this.#count("messages held");
       const ids = cluster.ids();
       for (const from of ids) {
@@ -238,18 +242,18 @@ export class Nemesis {
 
   #changeMembership(member: FullMember): void {
     // Removing a member while another one is out of service could cost the cluster its quorum.
-    if (this.#world.operator.isBusy) return;
+    if (this.#simulation.operator.isBusy) return;
     const members = member.node?.members() ?? [];
     const learners = members.filter(({ isLearner }) => isLearner);
     const voters = members.filter(({ isLearner }) => !isLearner);
     const random = this.#random;
     const draw = learners.length > 0 ? random.pick([0, 1, 1, 1, 2, 3]) : random.pick([0, 0, 2]);
     if (draw === 0 && members.length < MEMBERS_MAX) {
-      const id = this.#world.cluster.takeId();
+      const id = this.#simulation.cluster.takeId();
       const isLearner = random.chance(0.6);
       void this.#request(member, "members added", async (node) => {
         const added = await node.memberAdd([peerUrlOf(id)], isLearner);
-        if (this.#world.isHealed) return;
+        if (this.#simulation.isHealed) return;
         // Simulate a mistyped peer URL. A single-member cluster must stay available although the new member
         // never starts.
         const isLone = added.members.filter((other) => !other.isLearner).length === 1;
@@ -258,11 +262,11 @@ export class Nemesis {
           return;
         }
         const ids = added.members.map((other) => other.id);
-        this.#world.cluster.add(flagsOf(id, ids, "existing"));
+        this.#simulation.cluster.add(flagsOf(id, ids, "existing"));
         if (!random.chance(0.3)) return;
         this.#later(random.around(300), "early crash", () => {
-          const newcomer = this.#world.cluster.members().find((one) => one.id === id);
-          if (newcomer !== undefined) this.#world.cluster.crash(newcomer, "torn", random.around(500));
+          const newcomer = this.#simulation.cluster.members().find((one) => one.id === id);
+          if (newcomer !== undefined) this.#simulation.cluster.crash(newcomer, "torn", random.around(500));
         });
       });
     } else if (draw === 1 && learners.length > 0) {
@@ -280,7 +284,7 @@ export class Nemesis {
 
   /** Takes the next step of a rolling replacement: the newest member takes over leadership, the oldest leaves, one joins. */
   #continueReplacement(member: FullMember): void {
-    const { operator, cluster, settings } = this.#world;
+    const { operator, cluster, settings } = this.#simulation;
     const members = member.node?.members() ?? [];
     const isServing = (id: bigint): boolean => cluster.host(id)?.member?.client !== undefined;
     const [oldest, newest] = [members[0], members.at(-1)];
@@ -299,7 +303,7 @@ export class Nemesis {
         const id = cluster.takeId();
         const added = await node.memberAdd([peerUrlOf(id)], true);
         const ids = added.members.map((each) => each.id);
-        if (!this.#world.isHealed) cluster.add(flagsOf(id, ids, "existing"));
+        if (!this.#simulation.isHealed) cluster.add(flagsOf(id, ids, "existing"));
       });
     }
   }
@@ -309,20 +313,20 @@ export class Nemesis {
     what: string,
     work: (node: NonNullable<FullMember["client"]>) => Promise<unknown>,
   ): Promise<void> {
-    const { operator, transport } = this.#world;
+    const { operator, transport } = this.#simulation;
     operator.changesInFlight++;
     const outcome = await transport.call(member, work, CHANGE_TIMEOUT_MS);
     operator.changesInFlight--;
-    if (outcome.kind === "answered") this.#count(what);
+    if (outcome.kind === "completed") this.#count(what);
   }
 
   #later(delayMs: number, label: string, fn: () => void): void {
-    this.#world.time.after(delayMs, label, () => {
-      if (!this.#world.isHealed) fn();
+    this.#simulation.time.after(delayMs, label, () => {
+      if (!this.#simulation.isHealed) fn();
     });
   }
 
   #count(kind: string): void {
-    this.#world.counts.add(kind);
+    this.#simulation.counts.add(kind);
   }
 }

@@ -127,14 +127,14 @@ export const regressions: readonly Regression[] = [
     name: "a malformed entry in the log crashes every member that applies it",
     mutants: [185, 412],
     expectedFailure: /has no known kind/,
-    faults: ["stranger"],
+    faults: ["malformed entry"],
     storage: "memory",
   },
   {
     name: "a forged nine-byte membership change adds an unreachable voter",
     mutants: [191],
     expectedFailure: /liveness after healing|all members converge/,
-    faults: ["stranger"],
+    faults: ["malformed entry"],
     storage: "memory",
   },
   {
@@ -176,7 +176,7 @@ export const regressions: readonly Regression[] = [
     name: "idle connections use up the file descriptors that the WAL needs",
     mutants: [601],
     expectedFailure: /EMFILE/,
-    faults: ["crowd"],
+    faults: ["connection flood"],
     storage: "memory",
   },
   {

@@ -9,13 +9,13 @@ export class EventLoopMeter {
   /** Number of times that long-running work has yielded to the event loop. */
   yields = 0;
   readonly #removedMax: number;
-  readonly #tripwire: ViolationRecorder;
+  readonly #violationRecorder: ViolationRecorder;
   #removed = 0;
 
   /** @param removedMax - Maximum number of keys that a command may remove in one event-loop iteration. */
-  constructor(removedMax: number, tripwire: ViolationRecorder) {
+  constructor(removedMax: number, violationRecorder: ViolationRecorder) {
     this.#removedMax = removedMax;
-    this.#tripwire = tripwire;
+    this.#violationRecorder = violationRecorder;
   }
 
   iterationEnds(): void {
@@ -31,6 +31,8 @@ export class EventLoopMeter {
     for (const { tombstone } of records) if (tombstone) this.#removed++;
     if (this.#removed <= this.#removedMax) return;
     const detail = `${this.#removed} keys were removed in one event-loop iteration; the limit is ${this.#removedMax}`;
-    this.#tripwire.guard(() => this.#tripwire.fail("long work yields to the event loop", detail));
+    this.#violationRecorder.guard(() =>
+      this.#violationRecorder.fail("long work yields to the event loop", detail),
+    );
   }
 }

@@ -15,10 +15,10 @@ export class GoldenHistory {
   /** For each key, the time at which its latest deletion was first applied. The lease checks use it. */
   readonly deletedAtMs = new Map<string, number>();
   hashesCompared = 0;
-  readonly #tripwire: ViolationRecorder;
+  readonly #violationRecorder: ViolationRecorder;
 
-  constructor(tripwire: ViolationRecorder) {
-    this.#tripwire = tripwire;
+  constructor(violationRecorder: ViolationRecorder) {
+    this.#violationRecorder = violationRecorder;
   }
 
   get lastRevision(): number {
@@ -30,13 +30,16 @@ export class GoldenHistory {
     const known = this.#records[revision];
     if (known !== undefined) {
       if (known !== text) {
-        this.#tripwire.fail("equal revisions", `member ${memberId} at ${revision}:\n${text}\nnot\n${known}`);
+        this.#violationRecorder.fail(
+          "equal revisions",
+          `member ${memberId} at ${revision}:\n${text}\nnot\n${known}`,
+        );
       }
       return;
     }
     if (revision !== this.lastRevision + 1) {
       const detail = `member ${memberId} created revision ${revision} after ${this.lastRevision}`;
-      this.#tripwire.fail("revisions go up by one", detail);
+      this.#violationRecorder.fail("revisions go up by one", detail);
     }
     this.#records[revision] = text;
     const events = records.map((record) => eventOf(record, revision));
@@ -82,7 +85,7 @@ export class GoldenHistory {
     this.hashesCompared++;
     if (known.hash === found.hash) return;
     const detail = `members ${known.memberId} and ${memberId} differ at ${key}: ${known.hash}, ${found.hash}`;
-    this.#tripwire.fail("equal hashes", detail);
+    this.#violationRecorder.fail("equal hashes", detail);
   }
 }
 

@@ -20,10 +20,10 @@ const VALUE_BYTES = 1_500_000;
 const WRITE_MS = 50;
 
 interface LivenessContext {
-  readonly door: ClientTransport;
+  readonly transport: ClientTransport;
   readonly time: VirtualTime;
   readonly recorder: Recorder;
-  readonly tripwire: ViolationRecorder;
+  readonly violationRecorder: ViolationRecorder;
   readonly random: Random;
 }
 
@@ -54,17 +54,21 @@ export class LivenessChecks {
    * transfer.
    */
   async #renewWhileLeaderMoves(voters: readonly FullMember[]): Promise<void> {
-    const { door, tripwire } = this.#context;
+    const { transport, violationRecorder } = this.#context;
     const leader = voters.find(({ id, client }) => client?.leaderId === id);
     if (leader === undefined) return;
     const grant = (_: unknown, i: number) =>
-      door.call(leader, (node) => node.leaseGrant(LEASE_FIRST + BigInt(i), LEASE_SECONDS), CALL_TIMEOUT_MS);
+      transport.call(
+        leader,
+        (node) => node.leaseGrant(LEASE_FIRST + BigInt(i), LEASE_SECONDS),
+        CALL_TIMEOUT_MS,
+      );
     const grants = await Promise.all(voters.map(grant));
     // An election may have just replaced the leader.
-    if (grants.some(({ kind }) => kind !== "answered")) return;
+    if (grants.some(({ kind }) => kind !== "completed")) return;
     const next = voters.find((member) => member !== leader);
     const renew = (member: FullMember, i: number) =>
-      door.call(
+      transport.call(
         member,
         (node) => {
           if (member === leader && next !== undefined) node.moveLeader(next.id).catch(() => {});
@@ -74,10 +78,12 @@ export class LivenessChecks {
       );
     const renewals = await Promise.all(voters.map(renew));
     renewals.forEach((outcome, i) => {
-      if (outcome.kind === "answered" && outcome.value > 0) return;
-      const actual = outcome.kind === "answered" ? `TTL ${outcome.value}` : outcome.kind;
+      if (outcome.kind === "completed" && outcome.value > 0) return;
+      const actual = outcome.kind === "completed" ? `TTL ${outcome.value}` : outcome.kind;
       const detail = `member ${voters[i]!.id}, led by ${leader.id}: ${actual}`;
-      tripwire.guard(() => tripwire.fail("leases are renewed while leadership moves", detail));
+      violationRecorder.guard(() =>
+        violationRecorder.fail("leases are renewed while leadership moves", detail),
+      );
     });
   }
 
@@ -86,14 +92,14 @@ export class LivenessChecks {
    * opened when the compaction starts removing records, while the deletion is still being written to disk.
    */
   async #backUpDuringCompaction(member: FullMember, database: SimDiskDatabase): Promise<void> {
-    const { door } = this.#context;
+    const { transport } = this.#context;
     const write = (op: WriteOrRead) =>
       this.#do(member, { kind: "txn", compares: [], success: [op], failure: [] });
     const put = (key: string, value: string) => write({ kind: "put", key, value, lease: "" });
     await put(KEY, `${CLIENT}`);
     // Large values put the deleted key in a later page of the snapshot, so that it is not prefetched.
     for (const key of LARGE_KEYS) await put(key, "".padEnd(VALUE_BYTES, "."));
-    await door.sleep(WRITE_MS);
+    await transport.sleep(WRITE_MS);
     const written = createDeferred<void>();
     const compared = createDeferred<void>();
     database.heldWrites = written.promise;
@@ -106,7 +112,7 @@ export class LivenessChecks {
     await put(LARGE_KEYS[0], "");
     const revision = member.state?.store.currentRevision ?? 0;
     const compacted = await this.#do(member, { kind: "compaction", revision });
-    await door.sleep(WRITE_MS);
+    await transport.sleep(WRITE_MS);
     written.resolve();
     // The compaction fails if another client has already compacted at a higher revision.
     if (compacted?.kind === "done") await compared.promise;
@@ -118,7 +124,7 @@ export class LivenessChecks {
   }
 
   async #compareBackup(member: FullMember): Promise<void> {
-    const { door, tripwire } = this.#context;
+    const { transport, violationRecorder } = this.#context;
     const { state } = member;
     if (state === undefined) return;
     const all = rangeRequest("a", "zz", 0);
@@ -129,7 +135,7 @@ export class LivenessChecks {
     for await (const chunk of backup.chunks) {
       await restore.load(chunk);
       // Simulate a receiver on a slow connection.
-      if (chunk.length > VALUE_BYTES) await door.sleep(2 * WRITE_MS);
+      if (chunk.length > VALUE_BYTES) await transport.sleep(2 * WRITE_MS);
     }
     backup.close();
     await restore.prepare();
@@ -143,6 +149,6 @@ export class LivenessChecks {
       ...actual.filter((each) => !saved.includes(each)).map((each) => `${each} missing`),
     ];
     const detail = `member ${member.id}: ${differing.join()}`;
-    tripwire.guard(() => tripwire.fail("a snapshot matches its member's state", detail));
+    violationRecorder.guard(() => violationRecorder.fail("a snapshot matches its member's state", detail));
   }
 }

@@ -17,7 +17,10 @@ const ALL = "\0";
  */
 export function readDuringRestore(
   store: Store,
-  { golden, tripwire }: { readonly golden: GoldenHistory; readonly tripwire: ViolationRecorder },
+  {
+    golden,
+    violationRecorder,
+  }: { readonly golden: GoldenHistory; readonly violationRecorder: ViolationRecorder },
 ): void {
   const revision = store.currentRevision;
   const content = golden.contentAt(revision);
@@ -25,7 +28,9 @@ export function readDuringRestore(
     const check = ({ kvs }: RangeResponse): void => {
       if (isDeepStrictEqual(kvs.map(keyValueSeen), expected)) return;
       const detail = `read ${kvs.length} keys, expected ${expected.length}, starting at ${JSON.stringify(key)} at revision ${revision}`;
-      tripwire.guard(() => tripwire.fail("a read during a snapshot installation is correct", detail));
+      violationRecorder.guard(() =>
+        violationRecorder.fail("a read during a snapshot installation is correct", detail),
+      );
     };
     const failed = (error: Error): void => {
       // A member whose disk fails exits and reports the failure itself.
@@ -34,7 +39,7 @@ export function readDuringRestore(
       // can retry it.
       if (error instanceof RequestError && error.code === "leaderChanged") return;
       const invariant = "a read during a snapshot installation does not fail";
-      tripwire.first ??= new InvariantViolation(invariant, error.stack ?? error.message);
+      violationRecorder.first ??= new InvariantViolation(invariant, error.stack ?? error.message);
     };
     Promise.resolve(store.range(rangeRequest(key, rangeEnd, revision))).then(check, failed);
   };

@@ -63,15 +63,15 @@ export class RaftInvariants {
   readonly #committed: (CommittedEntry | undefined)[] = [];
   readonly #results = new Map<number, number>();
   readonly #bootstrapEntries: number;
-  readonly #tripwire: ViolationRecorder;
+  readonly #violationRecorder: ViolationRecorder;
   #committedMax = 0;
 
   /**
    * @param bootstrapEntries - Number of initial entries that are identical on all members and count as
    *   committed before they are written.
    */
-  constructor(bootstrapEntries: number, tripwire = new ViolationRecorder()) {
-    this.#tripwire = tripwire;
+  constructor(bootstrapEntries: number, violationRecorder = new ViolationRecorder()) {
+    this.#violationRecorder = violationRecorder;
     this.#bootstrapEntries = bootstrapEntries;
   }
 
@@ -435,6 +435,6 @@ export class RaftInvariants {
   }
 
   #fail(invariant: string, detail: string): never {
-    this.#tripwire.fail(invariant, detail);
+    this.#violationRecorder.fail(invariant, detail);
   }
 }

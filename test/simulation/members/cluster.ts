@@ -60,10 +60,10 @@ export interface OperatorHooks {
   /** Returns the flags to use for a member's first start, which may differ from the correct ones. */
   firstFlags(flags: InitialMembers): InitialMembers;
   /** Called when a member exits with an error. Returns true if the operator handles the exit. */
-  ended(place: Host, error: Error): boolean;
+  ended(host: Host, error: Error): boolean;
   /** Called when a member has accepted its data directory and is about to contact its peers. */
-  opened(place: Host, identity: MemberIdentity): void;
-  serves(place: Host): void;
+  opened(host: Host, identity: MemberIdentity): void;
+  serves(host: Host): void;
 }
 
 export interface ClusterOptions {
@@ -75,7 +75,7 @@ export interface ClusterOptions {
   readonly settings: SimulationSettings;
   readonly invariants: RaftInvariants;
   readonly golden: GoldenHistory;
-  readonly tripwire: ViolationRecorder;
+  readonly violationRecorder: ViolationRecorder;
   readonly seams: Seams;
   readonly onTrace: ((line: string) => void) | undefined;
   /** Ids of the founding members. */
@@ -341,7 +341,8 @@ export class Cluster {
     onOpened: (identity: MemberIdentity) => void,
     onFatal: (error: Error) => void,
   ): FullMember {
-    const { time, network, settings, invariants, golden, tripwire, seams, onTrace, seed } = this.#options;
+    const { time, network, settings, invariants, golden, violationRecorder, seams, onTrace, seed } =
+      this.#options;
     const random = new Random(seed, `member ${name}`);
     const { driftMax, latencySpikes } = settings;
     const rate = this.#isHealed ? 1 : 1 + driftMax * (2 * random.fraction() - 1);
@@ -363,7 +364,7 @@ export class Cluster {
         flags,
         foundingMembers: this.#foundingMembers,
       },
-      ...{ invariants, golden, tripwire, seams, versionKnown, onOpened, onFatal },
+      ...{ invariants, golden, violationRecorder, seams, versionKnown, onOpened, onFatal },
       log: onTrace === undefined ? silentLogger : traceLog(onTrace, () => `${time.nowMs} ${name}`),
       nowMs: () => time.nowMs,
     });
@@ -408,7 +409,7 @@ export class Cluster {
       this.#rebootLater(host, member, random.pick(["clean", "dropped", "torn"]), 1_000);
       return;
     }
-    this.#options.tripwire.first ??= new InvariantViolation(
+    this.#options.violationRecorder.first ??= new InvariantViolation(
       "members do not fail",
       `member ${host.id}: ${error.stack ?? error.message}`,
     );

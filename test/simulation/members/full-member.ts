@@ -76,7 +76,7 @@ export interface FullMemberOptions {
   readonly seams: Seams;
   readonly invariants: RaftInvariants;
   readonly golden: GoldenHistory;
-  readonly tripwire: ViolationRecorder;
+  readonly violationRecorder: ViolationRecorder;
   readonly flags: InitialMembers;
   readonly foundingMembers: FoundingMembers;
   /**
@@ -157,7 +157,7 @@ export class FullMember {
     this.fs = options.fs;
     this.database = options.database;
     this.connections = new ClientConnections(options.fs, options.process.clock, options.log);
-    this.eventLoop = new EventLoopMeter(this.#deletesPerSliceMax, options.tripwire);
+    this.eventLoop = new EventLoopMeter(this.#deletesPerSliceMax, options.violationRecorder);
   }
 
   get #hasGreedyClient(): boolean {
@@ -237,7 +237,7 @@ export class FullMember {
       seams.fetchMembers?.(this.#fetchMembers) ?? this.#fetchMembers,
     );
     this.#options.onOpened(identity);
-    const { invariants, golden, tripwire } = this.#observers;
+    const { invariants, golden, violationRecorder } = this.#observers;
     const recovered = seams.recovered?.(found) ?? found;
     const appliedIndex = state.appliedIndex;
     invariants.started(id, found, appliedIndex, {
@@ -255,7 +255,7 @@ export class FullMember {
     });
     const notify = seams.notify?.(watchHub.notify, () => store.compactRevision) ?? watchHub.notify;
     store.onCommit((revision, records) => {
-      tripwire.guard(() => golden.committed(id, revision, this.#appended, this.#options.nowMs()));
+      violationRecorder.guard(() => golden.committed(id, revision, this.#appended, this.#options.nowMs()));
       this.#appended = [];
       notify(revision, records);
     });
@@ -299,7 +299,7 @@ export class FullMember {
       watchHub,
       onRestored: () => {
         this.restores++;
-        tripwire.guard(() => invariants.installed(id, observedLog.lastSnapshot!));
+        violationRecorder.guard(() => invariants.installed(id, observedLog.lastSnapshot!));
         state.startAt(observedLog.lastSnapshot!.index);
         watchHub.storeReplaced();
       },
@@ -322,7 +322,7 @@ export class FullMember {
       recordVersion: (version) => storage.markVersion(version),
     });
     const differ = (text: string, fields?: LogFields): void =>
-      tripwire.fail("the corruption check finds no mismatch", `${text} ${JSON.stringify(fields)}`);
+      violationRecorder.fail("the corruption check finds no mismatch", `${text} ${JSON.stringify(fields)}`);
     const comparison = new CorruptionCheck(node, clock, { ...log, error: differ });
     this.#running = { node, client: seams.client?.(node) ?? node, state, storage, versions, comparison };
     await node.start();
@@ -342,12 +342,12 @@ export class FullMember {
   };
 
   #ofOtherCluster(): Observers {
-    const { tripwire, flags } = this.#options;
+    const { violationRecorder, flags } = this.#options;
     const founders = flags.state === "new" ? flags.members.length : 0;
     return {
-      tripwire,
-      invariants: new RaftInvariants(founders, tripwire),
-      golden: new GoldenHistory(tripwire),
+      violationRecorder,
+      invariants: new RaftInvariants(founders, violationRecorder),
+      golden: new GoldenHistory(violationRecorder),
     };
   }
 
@@ -409,9 +409,9 @@ export class FullMember {
   #bounded(page: KeyPage): KeyPage {
     const sizeBytes = page.records.reduce((sum, { value }) => sum + value.length, 0);
     if (sizeBytes > PAGE_BYTES_MAX) {
-      const { tripwire } = this.#options;
+      const { violationRecorder } = this.#options;
       const detail = `member ${this.id} loaded ${sizeBytes} bytes in one page`;
-      tripwire.guard(() => tripwire.fail("a change of any size fits in memory", detail));
+      violationRecorder.guard(() => violationRecorder.fail("a change of any size fits in memory", detail));
     }
     return page;
   }
@@ -444,9 +444,9 @@ export class FullMember {
    * build supports.
    */
   #checkBuild({ clusterVersion }: MemberNode): void {
-    const { versionKnown, tripwire } = this.#options;
+    const { versionKnown, violationRecorder } = this.#options;
     if (clusterVersion <= versionKnown) return;
-    tripwire.fail(
+    violationRecorder.fail(
       "the build supports the cluster version",
       `member ${this.id} is at cluster version ${clusterVersion}, but supports only ${versionKnown}`,
     );
@@ -456,7 +456,7 @@ export class FullMember {
     const sorted = (ids: readonly bigint[]): string => ids.map(String).sort().join();
     const known = this.#voters().incoming;
     if (sorted(voters) === sorted(known)) return;
-    this.#options.tripwire.fail(
+    this.#options.violationRecorder.fail(
       "Raft's voters match the membership",
       `member ${this.id} has Raft voters ${sorted(voters)}, but its membership has ${sorted(known)}`,
     );
@@ -512,7 +512,7 @@ export class FullMember {
   }
 }
 
-type Observers = Pick<FullMemberOptions, "invariants" | "golden" | "tripwire">;
+type Observers = Pick<FullMemberOptions, "invariants" | "golden" | "violationRecorder">;
 
 /** Wraps the WAL and reports submitted and durable writes to the invariant checks. */
 class ObservedLog implements MemberLog {
@@ -528,17 +528,17 @@ class ObservedLog implements MemberLog {
   }
 
   append(batch: Parameters<MemberLog["append"]>[0], done: () => void): void {
-    const { invariants, tripwire } = this.#observers;
-    tripwire.guard(() => invariants.writes(this.#id, batch));
+    const { invariants, violationRecorder } = this.#observers;
+    violationRecorder.guard(() => invariants.writes(this.#id, batch));
     this.#inner.append(batch, () => {
-      tripwire.guard(() => invariants.durable(this.#id, batch));
+      violationRecorder.guard(() => invariants.durable(this.#id, batch));
       done();
     });
   }
 
   async appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void> {
-    const { invariants, tripwire } = this.#observers;
-    tripwire.guard(() => invariants.installs(this.#id, metadata));
+    const { invariants, violationRecorder } = this.#observers;
+    violationRecorder.guard(() => invariants.installs(this.#id, metadata));
     await this.#inner.appendSnapshotRecord(metadata);
     this.lastSnapshot = metadata;
   }
@@ -619,8 +619,8 @@ class ObservedState extends StateMachine {
   }
 
   #applied(result: number): void {
-    const { invariants, tripwire } = this.observers;
+    const { invariants, violationRecorder } = this.observers;
     const index = this.#next++;
-    tripwire.guard(() => invariants.applies(this.#id, index, result));
+    violationRecorder.guard(() => invariants.applies(this.#id, index, result));
   }
 }

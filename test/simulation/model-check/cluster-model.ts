@@ -107,8 +107,8 @@ const beginning = {
 /** A deterministic cluster of three members, with the messages in flight between them. */
 export class ClusterModel {
   readonly #settings: ModelSettings;
-  readonly #tripwire = new ViolationRecorder();
-  readonly #invariants = new RaftInvariants(0, this.#tripwire);
+  readonly #violationRecorder = new ViolationRecorder();
+  readonly #invariants = new RaftInvariants(0, this.#violationRecorder);
   readonly #members = new Map<bigint, ExploredMember>();
   /** The messages in flight on each directed link, in order, as on a connection. */
   readonly #links = new Map<number, Sent[]>();
@@ -259,7 +259,8 @@ export class ClusterModel {
   /** The message of the first invariant violation or member failure, if any. */
   get violation(): string | undefined {
     const failures = [...this.#members.values()].map(({ failure }) => failure);
-    const first = this.#tripwire.first ?? this.#failure ?? failures.find((failure) => failure !== undefined);
+    const first =
+      this.#violationRecorder.first ?? this.#failure ?? failures.find((failure) => failure !== undefined);
     return first?.message;
   }
 
@@ -273,15 +274,15 @@ export class ClusterModel {
     );
     const members = [...this.#members.values()].map((member) => member.describe());
     const orders = [
-      ...[...this.#links].flatMap(([link, sent]) => sent.map(({ order }) => ({ turn: order, of: link }))),
+      ...[...this.#links].flatMap(([link, sent]) => sent.map(({ order }) => ({ order: order, of: link }))),
       ...[...this.#members].flatMap(([id, { writeOrders, applyOrder }]) => [
-        ...writeOrders.map((order) => ({ turn: order, of: Number(id) })),
-        ...(applyOrder === undefined ? [] : [{ turn: applyOrder, of: -Number(id) }]),
+        ...writeOrders.map((order) => ({ order: order, of: Number(id) })),
+        ...(applyOrder === undefined ? [] : [{ order: applyOrder, of: -Number(id) }]),
       ]),
     ];
     const order = orders
-      .sort((left, right) => left.turn.number - right.turn.number)
-      .map(({ turn: order, of }) => `${of}${order.isLate}`);
+      .sort((left, right) => left.order.number - right.order.number)
+      .map(({ order: order, of }) => `${of}${order.isLate}`);
     const text = [
       ...members,
       ...links,

@@ -273,7 +273,7 @@ export class ExploredMember {
 
   #write(batch: Batch, done: () => void, snapshot?: Snapshot): void {
     this.#invariants.writes(this.id, batch);
-    const write = { batch, done, snapshot, waiting: this.raw.waiting, turn: this.#nextOrder() };
+    const write = { batch, done, snapshot, waiting: this.raw.waiting, order: this.#nextOrder() };
     // Like the real WAL, skip a write that only advances the commit index if nothing waits for it.
     if (this.#writes.length === 0 && isSkippable(write)) this.#deferred.push(done);
     else this.#writes.push(write);

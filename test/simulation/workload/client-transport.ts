@@ -10,9 +10,9 @@ import type { Random } from "../random.ts";
 
 /** The outcome of a call from the client's point of view. */
 export type CallOutcome<T> =
-  | { readonly kind: "answered"; readonly value: T }
+  | { readonly kind: "completed"; readonly value: T }
   /** The state machine rejected the request, as it would on every member. */
-  | { readonly kind: "refused"; readonly error: RequestError }
+  | { readonly kind: "rejected"; readonly error: RequestError }
   /** The call definitely had no effect. */
   | { readonly kind: "failed" }
   | { readonly kind: "unknown" };
@@ -86,7 +86,7 @@ export class ClientTransport {
             });
           };
           work(node).then(
-            (value) => respond({ kind: "answered", value }),
+            (value) => respond({ kind: "completed", value }),
             (error: unknown) => respond(failureOf(error)),
           );
         }),
@@ -101,6 +101,6 @@ export class ClientTransport {
 
 function failureOf(error: unknown): CallOutcome<never> {
   if (!(error instanceof RequestError)) throw error;
-  if (error.kind === "request") return { kind: "refused", error };
+  if (error.kind === "request") return { kind: "rejected", error };
   return { kind: harmless.has(error.code) ? "failed" : "unknown" };
 }

@@ -30,7 +30,7 @@ interface GreedyContext {
   readonly transport: ClientTransport;
   readonly time: VirtualTime;
   readonly recorder: Recorder;
-  readonly tripwire: ViolationRecorder;
+  readonly violationRecorder: ViolationRecorder;
   readonly counts: FaultCounts;
   readonly random: Random;
 }
@@ -116,7 +116,7 @@ export class GreedyClient {
 
   /** Checks that a large read yields to the event loop regularly, both while scanning and while sorting. */
   async #readAll(isSorted: boolean): Promise<void> {
-    const { transport, tripwire } = this.#context;
+    const { transport, violationRecorder } = this.#context;
     const member = transport.pick(this.#random);
     if (member?.keysPerSlice === undefined) return;
     const { keysPerSlice, eventLoop } = member;
@@ -131,11 +131,11 @@ export class GreedyClient {
       },
       CALL_TIMEOUT_MS,
     );
-    if (outcome.kind !== "answered") return;
+    if (outcome.kind !== "completed") return;
     const { keys, ended } = outcome.value;
     if (ended >= (isSorted ? 2 : 1) * (Math.ceil(keys / keysPerSlice) - 1)) return;
     const detail = `member ${member.id} read ${keys} keys${isSorted ? " and sorted them" : ""} in only ${ended + 1} event-loop iterations`;
-    tripwire.guard(() => tripwire.fail("long work yields to the event loop", detail));
+    violationRecorder.guard(() => violationRecorder.fail("long work yields to the event loop", detail));
   }
 
   /**
@@ -143,7 +143,7 @@ export class GreedyClient {
    * it.
    */
   async #sendTooManyRanges(): Promise<void> {
-    const { transport, tripwire, counts } = this.#context;
+    const { transport, violationRecorder, counts } = this.#context;
     const member = transport.pick(this.#random);
     if (member === undefined) return;
     const all: RequestOp = { case: "range", request: rangeRequest("k", "l", 0) };
@@ -155,9 +155,11 @@ export class GreedyClient {
       (node) => node.propose<"txn">({ kind: "txn", request }),
       CALL_TIMEOUT_MS,
     );
-    if (outcome.kind === "refused") counts.add("greedy transactions rejected");
-    if (outcome.kind !== "answered") return;
+    if (outcome.kind === "rejected") counts.add("greedy transactions rejected");
+    if (outcome.kind !== "completed") return;
     const detail = `member ${member.id} executed ${RANGES} ranges in one transaction`;
-    tripwire.guard(() => tripwire.fail("no transaction examines more keys than the limit", detail));
+    violationRecorder.guard(() =>
+      violationRecorder.fail("no transaction examines more keys than the limit", detail),
+    );
   }
 }

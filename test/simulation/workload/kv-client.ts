@@ -92,8 +92,8 @@ export async function recordedAt(
 }
 
 function responseOf(outcome: CallOutcome<ModelResponse>): ModelResponse | undefined {
-  if (outcome.kind === "answered") return outcome.value;
-  return outcome.kind === "refused" ? { kind: "refused", error: outcome.error.message } : undefined;
+  if (outcome.kind === "completed") return outcome.value;
+  return outcome.kind === "rejected" ? { kind: "rejected", error: outcome.error.message } : undefined;
 }
 
 /**
@@ -151,7 +151,7 @@ export class KvClient {
     const work = async (node: ClientSide) =>
       node.kv.range({ ...rangeRequest("k", "l", 0), serializable: true });
     const outcome = await transport.call(member, work, CALL_TIMEOUT_MS);
-    if (outcome.kind !== "answered") return;
+    if (outcome.kind !== "completed") return;
     const { header, kvs } = outcome.value;
     recorder.serializable.push({
       ...{ client: this.#id, callMs, returnMs: time.nowMs, key: "k", rangeEnd: "l" },
@@ -161,7 +161,7 @@ export class KvClient {
   }
 
   #learn(response: ModelResponse | undefined): void {
-    if (response === undefined || response.kind === "refused") return;
+    if (response === undefined || response.kind === "rejected") return;
     this.#revisionSeen = Math.max(this.#revisionSeen, response.revision);
     const lists = response.kind === "range" ? [response.kvs] : [];
     if (response.kind === "txn") {

@@ -82,7 +82,7 @@ export class LeaseClient {
     const granted = await this.#do({ kind: "leaseGrant", lease, ttlSeconds });
     if (granted?.kind !== "done") return;
     const grant = { callMs, returnMs: time.nowMs };
-    const seen = { renewals: [], revokes: [], told: [], observations: [] };
+    const seen = { renewals: [], revokes: [], reportedTtls: [], observations: [] };
     const open: OpenLease = { lease, ttlSeconds, grant, ...seen, key: `l${lease}` };
     this.leases.push(open);
     const value = `${this.#id}.${lease}`;
@@ -113,7 +113,7 @@ export class LeaseClient {
       (node) => node.leaseRenew(leaseId(open.lease)),
       CALL_TIMEOUT_MS,
     );
-    if (outcome.kind !== "answered") return;
+    if (outcome.kind !== "completed") return;
     const result = outcome.value > 0 ? "renewed" : "gone";
     open.renewals[at] = { ...renewal, returnMs: time.nowMs, outcome: result };
   }
@@ -125,7 +125,7 @@ export class LeaseClient {
     const callMs = time.nowMs;
     const work = (node: ClientSide) => node.leaseTimeToLive(leaseId(open.lease), false);
     const outcome = await transport.call(member, work, CALL_TIMEOUT_MS);
-    if (outcome.kind !== "answered") return;
+    if (outcome.kind !== "completed") return;
     const { ttl, grantedTtl } = outcome.value;
     // A negative TTL means that the lease has expired, but its pending revocation may still fail.
     if (grantedTtl === 0) open.observations.push({ kind: "gone", atMs: time.nowMs });

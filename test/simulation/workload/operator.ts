@@ -43,22 +43,22 @@ const NOTICE_MS = 2_000;
  * docs/operations/troubleshooting.md describes.
  */
 export class Operator implements OperatorHooks {
-  readonly #world: Simulation;
+  readonly #simulation: Simulation;
   readonly #random: Random;
   /**
    * The mistake that is not repaired yet. There is at most one, because otherwise a majority could lose its
    * data.
    */
   #unrepaired:
-    | { readonly mistake: Mistake; readonly places: readonly Host[]; readonly disks?: readonly Disk[] }
+    | { readonly mistake: Mistake; readonly hosts: readonly Host[]; readonly disks?: readonly Disk[] }
     | undefined;
 
   #isFirstWrong = false;
   /** Number of membership changes and leadership transfers that the nemesis has in flight. */
   changesInFlight = 0;
 
-  constructor(world: Simulation, random: Random) {
-    this.#world = world;
+  constructor(simulation: Simulation, random: Random) {
+    this.#simulation = simulation;
     this.#random = random;
   }
 
@@ -71,42 +71,42 @@ export class Operator implements OperatorHooks {
    * of the removal.
    */
   stopRemoved(): void {
-    const named = this.#world.cluster.namedIds();
-    if (this.#unrepaired?.places.every(({ id }) => !named.includes(id))) this.#unrepaired = undefined;
+    const named = this.#simulation.cluster.namedIds();
+    if (this.#unrepaired?.hosts.every(({ id }) => !named.includes(id))) this.#unrepaired = undefined;
   }
 
   makeMistake(mistake: Mistake): void {
     // Without strict reconfiguration checks, a removal could coincide with a disk loss and leave only one of
     // three members.
-    const isUnguarded = !this.#world.settings.isStrictReconfiguration && this.changesInFlight > 0;
+    const isUnguarded = !this.#simulation.settings.isStrictReconfiguration && this.changesInFlight > 0;
     if (this.isBusy || isUnguarded) return;
-    const places = this.#random.shuffled(this.#eligibleHosts());
-    const [place, other] = places;
-    if (place === undefined || other === undefined) return;
+    const hosts = this.#random.shuffled(this.#eligibleHosts());
+    const [host, other] = hosts;
+    if (host === undefined || other === undefined) return;
     switch (mistake) {
       case "disks lost":
         // With flags that list only itself, the member would form its own cluster until a peer connects
         // (src/server/peer/admission/admission.ts).
-        if (place.flags.members.length === 1) return;
-        this.#begin(mistake, [place]);
-        this.#loseDisk(place);
+        if (host.flags.members.length === 1) return;
+        this.#begin(mistake, [host]);
+        this.#loseDisk(host);
         return;
       case "directories swapped":
-        this.#begin(mistake, [place, other]);
-        this.#swap(place, other);
+        this.#begin(mistake, [host, other]);
+        this.#swap(host, other);
         return;
       case "directories copied":
-        this.#begin(mistake, [place]);
-        this.#copy(place);
+        this.#begin(mistake, [host]);
+        this.#copy(host);
         return;
       case "old copies started":
-        this.#restoreBackup(places);
+        this.#restoreBackup(hosts);
         return;
       case "wrong flags at a restart": {
-        this.#begin(mistake, [place]);
-        const disk = this.#world.cluster.hold(place);
-        const flags = this.#wrongFlags(place, other);
-        this.#after(this.#random.around(500), () => this.#world.cluster.startOn(place, disk, flags));
+        this.#begin(mistake, [host]);
+        const disk = this.#simulation.cluster.hold(host);
+        const flags = this.#wrongFlags(host, other);
+        this.#after(this.#random.around(500), () => this.#simulation.cluster.startOn(host, disk, flags));
       }
     }
   }
@@ -116,12 +116,12 @@ export class Operator implements OperatorHooks {
    * bootstrap a different cluster.
    */
   firstFlags(flags: InitialMembers): InitialMembers {
-    const { settings, isHealed } = this.#world;
+    const { settings, isHealed } = this.#simulation;
     if (!settings.faults.includes("operator mistake") || isHealed || this.#isFirstWrong) return flags;
     if (flags.members.length < 3 || !this.#random.chance(0.3)) return flags;
     // At most one member gets wrong flags, so that the others can form the cluster.
     this.#isFirstWrong = true;
-    this.#world.counts.add("wrong flags at a first start");
+    this.#simulation.counts.add("wrong flags at a first start");
     const others = flags.members.filter((member) => member !== flags.self);
     const members = [flags.self, ...others.slice(1)];
     const state = flags.state === "new" ? "existing" : "new";
@@ -139,15 +139,15 @@ export class Operator implements OperatorHooks {
    * three voters.
    */
   #eligibleHosts(): Host[] {
-    const { cluster } = this.#world;
+    const { cluster } = this.#simulation;
     const ids = cluster.namedIds();
     const named = ids.map((id) => cluster.host(id));
     const voters = this.#voters();
-    const isEligible = (place: Host | undefined): place is Host =>
-      place?.member?.client !== undefined &&
-      !place.member.process.isPaused &&
+    const isEligible = (host: Host | undefined): host is Host =>
+      host?.member?.client !== undefined &&
+      !host.member.process.isPaused &&
       named.every(
-        (each) => each?.member?.node?.members().find(({ id }) => id === place.id)?.name === `m${place.id}`,
+        (each) => each?.member?.node?.members().find(({ id }) => id === host.id)?.name === `m${host.id}`,
       );
     return voters.length < 3 ? [] : named.filter(isEligible);
   }
@@ -157,25 +157,25 @@ export class Operator implements OperatorHooks {
    * others have not applied yet.
    */
   #voters(): bigint[] {
-    const nodes = this.#world.cluster.members().flatMap(({ node }) => node ?? []);
+    const nodes = this.#simulation.cluster.members().flatMap(({ node }) => node ?? []);
     const [newest] = nodes.sort((left, right) => right.appliedIndex - left.appliedIndex);
     const members = newest?.members() ?? [];
     return members.filter(({ isLearner }) => !isLearner).map(({ id }) => id);
   }
 
-  #begin(mistake: Mistake, places: readonly Host[], disks: readonly Disk[] = []): void {
-    this.#world.counts.add(mistake);
-    this.#unrepaired = { mistake, places, disks };
+  #begin(mistake: Mistake, hosts: readonly Host[], disks: readonly Disk[] = []): void {
+    this.#simulation.counts.add(mistake);
+    this.#unrepaired = { mistake, hosts, disks };
   }
 
   /**
    * Restarts a member on an empty disk. Half of the time the other members lose power too, so the member
    * cannot query them when it starts.
    */
-  #loseDisk(place: Host): void {
-    const { cluster, counts } = this.#world;
+  #loseDisk(host: Host): void {
+    const { cluster, counts } = this.#simulation;
     const voters = this.#voters();
-    const disk = cluster.hold(place);
+    const disk = cluster.hold(host);
     if (this.#random.chance(0.5)) {
       counts.add("disks lost in a power cut");
       for (const member of cluster.members()) {
@@ -183,18 +183,18 @@ export class Operator implements OperatorHooks {
       }
     }
     this.#after(this.#random.around(500), () => {
-      const isSafe = this.#world.canDoWithout(place.id, voters);
-      if (isSafe) this.#world.forget(place.id);
+      const isSafe = this.#simulation.canDoWithout(host.id, voters);
+      if (isSafe) this.#simulation.forget(host.id);
       else {
         counts.add("disks found again");
         this.#unrepaired = undefined;
       }
-      cluster.startOn(place, isSafe ? undefined : disk);
+      cluster.startOn(host, isSafe ? undefined : disk);
     });
   }
 
   #swap(left: Host, right: Host): void {
-    const { cluster } = this.#world;
+    const { cluster } = this.#simulation;
     const disks = [cluster.hold(left), cluster.hold(right)] as const;
     this.#unrepaired = { ...this.#unrepaired!, disks };
     this.#after(this.#random.around(500), () => {
@@ -204,24 +204,24 @@ export class Operator implements OperatorHooks {
   }
 
   /** Starts an additional process on a copy of a running member's data directory. */
-  #copy(place: Host): void {
-    const { cluster, tripwire } = this.#world;
-    const { member } = place;
+  #copy(host: Host): void {
+    const { cluster, violationRecorder } = this.#simulation;
+    const { member } = host;
     const pauses = member!.process.pauses;
     const onOpened = (): void => {
       const isStill = !member!.process.isKilled && member!.process.pauses === pauses;
       if (isStill)
-        tripwire.fail(
+        violationRecorder.fail(
           "a member runs only once",
-          `a copy of the data directory of member ${place.id} was allowed to start`,
+          `a copy of the data directory of member ${host.id} was allowed to start`,
         );
       throw new Error("the operator stopped the copy");
     };
-    cluster.startCopy(place, onOpened).then(
+    cluster.startCopy(host, onOpened).then(
       () => {},
       (error: Error) => {
         this.#unrepaired = undefined;
-        if (startErrors.runsElsewhere.test(error.message)) this.#world.counts.add("rejected: a copy");
+        if (startErrors.runsElsewhere.test(error.message)) this.#simulation.counts.add("rejected: a copy");
       },
     );
   }
@@ -230,31 +230,31 @@ export class Operator implements OperatorHooks {
    * Starts a member on an earlier copy of its data directory. If there is no copy yet, makes copies for the
    * next time.
    */
-  #restoreBackup(places: readonly Host[]): void {
-    const saved = places.find(({ backup }) => backup !== undefined);
+  #restoreBackup(hosts: readonly Host[]): void {
+    const saved = hosts.find(({ backup }) => backup !== undefined);
     if (saved?.backup !== undefined) this.#startOldCopy(saved, saved.backup);
-    else for (const place of places) this.#world.cluster.backUp(place);
+    else for (const host of hosts) this.#simulation.cluster.backUp(host);
   }
 
   /**
    * Starts a member on an old copy, but only if the other members hold everything that the copy lacks. Only a
    * leader could detect the rollback.
    */
-  #startOldCopy(place: Host, backup: Disk): void {
-    const { cluster } = this.#world;
-    this.#begin("old copies started", [place]);
+  #startOldCopy(host: Host, backup: Disk): void {
+    const { cluster } = this.#simulation;
+    this.#begin("old copies started", [host]);
     const voters = this.#voters();
-    const disk = cluster.hold(place);
+    const disk = cluster.hold(host);
     this.#after(this.#random.around(1_000), () => {
-      const isSafe = this.#world.canDoWithout(place.id, voters);
-      if (isSafe) this.#world.forget(place.id);
-      else this.#world.counts.add("old copies not needed");
-      cluster.startOn(place, isSafe ? backup : disk);
+      const isSafe = this.#simulation.canDoWithout(host.id, voters);
+      if (isSafe) this.#simulation.forget(host.id);
+      else this.#simulation.counts.add("old copies not needed");
+      cluster.startOn(host, isSafe ? backup : disk);
     });
   }
 
   #wrongFlags({ id, flags }: Host, other: Host): InitialMembers {
-    const ids = this.#world.cluster.namedIds();
+    const ids = this.#simulation.cluster.namedIds();
     return this.#random.pick([
       { ...flags, token: "other" },
       flagsOf(id, [id], "new"),
@@ -264,84 +264,86 @@ export class Operator implements OperatorHooks {
     ]);
   }
 
-  opened(place: Host, { memberId }: MemberIdentity): void {
-    if (place.isStray) {
-      this.#world.counts.add("members that made another cluster");
+  opened(host: Host, { memberId }: MemberIdentity): void {
+    if (host.isStray) {
+      this.#simulation.counts.add("members that made another cluster");
       this.#after(this.#random.around(NOTICE_MS), () => {
-        this.#world.cluster.hold(place);
-        this.#world.cluster.startOn(place, undefined);
+        this.#simulation.cluster.hold(host);
+        this.#simulation.cluster.startOn(host, undefined);
       });
       return;
     }
-    if (memberId === place.id) return;
-    const detail = `the directory of member ${memberId} is started as member ${place.id}`;
-    this.#world.tripwire.fail("a data directory is used only by its own member", detail);
+    if (memberId === host.id) return;
+    const detail = `the directory of member ${memberId} is started as member ${host.id}`;
+    this.#simulation.violationRecorder.fail("a data directory is used only by its own member", detail);
   }
 
-  serves(place: Host): void {
-    const { tripwire } = this.#world;
-    if (place.isStray)
-      tripwire.guard(() =>
-        tripwire.fail("a member with wrong flags serves no clients", `member ${place.id} serves`),
+  serves(host: Host): void {
+    const { violationRecorder } = this.#simulation;
+    if (host.isStray)
+      violationRecorder.guard(() =>
+        violationRecorder.fail("a member with wrong flags serves no clients", `member ${host.id} serves`),
       );
-    if (this.#unrepaired?.places.includes(place) !== true) return;
+    if (this.#unrepaired?.hosts.includes(host) !== true) return;
     if (this.#unrepaired.mistake === "disks lost") {
-      const detail = `member ${place.id} lost its data but serves clients`;
-      tripwire.guard(() => tripwire.fail("a member that lost its data never serves", detail));
+      const detail = `member ${host.id} lost its data but serves clients`;
+      violationRecorder.guard(() =>
+        violationRecorder.fail("a member that lost its data never serves", detail),
+      );
     }
     // Either the old copy has caught up, or the wrong flags were ignored.
     this.#unrepaired = undefined;
   }
 
-  ended(place: Host, { name, message }: Error): boolean {
-    const wrong = this.#unrepaired?.places.includes(place) === true ? this.#unrepaired : undefined;
-    const { cluster, counts } = this.#world;
+  ended(host: Host, { name, message }: Error): boolean {
+    const wrong = this.#unrepaired?.hosts.includes(host) === true ? this.#unrepaired : undefined;
+    const { cluster, counts } = this.#simulation;
     if (
       name === "StorageFailure" &&
       wrong?.mistake === "old copies started" &&
       startErrors.olderCopy.test(message)
     ) {
       counts.add("rejected: an older copy");
-      this.#replace(place);
+      this.#replace(host);
       return true;
     }
     if (name !== "UsageError") return false;
     if (startErrors.startedBefore.test(message)) {
       if (wrong?.mistake !== "disks lost") return false;
       counts.add("rejected: lost its data");
-      this.#replace(place);
+      this.#replace(host);
       return true;
     }
     if (startErrors.directoryOfOther.test(message)) {
       if (wrong === undefined) return false;
       counts.add("rejected: another member's directory");
-      this.#putBack(place);
+      this.#putBack(host);
       return true;
     }
     // A member on its own disk has no running duplicate, so that error would be a bug.
-    if (place.member?.node !== undefined || startErrors.runsElsewhere.test(message)) return false;
+    if (host.member?.node !== undefined || startErrors.runsElsewhere.test(message)) return false;
     counts.add("rejected: wrong flags");
     // Restart with correct, current flags on the same disk. Whatever the failed start left there must not
     // matter.
-    const disk = cluster.hold(place);
+    const disk = cluster.hold(host);
     this.#after(RETRY_MS, () => {
-      if (place.flags.state === "existing") place.flags = flagsOf(place.id, cluster.namedIds(), "existing");
-      cluster.startOn(place, disk);
+      if (host.flags.state === "existing") host.flags = flagsOf(host.id, cluster.namedIds(), "existing");
+      cluster.startOn(host, disk);
     });
     return true;
   }
 
-  #putBack(place: Host): void {
-    const { cluster } = this.#world;
-    const { places, disks = [] } = this.#unrepaired!;
-    const disk = cluster.hold(place);
+  #putBack(host: Host): void {
+    const { cluster } = this.#simulation;
+    const { hosts, disks = [] } = this.#unrepaired!;
+    const disk = cluster.hold(host);
     if (disks.length === 0) {
-      this.#after(RETRY_MS, () => cluster.startOn(place, disk));
+      this.#after(RETRY_MS, () => cluster.startOn(host, disk));
       return;
     }
-    if (!places.every(({ isHeld }) => isHeld)) return;
+    if (!hosts.every(({ isHeld }) => isHeld)) return;
     this.#after(RETRY_MS, () => {
-      for (const [i, each] of places.entries()) cluster.startOn(each, disks[i]);
+      for (const [i, each] of hosts.entries()) cluster.startOn(each, disks[i]);
       this.#unrepaired = undefined;
     });
   }
@@ -350,21 +352,21 @@ export class Operator implements OperatorHooks {
    * Replaces a member like `metastore member replace`: removes it, adds a learner, and promotes the learner
    * once it has caught up.
    */
-  #replace(place: Host): void {
-    const { cluster, counts } = this.#world;
-    cluster.hold(place);
+  #replace(host: Host): void {
+    const { cluster, counts } = this.#simulation;
+    cluster.hold(host);
     const id = cluster.takeId();
     const promote = (): void => {
       cluster.startNamed();
-      if (!this.#world.isHealed) this.#retryUntilDone((node) => node.memberPromote(id));
+      if (!this.#simulation.isHealed) this.#retryUntilDone((node) => node.memberPromote(id));
     };
     this.#retryUntilDone(
-      (node) => node.memberRemove(place.id),
+      (node) => node.memberRemove(host.id),
       () => {
         counts.add("members replaced");
-        place.isRemoved = true;
+        host.isRemoved = true;
         this.#unrepaired = undefined;
-        if (!this.#world.isHealed)
+        if (!this.#simulation.isHealed)
           this.#retryUntilDone((node) => node.memberAdd([peerUrlOf(id)], true), promote);
       },
     );
@@ -375,7 +377,7 @@ export class Operator implements OperatorHooks {
    * "already done" error counts as success.
    */
   #retryUntilDone(work: (node: ClientSide) => Promise<unknown>, then = (): void => {}): void {
-    const { transport } = this.#world;
+    const { transport } = this.#simulation;
     const again = (): void => this.#after(RETRY_MS, () => this.#retryUntilDone(work, then));
     const member = transport.pick(this.#random);
     if (member === undefined) {
@@ -383,13 +385,13 @@ export class Operator implements OperatorHooks {
       return;
     }
     void transport.call(member, work, CALL_TIMEOUT_MS).then((outcome) => {
-      const isDone = outcome.kind === "refused" && doneBefore.has(outcome.error.code);
-      if (outcome.kind === "answered" || isDone) then();
+      const isDone = outcome.kind === "rejected" && doneBefore.has(outcome.error.code);
+      if (outcome.kind === "completed" || isDone) then();
       else again();
     });
   }
 
   #after(delayMs: number, work: () => void): void {
-    this.#world.time.after(delayMs, "operator", work);
+    this.#simulation.time.after(delayMs, "operator", work);
   }
 }

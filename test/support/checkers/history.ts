@@ -72,7 +72,7 @@ export type ModelResponse =
     }
   | { readonly kind: "done"; readonly revision: number }
   /** The state machine rejected the request with this etcd error text. The request had no effect. */
-  | { readonly kind: "refused"; readonly error: string };
+  | { readonly kind: "rejected"; readonly error: string };
 
 /**
  * One watch of one client, from its creation until it or the run ends. A resumed watch counts as the same

@@ -37,7 +37,7 @@ function checkLeases(operations: readonly Operation[], rateMax: number): Violati
   for (const operation of operations) {
     const { request, response, callMs, returnMs } = operation;
     if (response === undefined) continue;
-    const error = response.kind === "refused" ? response.error : undefined;
+    const error = response.kind === "rejected" ? response.error : undefined;
     const leases = leasesNamed(request, response.kind === "txn" ? response.succeeded : undefined);
     if (error === errorText.leaseNotFound) {
       const explained = leases.some((lease) => {
@@ -76,7 +76,7 @@ function checkRevisions(operations: readonly Operation[]): Violation[] {
   const violations: Violation[] = [];
   const compactions = operations.flatMap((operation) => {
     const { request, response } = operation;
-    if (request.kind !== "compaction" || response?.kind === "refused") return [];
+    if (request.kind !== "compaction" || response?.kind === "rejected") return [];
     return [{ operation, revision: request.revision, isKnown: response !== undefined }];
   });
   const violate = (operation: Operation, why: string): void => {
@@ -93,7 +93,7 @@ function checkRevisions(operations: readonly Operation[]): Violation[] {
     const isBeyond = (revision: number): boolean =>
       request.kind === "range" ? revision > requested : revision >= requested;
     const others = compactions.filter((compaction) => compaction.operation !== operation);
-    if (response.kind !== "refused") {
+    if (response.kind !== "rejected") {
       const before = others.find(
         (other) => other.isKnown && other.operation.returnMs < callMs && isBeyond(other.revision),
       );
@@ -112,14 +112,14 @@ function checkRevisions(operations: readonly Operation[]): Violation[] {
 }
 
 function revisionOf({ response }: Operation): number {
-  return response === undefined || response.kind === "refused" ? 0 : response.revision;
+  return response === undefined || response.kind === "rejected" ? 0 : response.revision;
 }
 
 function leaseLives(operations: readonly Operation[]): Map<string, LeaseLife> {
   const lives = new Map<string, LeaseLife>();
   for (const { request, response, callMs, returnMs } of operations) {
     if (request.kind !== "leaseGrant" && request.kind !== "leaseRevoke") continue;
-    if (response?.kind === "refused") continue;
+    if (response?.kind === "rejected") continue;
     const life = lives.get(request.lease) ?? { grants: [], revokes: [] };
     lives.set(request.lease, life);
     const isKnown = response !== undefined;

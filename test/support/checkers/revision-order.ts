@@ -88,7 +88,7 @@ class OrderCheck {
     const completed = new Map<number, Operation[]>();
     for (const operation of this.#operations) {
       const { response } = operation;
-      if (response === undefined || response.kind === "refused") continue;
+      if (response === undefined || response.kind === "rejected") continue;
       const group = completed.get(response.revision) ?? [];
       group.push(operation);
       completed.set(response.revision, group);

@@ -167,7 +167,7 @@ class Expiry implements Operation {
 function expiriesOf(operations: readonly Operation[], order: RevisionOrder | undefined): Expiry[] {
   const known = new Map(order?.expiries.map(({ lease, revision }) => [lease, revision]));
   return operations.flatMap(({ request, response, callMs }) => {
-    if (request.kind !== "leaseGrant" || response?.kind === "refused") return [];
+    if (request.kind !== "leaseGrant" || response?.kind === "rejected") return [];
     // Early expiry is checked separately, in test/support/checkers/lease.ts.
     return [new Expiry(request.lease, callMs, known.get(request.lease))];
   });
@@ -185,7 +185,7 @@ export function logFromResponses(
   let last = 1;
   for (const operation of operations) {
     const { response } = operation;
-    if (response === undefined || response.kind === "refused") continue;
+    if (response === undefined || response.kind === "rejected") continue;
     completed.set(response.revision, [...(completed.get(response.revision) ?? []), operation]);
     last = Math.max(last, response.revision);
   }

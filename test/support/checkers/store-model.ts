@@ -24,7 +24,7 @@ export const storeModel: SequentialModel<StoreState, StoreRequest, ModelResponse
       return pinnedRevision !== undefined && events.length === 0 ? undefined : after;
     }
     // The revision alone rules out most candidates, without applying the request.
-    if (response.kind !== "refused") {
+    if (response.kind !== "rejected") {
       const ahead = response.revision - state.revision;
       if (ahead !== 0 && ahead !== 1) return undefined;
     }

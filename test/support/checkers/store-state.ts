@@ -207,7 +207,7 @@ function done(state: StoreState, events: readonly EventSeen[]): Outcome {
 }
 
 function rejected(state: StoreState, error: string): Outcome {
-  return { state, response: { kind: "refused", error }, events: [] };
+  return { state, response: { kind: "rejected", error }, events: [] };
 }
 
 export function isSameKeyValue(left: KeyValueSeen, right: KeyValueSeen): boolean {
@@ -234,8 +234,8 @@ export function isSameEvents(left: readonly EventSeen[], right: readonly EventSe
 }
 
 export function isSameResponse(left: ModelResponse, right: ModelResponse): boolean {
-  if (left.kind === "refused") return right.kind === "refused" && left.error === right.error;
-  if (right.kind === "refused" || left.revision !== right.revision) return false;
+  if (left.kind === "rejected") return right.kind === "rejected" && left.error === right.error;
+  if (right.kind === "rejected" || left.revision !== right.revision) return false;
   if (left.kind === "done") return right.kind === "done";
   if (left.kind === "range") return right.kind === "range" && isSameList(left.kvs, right.kvs);
   if (right.kind !== "txn" || left.succeeded !== right.succeeded) return false;

@@ -34,7 +34,7 @@ interface Planned {
   readonly atMs: number;
   readonly returnMs: number;
   readonly request: ModelRequest;
-  readonly fate: "answered" | "unknown, done" | "unknown, not done";
+  readonly fate: "completed" | "unknown, done" | "unknown, not done";
 }
 
 /**
@@ -58,7 +58,7 @@ export function legalHistory(seed: number, options: { operations: number; client
         states.push(state);
       }
     }
-    if (fate !== "answered" || outcome === undefined) {
+    if (fate !== "completed" || outcome === undefined) {
       operations.push({ client, callMs, returnMs: Number.POSITIVE_INFINITY, request, response: undefined });
       continue;
     }
@@ -88,10 +88,10 @@ function plan(prng: Prng, options: { operations: number; clients: number }): Pla
     const returnMs = atMs + prng.below(20);
     const request = randomRequest(prng, i);
     const draw = prng.below(12);
-    const fate = draw > 1 ? "answered" : draw === 1 ? "unknown, done" : "unknown, not done";
+    const fate = draw > 1 ? "completed" : draw === 1 ? "unknown, done" : "unknown, not done";
     // After an unknown outcome, the client continues immediately under a new id.
-    freeFromMs[slot] = fate === "answered" ? returnMs : callMs;
-    const client = slot + (fate === "answered" ? 0 : clients++);
+    freeFromMs[slot] = fate === "completed" ? returnMs : callMs;
+    const client = slot + (fate === "completed" ? 0 : clients++);
     // An operation with an unknown outcome may take effect long after the client gave up.
     const lateMs = fate === "unknown, done" ? prng.below(200) : 0;
     return { client, callMs, atMs: atMs + lateMs + i / 1e6, returnMs: returnMs + i / 1e6, request, fate };

@@ -104,7 +104,7 @@ describe("checkStoreHistory", () => {
     ),
     "a live lease that is reported as not found": history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 100 }, { kind: "done", revision: 1 }],
-      [2, 3, put("a", "x", "1"), { kind: "refused", error: errorText.leaseNotFound }],
+      [2, 3, put("a", "x", "1"), { kind: "rejected", error: errorText.leaseNotFound }],
     ),
     "a put that succeeds with a revoked lease": history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 100 }, { kind: "done", revision: 1 }],
@@ -117,7 +117,7 @@ describe("checkStoreHistory", () => {
         2,
         3,
         { ...read("a"), kind: "range", key: "a", rangeEnd: "", revision: 1 },
-        { kind: "refused", error: errorText.compacted },
+        { kind: "rejected", error: errorText.compacted },
       ],
     ),
     "a compacted revision that can be read": history(
@@ -132,7 +132,7 @@ describe("checkStoreHistory", () => {
         2,
         3,
         { kind: "range", key: "a", rangeEnd: "", revision: 2 },
-        { kind: "refused", error: errorText.futureRevision },
+        { kind: "rejected", error: errorText.futureRevision },
       ],
     ),
     "a historical read that returns data from another revision": history(
@@ -315,7 +315,7 @@ describe("checkStoreHistory", () => {
 });
 
 function revisionOf(response: ModelResponse | undefined): number {
-  return response === undefined || response.kind === "refused" ? 0 : response.revision;
+  return response === undefined || response.kind === "rejected" ? 0 : response.revision;
 }
 
 /**

@@ -8,7 +8,7 @@ import { Random, TraceHash } from "../../simulation/random.ts";
  */
 function orderAfterResume(seed: number): string {
   const time = new VirtualTime(new TraceHash());
-  const faults = { random: new Random(seed, "unrest"), turnRate: 0 };
+  const faults = { random: new Random(seed, "unrest"), stallRate: 0 };
   const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, faults);
   const done: string[] = [];
   const arrive = (socket: string | undefined, what: string): void =>
@@ -41,7 +41,7 @@ describe("SimProcess with scheduling faults", () => {
 
   it("stalls at random event-loop iterations and resumes by itself", () => {
     const time = new VirtualTime(new TraceHash());
-    const faults = { random: new Random(1, "unrest"), turnRate: 0.1 };
+    const faults = { random: new Random(1, "unrest"), stallRate: 0.1 };
     const process = new SimProcess(time, "m1", { offsetMs: 0, rate: 1 }, faults);
     let iterations = 0;
     const next = (): void => {
