@@ -154,7 +154,7 @@ export function drawSimulationSettings(
   const drawn = {
     ...settings,
     network,
-    latencySpikes: latencySpikes,
+    latencySpikes,
     isCompared,
     faults: all,
     appendBytesMax: 1_048_576,

@@ -7,7 +7,7 @@
  * - `--reference NAME`: the reference transport (default `grpc-js`).
  * - `--calls N`: the number of calls (default 2000).
  * - `--seed S`: the random seed (default 1). A failure prints its seed and call number.
- * - `--planted`: wraps the transport with each injected bug in turn, and checks that every bug is detected.
+ * - `--injected-bugs`: wraps the transport with each injected bug in turn, and checks that every bug is detected.
  */
 import { parseArgs } from "node:util";
 import { injectedBugs } from "../injected-bugs.ts";
@@ -25,7 +25,7 @@ const { values: flags } = parseArgs({
     reference: { type: "string", default: "grpc-js" },
     calls: { type: "string", default: "2000" },
     seed: { type: "string", default: "1" },
-    planted: { type: "boolean", default: false },
+    "injected-bugs": { type: "boolean", default: false },
   },
 });
 const seed = Number(flags.seed);
@@ -33,7 +33,7 @@ const calls = Number(flags.calls);
 
 async function main(): Promise<number> {
   const [reference, underTest] = [transportNamed(flags.reference), transportNamed(flags.transport)];
-  if (flags.planted) return checkInjectedBugs();
+  if (flags["injected-bugs"]) return checkInjectedBugs();
   const startedAt = performance.now();
   const options = { seed, calls, unequalKept: SHOWN_MAX, unequalMax: Number.POSITIVE_INFINITY };
   const report = await compareTransports(reference, underTest, options);

@@ -274,15 +274,15 @@ export class ClusterModel {
     );
     const members = [...this.#members.values()].map((member) => member.describe());
     const orders = [
-      ...[...this.#links].flatMap(([link, sent]) => sent.map(({ order }) => ({ order: order, of: link }))),
+      ...[...this.#links].flatMap(([link, sent]) => sent.map(({ order }) => ({ order, of: link }))),
       ...[...this.#members].flatMap(([id, { writeOrders, applyOrder }]) => [
-        ...writeOrders.map((order) => ({ order: order, of: Number(id) })),
+        ...writeOrders.map((order) => ({ order, of: Number(id) })),
         ...(applyOrder === undefined ? [] : [{ order: applyOrder, of: -Number(id) }]),
       ]),
     ];
     const order = orders
       .sort((left, right) => left.order.number - right.order.number)
-      .map(({ order: order, of }) => `${of}${order.isLate}`);
+      .map(({ order, of }) => `${of}${order.isLate}`);
     const text = [
       ...members,
       ...links,

@@ -43,7 +43,7 @@ describe("Recorder", () => {
     const { grpc, text } = errorTable.leaseNotFound;
     const error = failure(grpc, text, "not-applied");
     await recorder.perform("leaseRevoke", 1, request, () => Promise.reject(error));
-    assert.deepEqual(recorder.operations[0]?.response, { kind: "refused", error: text });
+    assert.deepEqual(recorder.operations[0]?.response, { kind: "rejected", error: text });
     assert.deepEqual(recorder.nonRetryableErrors, []);
   });
 

@@ -226,7 +226,7 @@ export class KeyClient {
   }
 
   #remember(request: ModelRequest, response: ModelResponse): void {
-    if (response.kind === "refused") return;
+    if (response.kind === "rejected") return;
     this.#revisionSeen = Math.max(this.#revisionSeen, response.revision);
     const recordRevisions = (kvs: readonly KeyValueSeen[]): void => {
       for (const kv of kvs) this.#modRevisions.set(kv.key, kv.modRevision);

@@ -90,7 +90,7 @@ export class Prober {
     this.#pending.add(sent);
     try {
       const { response } = await sent;
-      return response === undefined || response.kind === "refused" ? undefined : response.revision;
+      return response === undefined || response.kind === "rejected" ? undefined : response.revision;
     } finally {
       this.#pending.delete(sent);
     }

@@ -110,7 +110,7 @@ export class Recorder {
       const outcome = this.recordFailure(kind, error);
       if (outcome === "unknown") record(Number.POSITIVE_INFINITY, undefined);
       if (outcome !== "rejected") return { outcome, response: undefined };
-      const response: ModelResponse = { kind: "refused", error: (error as Error).message };
+      const response: ModelResponse = { kind: "rejected", error: (error as Error).message };
       record(performance.now(), response);
       return { outcome, response };
     }
