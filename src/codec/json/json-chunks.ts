@@ -12,7 +12,7 @@ const SINGLE_CHUNK_BYTES_MAX = 1 << 13;
 
 /**
  * Yields the JSON text of an encoded message in chunks. The elements of each repeated field must be adjacent
- * in `bytes`, as our encoders write them.
+ * in `bytes`, as this module's encoders write them.
  *
  * @throws DecodeError if the bytes are malformed.
  */

@@ -3,8 +3,8 @@ import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
 
 const SLAB_BYTES = 32_768;
 /**
- * Maximum size, in bytes, for which a message gets a new shared slab. A larger message moves to the scratch
- * buffer, so that it does not use up a slab.
+ * Maximum size, in bytes, of a message that gets a new slab (a buffer shared by consecutive messages) when
+ * the current slab is full. A larger message moves to the scratch buffer, so that it does not use up a slab.
  */
 const SLAB_MESSAGE_BYTES_MAX = 4_096;
 /**

@@ -10,8 +10,8 @@ import {
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 
 /**
- * The kinds of change. A kind is stored in the log by its position in this list, so new kinds must be
- * appended.
+ * The kinds of auth change. A kind is stored in the Raft log by its position in this list, so new kinds must
+ * be appended.
  */
 export const authChangeKinds = [
   "enable",
@@ -41,7 +41,9 @@ export interface AuthChange {
   readonly passwordHash: string;
   readonly hasNoPassword: boolean;
   readonly permission: Permission | undefined;
-  /** For "enable": the key for signing tokens, which is used if the store has none yet. */
+  /**
+   * The key for signing simple tokens. Only an "enable" change uses it, and only if the store has no key yet.
+   */
   readonly tokenKey: ByteString;
 }
 

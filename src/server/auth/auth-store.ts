@@ -14,7 +14,10 @@ import { type Caller, ROOT, type Role, type User } from "./types.ts";
 
 /** The auth revision of a new store. The first change makes it 2. */
 const FIRST_REVISION = 1;
-/** Maximum total number of permissions in the cache of grants, which then takes about 100 MB. */
+/**
+ * Maximum total number of permissions in the cache of users' combined permissions, which then takes about 100
+ * MB.
+ */
 const GRANTED_MAX = 1_000_000;
 
 /** The combined permissions of all roles of a user. */
@@ -35,14 +38,17 @@ export class AuthStore {
   #isEnabled = false;
   #revision = FIRST_REVISION;
   #tokenKey = EMPTY;
-  /** Grants cached by user name since the last change. Users with the same roles share one object. */
+  /**
+   * Each user's combined permissions, cached by user name until the next auth change. Users with the same
+   * roles share one object.
+   */
   readonly #grants = new Map<string, Grants>();
   readonly #grantsByRoles = new Map<string, Grants>();
   #grantedCount = 0;
   /** Cached result of `encoded`, cleared by every change. */
   #encoded: ByteString | undefined;
   #hasChanged = false;
-  /** Called after each change. */
+  /** Called after each change to the auth state. */
   onChange: () => void = () => {};
 
   get isEnabled(): boolean {
@@ -178,8 +184,8 @@ export class AuthStore {
       case "disable":
         if (!this.#isEnabled) return;
         this.#isEnabled = false;
-        // Invalidate all tokens: simple tokens by dropping their signing key, and JWTs by advancing each
-        // user's `since`.
+        // Invalidate all tokens: simple tokens by dropping their signing key, and JWTs by advancing the auth
+        // revision from which each user's credentials are valid.
         this.#tokenKey = EMPTY;
         for (const user of this.#users.values())
           this.#users.set(user.name, { ...user, since: this.#revision + 1 });

@@ -5,7 +5,7 @@ import { assert } from "../../lib/assert.ts";
 /** An element of an {@link ExpiryHeap}. Only the heap may change `dueMs` and `heapIndex`. */
 export interface HeapNode {
   readonly id: bigint;
-  /** Time at which the node is due, in milliseconds on the monotonic clock. */
+  /** Time at which the heap node is due, in milliseconds on the monotonic clock. */
   dueMs: number;
   /** Position in the heap's array, or NOT_IN_HEAP. */
   heapIndex: number;

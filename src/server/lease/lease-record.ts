@@ -36,31 +36,39 @@ export interface Lease {
   deadlineMs: number | undefined;
   /** The attached keys. The set is created when the first key is attached. */
   keys: Set<ByteString> | undefined;
-  /** Estimated memory that `keys` takes. */
+  /** Estimated memory that the attached keys take, in bytes. */
   keysBytes: number;
   /** Sequence number of the latest attachment to this lease, counted over all leases on this member. */
   lastAttachment: number;
-  /** Increases with each lease, in the order in which this member learned of the leases. */
+  /**
+   * Local sequence number of the lease. It increases in the order in which this member learned of the leases.
+   */
   readonly serial: number;
   /**
-   * The leadership epoch in which the lease was granted or taken over (see `Lessor.promote`), or 0 if there
-   * has been none.
+   * The leadership epoch (count of `Lessor.promote` calls) in which this member started tracking the lease's
+   * expiry, or 0 if it never has.
    */
   epoch: number;
   /** Heap node that is due when the lease expires. */
   readonly expiry: HeapNode;
   /**
-   * The expiry time that may be reported to clients. It excludes renewals after which no quorum has confirmed
+   * The lease's expiry time as reported to clients. It excludes renewals after which no quorum has confirmed
    * this leader yet.
    */
   confirmedDueMs: number;
-  /** Heap node that is due when a floating lease may have been idle long enough to be fixed. */
+  /**
+   * Heap node that is due when a floating lease may have gone without renewal for so long that its deadline
+   * must be written to the Raft log.
+   */
   readonly idle: HeapNode;
   /** Monotonic time of the last renewal. */
   renewedAtMs: number;
-  /** True while a tick that fixes this lease has been proposed but not yet applied here. */
+  /**
+   * True while a leaseTick command that replicates this lease's deadline has been proposed but not yet
+   * applied here.
+   */
   isFixing: boolean;
-  /** True once `dueForRevoke` has returned the lease. */
+  /** True once the lease has expired and `dueForRevoke` has returned it for revocation. */
   isExpiring: boolean;
 }
 

@@ -21,15 +21,17 @@ export class LeaseView implements LeaseSnapshot {
   readonly #leases: ReadonlyMap<bigint, Lease>;
   readonly #lastSerial: number;
   readonly #onClose: (view: LeaseView) => void;
-  /** Every lease up to this serial has been read or is saved in `#saved`. */
+  /** Every lease whose serial number is at most this has been read from the view or is saved in `#saved`. */
   #readSerial = 0;
   /** The original records of leases that have changed or been revoked, by serial. */
   readonly #saved = new Map<number, LeaseRecord>();
   #isReplaced = false;
 
   /**
-   * @param leases - The live leases, in serial order.
-   * @param moment - The lease clock and the newest serial when the view is opened.
+   * Opens a point-in-time view of the leases.
+   *
+   * @param leases - The live leases, in order of their serial numbers.
+   * @param moment - The lease clock and the newest serial number when the view is opened.
    */
   constructor(
     leases: ReadonlyMap<bigint, Lease>,

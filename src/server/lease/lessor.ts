@@ -53,7 +53,7 @@ export interface TimeToLive {
 
 /** The lease time in a grant that a follower proposed. Only the leader knows the current lease time. */
 export const LEASE_TIME_UNKNOWN = -1;
-/** Memory that an attached key takes in addition to its bytes. */
+/** Memory that a key attached to a lease takes in addition to the key itself, in bytes. */
 const ATTACHMENT_OVERHEAD_BYTES = 96;
 const NO_KEYS: ReadonlySet<ByteString> = new Set();
 /**
@@ -70,7 +70,7 @@ const IDLE_SHARE_OF_TTL = 0.4;
  * monotonic time in milliseconds.
  */
 export class Lessor implements LeaseDirectory {
-  /** All leases, in serial order. */
+  /** All leases by id, in the order in which this member learned of them. */
   readonly #leases = new Map<bigint, Lease>();
   #lastSerial = 0;
   #attachments = 0;
@@ -84,7 +84,7 @@ export class Lessor implements LeaseDirectory {
   #leader: LeaderClock | undefined;
   /** The leadership epoch, which counts the calls to `promote`. */
   #epoch = 0;
-  /** Iterates over the leases that have not been taken over in this epoch yet. */
+  /** Iterates over the leases whose expiry this leader has not started tracking since its promotion. */
   #untaken: Iterator<Lease> | undefined;
   #nowMs = 0;
   /**
@@ -127,7 +127,8 @@ export class Lessor implements LeaseDirectory {
     this.#changed?.add(id);
     if (!isFloating) this.#fixedCount++;
     if (this.#leader === undefined) return;
-    // The client counts the TTL from the response, which is later than the proposal.
+    // The client counts the TTL from the response, which is later than the proposal, so the leader starts the
+    // TTL when it applies the grant.
     const startMs = Math.max(this.#nowMs, toMonotonicMs(this.#leader, this.#leaseTimeMs));
     lease.epoch = this.#epoch;
     this.#extend(lease, startMs);
@@ -198,7 +199,7 @@ export class Lessor implements LeaseDirectory {
     this.#addKeysBytes(lease, key.length + ATTACHMENT_OVERHEAD_BYTES);
   }
 
-  /** Estimated memory that the keys attached to all leases take. */
+  /** Estimated memory that the keys attached to all leases take, in bytes. */
   get attachedBytes(): number {
     return this.#attachedBytes;
   }
@@ -288,7 +289,7 @@ export class Lessor implements LeaseDirectory {
    * terms.
    *
    * A fixed lease gets the time left until its deadline, but at least a few seconds. A floating lease gets
-   * its full TTL. A lease cannot expire until it has been taken over.
+   * its full TTL. A lease cannot expire until `takeOver` or a renewal has started tracking it.
    */
   promote(nowMs: number): void {
     this.demote();
@@ -350,8 +351,8 @@ export class Lessor implements LeaseDirectory {
     if (lease === undefined) return { kind: "unknown" };
     this.#take(lease, leader);
     if (lease.isExpiring || lease.expiry.dueMs <= this.#nowMs) return { kind: "expiring" };
-    // Extend the lease even if it must be floated first, so that it cannot expire while the renewal is in
-    // flight.
+    // Extend the lease in memory even if its replicated deadline must be removed first, so that it cannot
+    // expire while the renewal is in flight.
     this.#extend(lease, this.#nowMs);
     if (lease.deadlineMs !== undefined || lease.isFixing) return { kind: "needsFloat" };
     return { kind: "renewed", ttlSeconds: lease.ttlSeconds };
@@ -368,11 +369,11 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Returns the leaseTick to propose at `nowMs`, or undefined if no lease needs one. The leader calls this
-   * about once per second.
+   * Returns the leaseTick command to propose at `nowMs`, or undefined if no lease needs one. The leader calls
+   * this about once per second.
    *
-   * The tick fixes at most `fixedMax` idle leases and leaves the rest to later ticks. Pass the result to
-   * `tickFailed` if it certainly did not enter the log.
+   * The tick replicates the deadlines of at most `fixedMax` idle leases and leaves the rest to later ticks.
+   * Pass the result to `tickFailed` if it certainly did not enter the log.
    */
   nextTick(nowMs: number, fixedMax: number = limits.leasesPerCommandMax): LeaseTick | undefined {
     const leader = this.#primary();

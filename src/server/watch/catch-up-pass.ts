@@ -24,13 +24,13 @@ import { deliverEvents, isDropped, isHistoryCompacted, viewEvent } from "./watch
 import type { WatchGroup } from "./watcher-index.ts";
 import { WatcherIndex } from "./watcher-index.ts";
 
-/** Callbacks that receive each watcher as it leaves a pass. */
+/** Callbacks that receive each watcher as it leaves a catch-up pass. */
 export interface PassOutcome {
   /** The watcher has received every event up to the current revision. */
   synced(watcher: Watcher): void;
-  /** The watcher needs another pass. */
+  /** Called for a watcher that has not reached the current revision and needs another catch-up pass. */
   unsynced(watcher: Watcher): void;
-  /** The watcher's stream is full. */
+  /** Called for a watcher that cannot continue because its stream is applying backpressure. */
   behind(watcher: Watcher): void;
   /** Revisions that the watcher has not received have been compacted. */
   compacted(watcher: Watcher): void;
@@ -39,9 +39,12 @@ export interface PassOutcome {
 }
 
 export interface PassLimits {
-  /** Maximum number of distinct revisions in one response. */
+  /** Maximum number of distinct revisions in one watch response. */
   readonly batchRevisionsMax: number;
-  /** A response is sent at the end of the revision in which its keys and values reach this many bytes. */
+  /**
+   * Target size of a watch response, in bytes. The response is sent at the end of the revision in which its
+   * keys and values reach this size.
+   */
   readonly batchBytesMax: number;
   /**
    * Hard limit on the memory of one response, in bytes. It applies if a single revision is larger than
@@ -50,7 +53,9 @@ export interface PassLimits {
   readonly revisionBytesMax: number;
   /** Maximum total size of the previous key-value pairs (`prev_kv`) of one revision, in bytes. */
   readonly previousBytesMax: number;
-  /** A pass ends after reading this many records, once the current revision is complete. */
+  /**
+   * A catch-up pass ends after reading this many history records, once the revision being read is complete.
+   */
   readonly scanRecordsMax: number;
   /** Number of records requested from the store per page. */
   readonly pageRecordsMax: number;
@@ -75,17 +80,23 @@ export class CatchUpPass {
   readonly #watchers: Set<Watcher>;
   readonly #index: WatcherIndex;
   /**
-   * Watchers whose batch is full or has been sent to another watcher. They receive it once its last revision
-   * is complete.
+   * Watchers whose batch of events is full or has been sent to another watcher. They receive it once its last
+   * revision is complete.
    */
   readonly #overdue: Watcher[] = [];
   readonly #found: WatchGroup[] = [];
-  /** For the group being matched, the batches that start with the current record, indexed by variant. */
+  /**
+   * The event batches that start with the current history record, for the watchers of one key range. Indexed
+   * by the variant of the watch options.
+   */
   readonly #newBatches: (WatchBatch<Watcher> | undefined)[] = [];
   #reader: PageReader;
-  /** True once the reader has reached its end, which is `#revisionMax`. */
+  /** True once the history reader has returned all records up to `#revisionMax`. */
   #isReaderDone = false;
-  /** The page being matched. `#matched` is the number of its records that are done. */
+  /**
+   * The page of history records being matched against the watchers. `#matched` is the number of its records
+   * that are done.
+   */
   #page: RecordPage = [];
   #matched = 0;
   /** Records that were read after `#page` but whose previous values are not loaded yet. */
@@ -99,20 +110,20 @@ export class CatchUpPass {
   #arrival: Promise<void> | undefined = undefined;
   #isOver = false;
   /**
-   * Matching records committed after `#revisionMax`. Undefined if they are not being buffered or the buffer
-   * overflowed.
+   * Matching records that were committed after `#revisionMax` while the pass was reading history. Undefined
+   * if they are not being buffered or the buffer overflowed.
    */
   #tail: RecordEvents[] | undefined = undefined;
   #tailBytes = 0;
   #revision: number;
   #revisionMax: number;
   #scanned = 0;
-  /** Steps since the last check of the clock. */
+  /** Number of records read plus events collected since the last check of the clock. */
   #steps = 0;
   #isScanFinished = false;
   #compactRevision: number;
 
-  /** @param watchers - At least one watcher. None may need compacted revisions. */
+  /** Creates a catch-up pass. `watchers` must not be empty, and no watcher may need compacted revisions. */
   constructor(
     source: WatchSource,
     watchers: readonly Watcher[],
@@ -131,8 +142,9 @@ export class CatchUpPass {
     this.#reader = this.#openReader();
     this.#compactRevision = source.compactRevision;
     this.#isPreviousWanted = source.loader !== undefined && watchers.some(({ options }) => options.prevKv);
-    // The watcher that holds the pin may leave. The pass may then look up previous values that are being
-    // removed, but no watcher receives them.
+    // Previous values are looked up back to the oldest revision that any watcher has pinned against
+    // compaction. If that watcher leaves, the pass may look up values that are being removed, but no watcher
+    // receives them.
     const pinned = watchers.map(({ pin }) => pin?.compactRevision ?? Number.POSITIVE_INFINITY);
     const pinnedRevision = pinned.reduce((least, revision) => Math.min(least, revision));
     const previous: PreviousSource = {
@@ -155,7 +167,10 @@ export class CatchUpPass {
     return this.#watchers.size === 0;
   }
 
-  /** Settles when the page that is being loaded has arrived. Undefined if no page is loading. */
+  /**
+   * Settles when the page of history that is being loaded from disk has arrived. Undefined if no page is
+   * loading.
+   */
   get arrival(): Promise<void> | undefined {
     return this.#arrival;
   }
@@ -391,7 +406,9 @@ export class CatchUpPass {
     this.#outcome.tooLarge(watcher, revision);
   }
 
-  /** Sends the overdue batches; called between revisions. Returns true once all are sent. */
+  /**
+   * Sends the event batches that are complete. Call this between revisions. Returns true once all are sent.
+   */
   #sendOverdue(isTimeUp: () => boolean): boolean {
     for (;;) {
       const watcher = this.#overdue.pop();
@@ -409,7 +426,8 @@ export class CatchUpPass {
       this.#leaveBehind(watcher, batch.firstRevision);
       return false;
     }
-    // Sinks may encode the events later and share the encoding, so the batch must not change after this.
+    // The stream may encode the events later and share the encoding between watchers, so the batch must not
+    // change after it is sent.
     this.#finish(batch);
     watcher.batch = undefined;
     watcher.nextRevision = batch.lastRevision + 1;
@@ -426,7 +444,8 @@ export class CatchUpPass {
   /** Sends the remaining batches and releases the watchers one by one. Returns true once none is left. */
   #settle(isTimeUp: () => boolean): boolean {
     for (const watcher of this.#watchers) {
-      // A sink may close its stream when it receives a response.
+      // Check that the watcher is still in the pass, because the receiver of a response may have closed the
+      // watcher's stream.
       if (this.#send(watcher) && this.#watchers.has(watcher)) {
         watcher.nextRevision = Math.max(watcher.nextRevision, this.#revision);
         this.remove(watcher);

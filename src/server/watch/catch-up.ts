@@ -15,27 +15,27 @@ import { isHistoryCompacted, type Watcher } from "./watcher.ts";
 
 export interface CatchUpLimits extends PassLimits {
   /**
-   * Minimum delay after the start of a pass before an idle scheduler starts the next, so that watchers
-   * created together share a pass.
+   * Minimum delay after the start of a catch-up pass before an idle scheduler starts the next, so that
+   * watchers created together share one read of the history.
    */
   readonly intervalMs: number;
   /** Maximum length of a time slice. Each slice is followed by a pause of about the same length. */
   readonly timeSliceMs: number;
-  /** Maximum number of watchers in one pass. */
+  /** Maximum number of watchers in one catch-up pass. */
   readonly watchersMax: number;
   /**
-   * A commit with more records than this is matched incrementally, and the affected watchers read it from
-   * history.
+   * A commit with more records than this is matched against the watchers incrementally, and the affected
+   * watchers read it from history.
    */
   readonly dispatchRecordsMax: number;
   /**
-   * A commit is also matched incrementally if it has produced more matches than this, over all ranges, and
-   * has further records.
+   * A commit is matched against the watchers incrementally if it has produced more matches than this, over
+   * all watched ranges, and has further records.
    */
   readonly dispatchMatchesMax: number;
   /**
-   * Watchers that lag by fewer revisions than this get separate passes, so that they do not wait for watchers
-   * that read long histories.
+   * Watchers that lag by fewer revisions than this get separate catch-up passes, so that they do not wait for
+   * watchers that read long histories.
    */
   readonly nearRevisions: number;
 }
@@ -70,14 +70,17 @@ export class CatchUp {
   readonly #limits: CatchUpLimits;
   readonly #targets: CatchUpTargets;
   readonly #outcome: PassOutcome;
-  /** Unsynced watchers that are not in a pass, in order of arrival. */
+  /** Unsynced watchers that are waiting for a catch-up pass, in order of arrival. */
   readonly #waiting = new Set<Watcher>();
   #pass: CatchUpPass | undefined;
   #wasNear = false;
   #isScheduled = false;
   #isStopped = false;
   #timer: Timer | undefined;
-  /** The page that the pass is waiting for. Nothing is scheduled until it arrives. */
+  /**
+   * The pending disk read of history that the catch-up pass is waiting for. Nothing is scheduled until it
+   * completes.
+   */
   #awaited: Promise<void> | undefined;
   #passAtMs: number;
 
@@ -112,11 +115,12 @@ export class CatchUp {
   remove(watcher: Watcher): void {
     if (this.#waiting.delete(watcher)) return;
     this.#pass?.remove(watcher);
-    // The page that is loading is no longer needed, and a failure to load it must be ignored.
+    // If the pass has no watchers left, its pending read of history is no longer needed, and a failure of
+    // that read must be ignored.
     if (this.#awaited !== undefined && this.#pass?.isEmpty === true) this.restart();
   }
 
-  /** Passes a commit to the running pass. Call this once the records are visible in the source. */
+  /** Reports a commit to the running catch-up pass. Call this once the records are visible in the store. */
   committed(records: readonly VersionedRecord[] | undefined): void {
     this.#pass?.committed(records);
   }
@@ -211,7 +215,7 @@ export class CatchUp {
       if (!isHistoryCompacted(watcher, this.#source) || !this.#waiting.delete(watcher)) continue;
       this.#targets.compacted(watcher);
     }
-    // Skip watchers that were just cancelled, or whose sink closed the stream in response.
+    // Skip watchers that were just cancelled, or whose stream was closed in reaction to such a cancellation.
     const chosen = candidates.filter((watcher) => this.#waiting.delete(watcher));
     if (chosen.length === 0) return undefined;
     return new CatchUpPass(this.#source, chosen, this.#outcome, this.#limits, this.#prng);

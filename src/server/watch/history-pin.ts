@@ -1,4 +1,6 @@
-/** The part of a watcher that holds a pin. */
+/**
+ * The part of a watcher that references a history pin, which protects the watcher's history from compaction.
+ */
 interface PinUser {
   pin: HistoryPin | undefined;
 }
@@ -7,7 +9,7 @@ interface PinUser {
  * A reference-counted pin that keeps compaction from removing history.
  *
  * The hub sometimes makes up-to-date watchers read a commit from history. They are not at fault, so a
- * compaction must not cancel them. The pin is released once each of them is synced again or has been parked
+ * compaction must not cancel them. The pin is released once each of them is synced again or has been suspended
  * because its client is slow.
  */
 export class HistoryPin {
@@ -34,7 +36,7 @@ export class HistoryPin {
   }
 }
 
-/** Releases the watcher's pin, if it has one. */
+/** Releases the pin that protects the watcher's history from compaction, if it has one. */
 export function leaveHistoryPin(watcher: PinUser): void {
   watcher.pin?.release();
   watcher.pin = undefined;

@@ -49,9 +49,9 @@ export interface WatchMetrics {
   readonly streams: number;
   /** Number of watchers that are waiting for their stream to resume. */
   readonly slow: number;
-  /** Number of events read from history but not yet passed to a sink. */
+  /** Number of events read from history but not yet passed to a watch stream. */
   readonly pendingEvents: number;
-  /** Number of events passed to sinks since the hub was created. */
+  /** Number of events passed to watch streams since the hub was created. */
   readonly eventsTotal: number;
 }
 
@@ -152,7 +152,7 @@ export class WatchHub implements WatchHubContract {
     this.#notifiedRevision = this.#source.currentRevision;
     for (const stream of this.#streams) {
       for (const watcher of stream.watchers()) {
-        // The pin refers to the replaced history.
+        // The watcher's pin against compaction refers to the history that the snapshot has replaced.
         leaveHistoryPin(watcher);
         if (watcher.state === "synced")
           this.#readHistory(watcher, this.#large.firstMissed(watcher) ?? nextRevision);
@@ -185,8 +185,8 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Returns the groups that match the records, each with its events in `matched`. Returns undefined if
-   * matching would take too long for one event-loop iteration.
+   * Returns the groups of watchers whose key range matches the records of a commit, each with its events in
+   * `matched`. Returns undefined if matching would take too long for one event-loop iteration.
    */
   #match(records: readonly VersionedRecord[]): WatchGroup[] | undefined {
     if (records.length > this.#limits.dispatchRecordsMax) return undefined;
@@ -245,8 +245,8 @@ export class WatchHub implements WatchHubContract {
    */
   #readHistoryFrom(revision: number): void {
     const pin = this.#pinHistory();
-    // Events deferred behind a large commit may predate the current compact revision, so the older pin is
-    // needed.
+    // Events deferred behind a large commit may predate the current compact revision, so the watchers need
+    // that commit's older pin on the history.
     const oldestPin = this.#large.pin ?? pin;
     for (const stream of this.#streams) {
       for (const watcher of stream.watchers()) {

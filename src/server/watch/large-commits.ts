@@ -11,7 +11,10 @@ import type { WatcherIndex, WatchGroup } from "./watcher-index.ts";
 interface LargeCommit {
   readonly revision: number;
   readonly records: readonly VersionedRecord[];
-  /** The pin of the oldest pending commit retains all history that a synced watcher may have missed. */
+  /**
+   * Protects history from compaction. The pin of the oldest pending commit retains all history that a synced
+   * watcher may have missed.
+   */
   pin: HistoryPin;
 }
 
@@ -40,12 +43,15 @@ export class LargeCommits {
    */
   #commits: LargeCommit[] = [];
   #matchedCount = 0;
-  /** Groups that have already been handled for a put, or for a delete, of the first commit. */
+  /**
+   * Groups of watchers that have already been handled for a put, or for a delete, of the oldest pending
+   * commit.
+   */
   readonly #donePuts = new Set<WatchGroup>();
   readonly #doneDeletes = new Set<WatchGroup>();
   /** Number of records, groups and watchers visited since the last check of the clock. */
   #steps = 0;
-  /** Synced watchers that have deferred events, with the first deferred revision. */
+  /** Synced watchers whose events wait behind a large commit, each with its first deferred revision. */
   readonly #deferred = new Map<Watcher, number>();
   readonly #found: WatchGroup[] = [];
   #timer: Timer | undefined;
@@ -137,8 +143,8 @@ export class LargeCommits {
     this.#found.length = 0;
     synced.collect(record.key, this.#found);
     this.#steps += 1 + this.#found.length;
-    // A group is handled once per event type. Matching watchers leave for history, and watchers that join
-    // later already have this commit, so a second record would find no new ones.
+    // Each group of watchers is handled once per event type. Its matching watchers switch to reading history,
+    // and watchers that join later already have this commit, so a second record would find no new ones.
     const done = record.tombstone ? this.#doneDeletes : this.#donePuts;
     for (const group of this.#found) {
       if (done.has(group)) continue;

@@ -11,7 +11,7 @@ import type { VersionedRecord } from "../storage/index.ts";
 export class PreviousValues implements PreviousSource {
   readonly #source: PreviousSource;
   readonly #bytesMax: number;
-  /** The revision most recently looked up, and the bytes read for it. */
+  /** The revision for which previous values were most recently looked up, and the bytes read for it. */
   #revision = 0;
   #bytes = 0;
 

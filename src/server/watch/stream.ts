@@ -13,10 +13,16 @@ import { leaveHistoryPin } from "./history-pin.ts";
 import type { Watcher, WatcherStream } from "./watcher.ts";
 import { createWatchOptions } from "./watcher.ts";
 
-/** Up to this many watchers can be checked in microseconds, so their progress requests are not coalesced. */
+/**
+ * Progress requests are not coalesced on a stream with at most this many watchers, because checking them
+ * takes only microseconds.
+ */
 const FEW_WATCHERS = 100;
 
-/** Heap that a watcher uses apart from its keys, and that the id of an ended watcher uses. Both are rounded up. */
+/**
+ * Heap that a watcher uses apart from its keys, and heap that the reserved id of a cancelled watcher uses.
+ * Both are in bytes, rounded up.
+ */
 const WATCHER_BYTES = 512;
 const ENDED_ID_BYTES = 64;
 
@@ -25,13 +31,16 @@ export interface StreamHost {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly progressIntervalMs: number;
-  /** Memory that is left for watchers, shared by all streams. */
+  /** Memory that is left for watchers, in bytes, shared by all streams. */
   freeBytes: number;
   /** The newest revision of the store. */
   readonly currentRevision: number;
   /** Every event up to this revision has been dispatched to the synced watchers. */
   readonly notifiedRevision: number;
-  /** True while a large commit is being matched. Its events are then an exception to `notifiedRevision`. */
+  /**
+   * True while a large commit is being matched incrementally. Synced watchers may then be missing events at
+   * or below `notifiedRevision`.
+   */
   readonly hasPendingLargeCommit: boolean;
   /** Starts delivering events to a watcher, beginning at its `nextRevision`. */
   enter(watcher: Watcher): void;
@@ -204,14 +213,18 @@ export class HubStream implements WatchStream, WatcherStream {
 
   forget(watcher: Watcher): void {
     if (!this.#remove(watcher)) return;
-    // A client might never cancel these ids, so the oldest is dropped at the limit.
+    // A client might never cancel a watcher that the server has already cancelled, so the oldest reserved id
+    // is dropped at the limit.
     if (this.#ended.size >= limits.watchersPerStreamMax)
       this.#ended.delete(this.#ended.values().next().value!);
     else this.#host.freeBytes -= ENDED_ID_BYTES;
     this.#ended.add(watcher.id);
   }
 
-  /** Returns false if the watcher was removed before. */
+  /**
+   * Removes a watcher from the stream and frees its share of the memory budget. Returns false if it was
+   * already removed.
+   */
   #remove(watcher: Watcher): boolean {
     this.#behind.delete(watcher);
     if (!this.#watchers.delete(watcher.id)) return false;

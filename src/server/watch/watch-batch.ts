@@ -12,7 +12,7 @@ const EVENT_OVERHEAD_BYTES = 256;
 export class WatchBatch<Watcher> {
   readonly firstRevision: number;
   readonly events: WatchEvent[] = [];
-  /** The watchers that share this batch. Some may have left the pass since. */
+  /** The watchers that share this batch of events. Some may have left the catch-up pass since. */
   readonly watchers: Watcher[] = [];
   lastRevision = 0;
   revisionCount = 0;
@@ -22,7 +22,7 @@ export class WatchBatch<Watcher> {
    * last revision is complete.
    */
   isOverdue = false;
-  /** Index of the first event of the last revision. */
+  /** Index in `events` of the first event that belongs to the batch's last revision. */
   #lastAt = 0;
 
   constructor(firstRevision: number) {

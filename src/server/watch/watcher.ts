@@ -17,9 +17,9 @@ export type WatcherState = "synced" | "unsynced" | "behind";
 
 /** The part of a watcher's stream that the hub uses. */
 export interface WatcherStream {
-  /** True while the sink applies backpressure. Only responses to requests are sent then. */
+  /** True while the watch stream applies backpressure. No events or progress notifications are sent then. */
   readonly isFull: boolean;
-  /** Passes `delivery` to the sink and records whether the sink is now full. */
+  /** Sends a response on the watch stream and records whether the stream now applies backpressure. */
   deliver(delivery: WatchDelivery): void;
   /** Suspends `watcher` until the stream resumes. */
   park(watcher: Watcher): void;
@@ -33,7 +33,10 @@ export interface WatchOptions {
   readonly isPutDropped: boolean;
   readonly isDeleteDropped: boolean;
   readonly fragment: boolean;
-  /** A number below `watchVariantCount` that is equal for options that produce the same events. */
+  /**
+   * Identifies the combination of `prev_kv` and filters, as a number below `watchVariantCount`. Watchers of
+   * one range with the same variant receive the same events.
+   */
   readonly variant: number;
 }
 
@@ -60,8 +63,8 @@ export interface Watcher {
    */
   nextRevision: number;
   /**
-   * Protects the history that the watcher needs from compaction. Only set if the hub sent an up-to-date
-   * watcher to history.
+   * Protects the history that the watcher needs from compaction. Only set if the hub made an up-to-date
+   * watcher read from history.
    */
   pin: HistoryPin | undefined;
   /** Events collected but not yet sent. Only set during a catch-up pass. */

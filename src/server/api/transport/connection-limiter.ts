@@ -45,8 +45,11 @@ export class ConnectionLimiter {
   #reclaimedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * @param evicts - Which connections a new one may replace. "any" suits health probes and scrapes: they finish within
-   *   milliseconds, so the oldest connection is the least likely to be in use, and no connection is ever rejected.
+   * Creates a limiter for `countMax` connections.
+   *
+   * @param evicts - Which connections a new one may replace: those that have sent nothing ("silent"), or
+   *   "any". "any" suits health probes and metric scrapes. They finish within milliseconds, so the oldest
+   *   connection is the least likely to be in use, and no connection is ever rejected.
    */
   constructor(countMax: number, clock: Clock, log: Logger, evicts: "silent" | "any" = "silent") {
     this.#evicts = evicts;

@@ -15,11 +15,14 @@ import { addressOf, bind } from "./bind.ts";
 import type { ListenAddress, TransportOptions } from "./transport.ts";
 
 const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
-/** The first three bytes identify the preface, because the method "PRI" is reserved for HTTP/2. */
+/**
+ * The first three bytes identify the HTTP/2 connection preface, because the method "PRI" is reserved for
+ * HTTP/2.
+ */
 const PREFACE_METHOD_BYTES = 3;
 /** The first byte of a TLS handshake. No HTTP request starts with it. */
 const TLS_HANDSHAKE = 0x16;
-/** Matches only the end of the request line. Node's parser validates the rest and responds to errors. */
+/** Matches the end of an HTTP/1.x request line. Node's parser validates the rest and responds to errors. */
 const HTTP1_REQUEST_LINE = /HTTP\/1\.[01]\r?$/;
 
 interface ListenerSinks {
@@ -40,8 +43,8 @@ class Listener {
   readonly #sinks: ListenerSinks;
   readonly #server: Server;
   /**
-   * Set if the port serves both TLS and plaintext. This server does not listen; it receives the connections
-   * that start with a TLS handshake.
+   * The TLS server of a port that serves both TLS and plaintext. It does not listen; it receives the
+   * connections that start with a TLS handshake.
    */
   readonly #secure: Server | undefined;
   /**
@@ -169,9 +172,9 @@ class Listener {
       }
       socket.unshift(seen);
       if (protocol === "http1") {
-        // Without the delay, the pushed-back bytes would reach the HTTP server before Node starts reading the
-        // socket for it. A pause in between would be lost, and a request body that is never consumed could
-        // exhaust memory.
+        // Pass the socket to the HTTP/1.1 server on the next tick. Otherwise the pushed-back bytes would
+        // reach the server before Node starts reading the socket for it. A pause in between would be lost,
+        // and a request body that is never consumed could exhaust memory.
         process.nextTick(() => this.#sinks.onHttp1(socket));
         return;
       }
@@ -194,8 +197,8 @@ export class Listeners {
   #ports: readonly number[] = [];
 
   /**
-   * HTTP/1.1 connections go to `options.onHttp1`, or are closed if it is not set. `onClosed` is called for
-   * each closed connection.
+   * Creates the listeners without binding them. HTTP/1.1 connections go to `options.onHttp1`, or are closed
+   * if it is not set. `onClosed` is called for each closed connection.
    */
   constructor(options: TransportOptions, onHttp2: (socket: Socket) => void, onClosed = (): void => {}) {
     const addresses: ListenAddress[] = [options, ...options.alsoListen];

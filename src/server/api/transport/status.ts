@@ -32,7 +32,7 @@ export const deadlineExceeded: CallStatus = {
 };
 
 /**
- * Converts a handler's error to the status that the client receives. No other code does this.
+ * Converts a handler's error to the gRPC status that the client receives.
  *
  * An unexpected error becomes UNKNOWN with the first line of its message, and its stack is only logged. A
  * storage failure becomes "server stopped", because the member is about to stop.
@@ -57,7 +57,10 @@ export function toStatus(error: unknown, log: Logger): CallStatus {
   return { code: grpcCode.unknown, text: firstLineOf(message) };
 }
 
-/** Returns the first line as well-formed Unicode. A lone surrogate could not be percent-encoded. */
+/**
+ * Returns the first line of an error message as well-formed Unicode. A lone surrogate could not be
+ * percent-encoded for `grpc-message`.
+ */
 function firstLineOf(message: string): string {
   const line = message.split(/[\r\n]/, 1)[0] ?? "";
   return Buffer.from(line, "utf8").toString("utf8");

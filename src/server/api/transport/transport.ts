@@ -34,7 +34,10 @@ export interface CallContext {
   readonly commonName?: string | undefined;
   /** The audit record of the call, if `--audit-log` is set. */
   audit?: AuditEntry | undefined;
-  /** Records that the call's connection has presented valid credentials. See StreamLimit. */
+  /**
+   * Records that the call's connection has presented valid credentials. At the process-wide stream limit,
+   * anonymous connections are evicted first.
+   */
   markAuthenticated?(): void;
   /** Runs `fn` once when the caller cancels, its deadline passes or its connection is lost. */
   onCancel(fn: () => void): void;
@@ -114,9 +117,12 @@ export interface TransportOptions extends ListenAddress {
   readonly observer: TransportObserver | undefined;
   /** Called with the pseudo-headers of each request, for debugging clients. */
   readonly onHead?: ((head: ShownHead) => void) | undefined;
-  /** If undefined, the number of connections is unlimited. */
+  /** Limits the number of open client connections. If undefined, there is no limit. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
-  /** If undefined, only `concurrentStreamsMax` limits the streams. */
+  /**
+   * Limits the open streams of all connections together. If undefined, only the per-connection
+   * `concurrentStreamsMax` applies.
+   */
   readonly streamLimit?: StreamLimit | undefined;
   readonly clock: Clock;
   readonly log: Logger;
