@@ -9,6 +9,7 @@ import { createPrng, type Prng } from "../../src/lib/prng.ts";
 export class Random implements Prng {
   readonly #prng: Prng;
 
+  /** `part` is hashed into the seed. Renaming a part changes what every seed means. */
   constructor(seed: number, part: string) {
     this.#prng = createPrng(hashText(part, seed));
   }
