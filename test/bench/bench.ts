@@ -19,10 +19,10 @@ import { groupsOf, type Point, planOf } from "./harness/plan.ts";
 import {
   bareBuiltIn,
   bareGrpcJs,
-  type Contender,
   etcd,
   findEtcd,
   metaStore,
+  type ServerUnderTest,
 } from "./harness/server-under-test.ts";
 import { measureStores } from "./micro/store-bench.ts";
 import { writeSection } from "./report/document.ts";
@@ -56,34 +56,40 @@ async function runSection(
  * Returns the servers to measure and the pairs to compare. etcd comes last, because the last server's maximum
  * throughput determines the rate of the fixed-rate workload.
  */
-function againstEtcd(etcdProgram: string | undefined): { contenders: Contender[]; pairings: Pairing[] } {
+function againstEtcd(etcdProgram: string | undefined): {
+  serversUnderTest: ServerUnderTest[];
+  pairings: Pairing[];
+} {
   const metaStores = flags.engines.map((engine) => metaStore({ engine }));
   const referenceEtcd = etcdProgram === undefined ? undefined : etcd(etcdProgram);
   const pairings: Pairing[] = metaStores.map((subject) => ({
     subject,
     base: referenceEtcd,
-    aimOf: etcdTargetOf,
+    targetOf: etcdTargetOf,
   }));
   const [memory, rocksdb] = metaStores;
   if (memory !== undefined && rocksdb !== undefined) {
     pairings.push({ subject: rocksdb, base: memory, targetOf: engineTargetOf });
   }
-  return { contenders: [...metaStores, ...(referenceEtcd === undefined ? [] : [referenceEtcd])], pairings };
+  return {
+    serversUnderTest: [...metaStores, ...(referenceEtcd === undefined ? [] : [referenceEtcd])],
+    pairings,
+  };
 }
 
-function againstRevision(revision: Revision): { contenders: Contender[]; pairings: Pairing[] } {
+function againstRevision(revision: Revision): { serversUnderTest: ServerUnderTest[]; pairings: Pairing[] } {
   const engine = flags.engines[0] ?? "memory";
   const subject = metaStore({ title: "working tree", engine });
   const base = metaStore({ title: revision.name, program: revision.program, engine });
-  return { contenders: [subject, base], pairings: [{ subject, base, targetOf: "no target" }] };
+  return { serversUnderTest: [subject, base], pairings: [{ subject, base, targetOf: "no target" }] };
 }
 
 async function measureTable(
-  { contenders, pairings }: ReturnType<typeof againstEtcd>,
+  { serversUnderTest, pairings }: ReturnType<typeof againstEtcd>,
   settings: ComparisonSettings,
 ): Promise<string[]> {
   const members = flags.members ?? (flags.isTls ? 1 : undefined);
-  const results = await runComparison(contenders, groupsOf(planOf({ ...flags, members })), settings);
+  const results = await runComparison(serversUnderTest, groupsOf(planOf({ ...flags, members })), settings);
   return pairings.flatMap((pairing) => pairingLines(pairing, results));
 }
 
@@ -105,7 +111,7 @@ async function measureGrowth(settings: ComparisonSettings): Promise<string[]> {
   const { engines, isHuge } = flags;
   const lines: string[] = [];
   for (const engine of engines) {
-    const contenders = [...GROWTH_KEYS, ...(isHuge ? [HUGE_KEYS] : [])].map((keys) =>
+    const serversUnderTest = [...GROWTH_KEYS, ...(isHuge ? [HUGE_KEYS] : [])].map((keys) =>
       metaStore({ title: `${keys.toLocaleString("en-US")} keys`, engine, keys }),
     );
     // Reads run first, because puts add history to the store.
@@ -113,8 +119,8 @@ async function measureGrowth(settings: ComparisonSettings): Promise<string[]> {
       (workload): Point => ({ workload, clients: GROWTH_CLIENTS, members: 1 }),
     );
     const folder = join(settings.folder, engine);
-    const results = await runComparison(contenders, [points], { ...settings, folder });
-    const [base, ...larger] = contenders;
+    const results = await runComparison(serversUnderTest, [points], { ...settings, folder });
+    const [base, ...larger] = serversUnderTest;
     if (engines.length > 1) lines.push(`With \`--storage ${engine}\`:`, "");
     for (const subject of larger) {
       lines.push(...pairingLines({ subject, base, targetOf: () => growthTarget }, results));
@@ -130,7 +136,7 @@ async function main(folder: string): Promise<void> {
   const generator = LoadGenerator.prepare(folder);
   const { seconds, repeat, keys, to, isTls, rate } = flags;
   const settings: ComparisonSettings = { seconds, repeat, keys, to, isTls, rate, generator, folder };
-  const method = `load generator: ${generator.title}; ${keys} keys, 256-byte values, ${seconds} s per run, ${repeat} interleaved repetitions`;
+  const method = `load generator: ${generator.title}; ${keys} keys, values of 256 B, ${seconds} s per run, ${repeat} interleaved repetitions`;
   console.log(method);
   const conditions = conditionLines(method, etcdProgram);
   if (flags.revision !== undefined) {

@@ -70,11 +70,11 @@ async function main(): Promise<void> {
     `${[kind, ...storage.slice(1)].join(", ")}: puts to ${keys} keys from ${clients} clients; load generator: ${generator.title}`,
   );
   try {
-    const target = withoutProbe(server);
+    const measured = withoutProbe(server);
     const load = { workload: "put", clients, keys } as const;
-    await generator.preload(target, keys);
-    await generator.measure(target, { ...load, seconds: WARM_UP_SECONDS });
-    const maximum = await generator.measure(target, { ...load, seconds: MAX_THROUGHPUT_SECONDS });
+    await generator.preload(measured, keys);
+    await generator.measure(measured, { ...load, seconds: WARM_UP_SECONDS });
+    const maximum = await generator.measure(measured, { ...load, seconds: MAX_THROUGHPUT_SECONDS });
     const rate = Math.floor(Number(flags.share) * maximum.perSecond);
     printResult("maximum puts/s", maximum.perSecond.toFixed(0));
     printResult("sustained puts/s", String(rate));
@@ -86,7 +86,7 @@ async function main(): Promise<void> {
     try {
       while (steady.length < minutes) {
         const stealBeforeMs = cpuStealMs();
-        steady.push(await generator.measure(target, { ...load, rate, seconds: 60 }));
+        steady.push(await generator.measure(measured, { ...load, rate, seconds: 60 }));
         const stealAfterMs = cpuStealMs();
         const hasStealTime = stealBeforeMs !== undefined && stealAfterMs !== undefined;
         speeds.push(hashMs());

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { type Deployment, startDeployment } from "./deployment.ts";
 import type { LoadGenerator, Measurement } from "./generator.ts";
 import { type Point, titleOf, type WorkloadName } from "./plan.ts";
-import type { Contender } from "./server-under-test.ts";
+import type { ServerUnderTest } from "./server-under-test.ts";
 import { medianOf, ratioOf } from "./statistics.ts";
 
 export interface ComparisonSettings {
@@ -33,13 +33,13 @@ export interface ComparisonSettings {
  */
 export interface Result {
   readonly point: Point;
-  readonly runs: ReadonlyMap<Contender, readonly Measurement[]>;
+  readonly runs: ReadonlyMap<ServerUnderTest, readonly Measurement[]>;
   /** Average number of log entries per WAL fsync, for the servers that export this metric. */
-  readonly entriesPerSync: ReadonlyMap<Contender, number>;
+  readonly entriesPerSync: ReadonlyMap<ServerUnderTest, number>;
 }
 
 interface Server {
-  readonly contender: Contender;
+  readonly serverUnderTest: ServerUnderTest;
   readonly deployment: Deployment;
 }
 
@@ -53,14 +53,14 @@ const WARM_UP_SECONDS_MAX = 1.5;
  * servers.
  */
 export async function runComparison(
-  contenders: readonly Contender[],
+  serversUnderTest: readonly ServerUnderTest[],
   groups: readonly (readonly Point[])[],
   settings: ComparisonSettings,
 ): Promise<Result[]> {
   const results: Result[] = [];
   for (const [index, points] of groups.entries()) {
     const folder = join(settings.folder, String(index));
-    results.push(...(await measureGroup(contenders, points, { ...settings, folder })));
+    results.push(...(await measureGroup(serversUnderTest, points, { ...settings, folder })));
     // Each group can leave gigabytes of WAL behind.
     rmSync(folder, { recursive: true, force: true });
   }
@@ -68,21 +68,21 @@ export async function runComparison(
 }
 
 async function measureGroup(
-  contenders: readonly Contender[],
+  serversUnderTest: readonly ServerUnderTest[],
   points: readonly Point[],
   settings: ComparisonSettings,
 ): Promise<Result[]> {
   const servers: Server[] = [];
   const { generator, to, isTls } = settings;
   try {
-    for (const [index, contender] of contenders.entries()) {
+    for (const [index, serverUnderTest] of serversUnderTest.entries()) {
       const folder = join(settings.folder, String(index));
       const members = points[0]?.members ?? 1;
-      const deployment = await startDeployment(contender, { folder, members, to, isTls });
-      servers.push({ contender, deployment });
+      const deployment = await startDeployment(serverUnderTest, { folder, members, to, isTls });
+      servers.push({ serverUnderTest, deployment });
       // A bare transport sends canned responses and stores nothing.
-      if (contender.kind !== "transport")
-        await generator.preload(deployment, contender.keys ?? settings.keys);
+      if (serverUnderTest.kind !== "transport")
+        await generator.preload(deployment, serverUnderTest.keys ?? settings.keys);
     }
     for (const server of servers) await warmUp(server, points[0], settings);
     const results: Result[] = [];
@@ -95,14 +95,14 @@ async function measureGroup(
 
 /** Performs one unmeasured run, so that the JIT compiles the hot code. */
 async function warmUp(
-  { contender, deployment }: Server,
+  { serverUnderTest, deployment }: Server,
   point: Point | undefined,
   { generator, seconds, keys }: ComparisonSettings,
 ): Promise<void> {
   const workload = point?.workload === "put-paced" ? "put" : point?.workload;
   if (workload === undefined) return;
   await generator.measure(deployment, {
-    ...{ workload, clients: WARM_UP_CLIENTS, keys: contender.keys ?? keys },
+    ...{ workload, clients: WARM_UP_CLIENTS, keys: serverUnderTest.keys ?? keys },
     seconds: Math.min(WARM_UP_SECONDS_MAX, seconds),
   });
 }
@@ -116,12 +116,14 @@ async function measurePoint(
   const rate = isFixedRate
     ? (settings.rate ?? (await measureMaxThroughput(servers.at(-1), settings)) / 2)
     : undefined;
-  const runs = new Map<Contender, Measurement[]>(servers.map(({ contender }) => [contender, []]));
-  const run = async ({ contender, deployment }: Server): Promise<Measurement> => {
+  const runs = new Map<ServerUnderTest, Measurement[]>(
+    servers.map(({ serverUnderTest }) => [serverUnderTest, []]),
+  );
+  const run = async ({ serverUnderTest, deployment }: Server): Promise<Measurement> => {
     await deployment.settle();
     return settings.generator.measure(deployment, {
       ...{ workload: point.workload, clients: point.clients, seconds: settings.seconds },
-      keys: contender.keys ?? settings.keys,
+      keys: serverUnderTest.keys ?? settings.keys,
       ...(rate === undefined ? {} : { rate }),
     });
   };
@@ -130,15 +132,15 @@ async function measurePoint(
     // Odd rounds run in reverse order. Otherwise the second server would always run in the aftermath of the
     // first.
     for (const server of round % 2 === 0 ? servers : servers.toReversed()) {
-      runs.get(server.contender)?.push(await run(server));
+      runs.get(server.serverUnderTest)?.push(await run(server));
     }
   }
   const after = await Promise.all(servers.map(({ deployment }) => readSyncCounts(deployment)));
-  const entriesPerSync = new Map<Contender, number>();
-  for (const [index, { contender }] of servers.entries()) {
+  const entriesPerSync = new Map<ServerUnderTest, number>();
+  for (const [index, { serverUnderTest }] of servers.entries()) {
     const [from, to] = [before[index], after[index]];
     if (from === undefined || to === undefined || to.count === from.count) continue;
-    entriesPerSync.set(contender, (to.entries - from.entries) / (to.count - from.count));
+    entriesPerSync.set(serverUnderTest, (to.entries - from.entries) / (to.count - from.count));
   }
   printProgress(point, runs, rate);
   return { point, runs, entriesPerSync };
@@ -150,11 +152,16 @@ async function measureMaxThroughput(
   settings: ComparisonSettings,
 ): Promise<number> {
   if (server === undefined) throw new Error("cannot measure the maximum throughput: no server was started");
-  const { deployment, contender } = server;
+  const { deployment, serverUnderTest } = server;
   const workload: WorkloadName = "put";
   const rates: number[] = [];
   for (const clients of MAX_THROUGHPUT_CLIENTS) {
-    const load = { workload, clients, seconds: settings.seconds, keys: contender.keys ?? settings.keys };
+    const load = {
+      workload,
+      clients,
+      seconds: settings.seconds,
+      keys: serverUnderTest.keys ?? settings.keys,
+    };
     rates.push((await settings.generator.measure(deployment, load)).perSecond);
   }
   return Math.max(...rates);
@@ -178,7 +185,7 @@ async function readSyncCounts(
 
 function printProgress(
   point: Point,
-  all: ReadonlyMap<Contender, readonly Measurement[]>,
+  all: ReadonlyMap<ServerUnderTest, readonly Measurement[]>,
   rate: number | undefined,
 ): void {
   const [first, ...others] = [...all];

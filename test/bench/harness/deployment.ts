@@ -4,7 +4,7 @@ import { mkdirSync } from "node:fs";
 import { Cluster } from "../../e2e/cluster/harness/index.ts";
 import { freePorts, ServerProcess } from "../../support/harness/index.ts";
 import { mergeStats, Probe, probeFlags, type RuntimeStats } from "./probe-client.ts";
-import { type Contender, certificateFile, commandLine } from "./server-under-test.ts";
+import { certificateFile, commandLine, type ServerUnderTest } from "./server-under-test.ts";
 
 /** A running server or cluster that the load generator sends requests to. */
 export interface Deployment {
@@ -33,11 +33,14 @@ export interface DeploymentOptions {
   readonly isProfiled?: boolean;
 }
 
-export function startDeployment(contender: Contender, options: DeploymentOptions): Promise<Deployment> {
+export function startDeployment(
+  serverUnderTest: ServerUnderTest,
+  options: DeploymentOptions,
+): Promise<Deployment> {
   mkdirSync(options.folder, { recursive: true });
   return options.members > 1
-    ? ClusterDeployment.start(contender, options)
-    : SingleDeployment.start(contender, options);
+    ? ClusterDeployment.start(serverUnderTest, options)
+    : SingleDeployment.start(serverUnderTest, options);
 }
 
 /** Manages the probes of a deployment's processes. etcd processes have no probe. */
@@ -69,15 +72,15 @@ abstract class ProbedDeployment {
   }
 }
 
-const nodeFlagsOf = (contender: Contender, folder: string): string[] =>
-  contender.kind === "etcd" ? [] : probeFlags(folder);
+const nodeFlagsOf = (serverUnderTest: ServerUnderTest, folder: string): string[] =>
+  serverUnderTest.kind === "etcd" ? [] : probeFlags(folder);
 
 async function probesOf(
-  contender: Contender,
+  serverUnderTest: ServerUnderTest,
   folder: string,
   servers: readonly ServerProcess[],
 ): Promise<Probe[]> {
-  if (contender.kind === "etcd") return [];
+  if (serverUnderTest.kind === "etcd") return [];
   return Promise.all(servers.map((server) => Probe.connect(folder, server.pid)));
 }
 
@@ -98,7 +101,10 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
     this.ca = tlsPort === undefined ? undefined : certificateFile;
   }
 
-  static async start(contender: Contender, options: DeploymentOptions): Promise<SingleDeployment> {
+  static async start(
+    serverUnderTest: ServerUnderTest,
+    options: DeploymentOptions,
+  ): Promise<SingleDeployment> {
     const { folder, isTls, isProfiled = false } = options;
     const [peerPort, other] = (await freePorts(2)) as [number, number];
     const tlsPort = isTls ? other : undefined;
@@ -106,12 +112,17 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
       kind: "bare",
       folder,
       bareCommand: (clientPort) =>
-        commandLine(contender, {
+        commandLine(serverUnderTest, {
           ...{ folder, clientPort, peerPort, tlsPort },
-          nodeFlags: nodeFlagsOf(contender, folder),
+          nodeFlags: nodeFlagsOf(serverUnderTest, folder),
         }),
     });
-    return new SingleDeployment(server, tlsPort, await probesOf(contender, folder, [server]), isProfiled);
+    return new SingleDeployment(
+      server,
+      tlsPort,
+      await probesOf(serverUnderTest, folder, [server]),
+      isProfiled,
+    );
   }
 
   usage(): { readonly cpuMs: number } {
@@ -146,8 +157,11 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     this.#to = options.to;
   }
 
-  static async start(contender: Contender, options: DeploymentOptions): Promise<ClusterDeployment> {
-    const { kind, program, flags } = contender;
+  static async start(
+    serverUnderTest: ServerUnderTest,
+    options: DeploymentOptions,
+  ): Promise<ClusterDeployment> {
+    const { kind, program, flags } = serverUnderTest;
     if (kind === "transport") throw new Error("a bare transport cannot run as a cluster");
     if (options.isTls) throw new Error("--tls supports only a single member");
     const { folder } = options;
@@ -156,10 +170,14 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
       ...(program === undefined ? {} : { program }),
       size: options.members,
       isProxied: false,
-      nodeFlags: nodeFlagsOf(contender, folder),
+      nodeFlags: nodeFlagsOf(serverUnderTest, folder),
     });
     const servers = cluster.members.map(({ process }) => process);
-    const deployment = new ClusterDeployment(cluster, await probesOf(contender, folder, servers), options);
+    const deployment = new ClusterDeployment(
+      cluster,
+      await probesOf(serverUnderTest, folder, servers),
+      options,
+    );
     await deployment.settle();
     return deployment;
   }

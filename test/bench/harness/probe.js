@@ -22,10 +22,10 @@ const SAMPLE_US = 200;
 const folder = new URL(import.meta.url).searchParams.get("folder") ?? ".";
 const lag = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
 let pausesMs = [];
-const keep = (entries) => {
+const recordPauses = (entries) => {
   for (const { duration } of entries) pausesMs.push(duration);
 };
-const collections = new PerformanceObserver((list) => keep(list.getEntries()));
+const collections = new PerformanceObserver((list) => recordPauses(list.getEntries()));
 let session;
 
 async function begin(isProfiled) {
@@ -45,29 +45,29 @@ async function begin(isProfiled) {
 
 async function end() {
   lag.disable();
-  keep(collections.takeRecords());
+  recordPauses(collections.takeRecords());
   collections.disconnect();
-  const answer = {
-    lagP999Ms: lateMs(lag.percentile(99.9)),
-    lagMaxMs: lateMs(lag.max),
+  const response = {
+    lagP999Ms: toLagMs(lag.percentile(99.9)),
+    lagMaxMs: toLagMs(lag.max),
     gcMs: pausesMs.reduce((sum, ms) => sum + ms, 0),
     gcMaxMs: Math.max(0, ...pausesMs),
   };
-  if (session === undefined) return answer;
+  if (session === undefined) return response;
   const { profile } = await session.post("Profiler.stop");
   session.disconnect();
   session = undefined;
   const file = join(folder, `${process.pid}.cpuprofile`);
   writeFileSync(file, JSON.stringify(profile));
-  return { ...answer, profile: file };
+  return { ...response, profile: file };
 }
 
 /**
  * Converts the interval between two timer ticks, which is what Node records, to the lag beyond the requested
  * interval.
  */
-function lateMs(distanceNs) {
-  const ms = distanceNs / 1e6 - RESOLUTION_MS;
+function toLagMs(intervalNs) {
+  const ms = intervalNs / 1e6 - RESOLUTION_MS;
   return Number.isFinite(ms) && ms > 0 ? ms : 0;
 }
 
@@ -75,8 +75,8 @@ createServer((socket) => {
   socket.unref();
   socket.on("error", () => {});
   createInterface({ input: socket }).on("line", async (line) => {
-    const answer = line === "end" ? await end() : await begin(line.endsWith(" profile"));
-    socket.write(`${JSON.stringify(answer)}\n`);
+    const response = line === "end" ? await end() : await begin(line.endsWith(" profile"));
+    socket.write(`${JSON.stringify(response)}\n`);
   });
 })
   .listen(join(folder, `${process.pid}.sock`))

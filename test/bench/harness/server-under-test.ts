@@ -7,7 +7,7 @@ import { findProgram, repositoryRoot } from "../../support/harness/index.ts";
 export type Engine = "memory" | "rocksdb";
 
 /** The program, flags and data size of a server to measure. */
-export interface Contender {
+export interface ServerUnderTest {
   readonly title: string;
   /** "transport" is one of MetaStore's gRPC transports serving canned responses. */
   readonly kind: "metastore" | "etcd" | "transport";
@@ -28,7 +28,7 @@ export interface MetaStoreOptions {
   readonly keys?: number;
 }
 
-export function metaStore(options: MetaStoreOptions): Contender {
+export function metaStore(options: MetaStoreOptions): ServerUnderTest {
   const { engine, program, keys } = options;
   return {
     title: options.title ?? (engine === "memory" ? "MetaStore" : `MetaStore on ${engine}`),
@@ -39,13 +39,13 @@ export function metaStore(options: MetaStoreOptions): Contender {
   };
 }
 
-export function etcd(program: string): Contender {
+export function etcd(program: string): ServerUnderTest {
   return { title: "etcd", kind: "etcd", program, flags: [...QUOTA_FLAGS, "--log-level", "error"] };
 }
 
 /** A gRPC transport that serves canned responses, with no store behind it. */
-export const bareGrpcJs: Contender = { title: "bare grpc-js", kind: "transport", flags: ["grpc-js"] };
-export const bareBuiltIn: Contender = {
+export const bareGrpcJs: ServerUnderTest = { title: "bare grpc-js", kind: "transport", flags: ["grpc-js"] };
+export const bareBuiltIn: ServerUnderTest = {
   title: "bare built-in gRPC server",
   kind: "transport",
   flags: ["wire"],
@@ -74,12 +74,12 @@ const tlsFile = (name: string): string => join(repositoryRoot, "test/support/fix
 export const certificateFile = tlsFile("localhost.cert.pem");
 
 /** Returns the command line of a single-member server. */
-export function commandLine(contender: Contender, launch: LaunchOptions): string[] {
-  if (contender.kind === "transport") {
+export function commandLine(serverUnderTest: ServerUnderTest, launch: LaunchOptions): string[] {
+  if (serverUnderTest.kind === "transport") {
     const script = join(repositoryRoot, "test/bench/micro/bare-server.ts");
     const port = String(launch.clientPort);
     const loader = ["--import", import.meta.resolve("tsx")];
-    return [process.execPath, ...launch.nodeFlags, ...loader, script, port, ...contender.flags];
+    return [process.execPath, ...launch.nodeFlags, ...loader, script, port, ...serverUnderTest.flags];
   }
   const url = `http://127.0.0.1:${launch.clientPort}`;
   const urls = launch.tlsPort === undefined ? url : `${url},https://127.0.0.1:${launch.tlsPort}`;
@@ -92,9 +92,9 @@ export function commandLine(contender: Contender, launch: LaunchOptions): string
     ...(launch.tlsPort === undefined
       ? []
       : ["--cert-file", certificateFile, "--key-file", tlsFile("localhost.key.pem")]),
-    ...contender.flags,
+    ...serverUnderTest.flags,
   ];
-  if (contender.kind === "etcd") return [contender.program ?? "etcd", ...flags];
-  const program = contender.program ?? join(repositoryRoot, "bin", "run.js");
+  if (serverUnderTest.kind === "etcd") return [serverUnderTest.program ?? "etcd", ...flags];
+  const program = serverUnderTest.program ?? join(repositoryRoot, "bin", "run.js");
   return [process.execPath, ...launch.nodeFlags, program, "serve", ...flags];
 }

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/grpc"
 )
 
-// makeCallers prepares all clients, several at a time: ten thousand streams one after the other would take long.
+// makeCallers prepares all clients concurrently, because opening ten thousand streams in sequence would be slow.
 func makeCallers(ctx context.Context, s settings, connections []*grpc.ClientConn, prepare makeCaller) ([]caller, error) {
 	callers := make([]caller, s.clients)
-	err := together(s.clients, len(connections), func(worker int) error {
+	err := inParallel(s.clients, len(connections), func(worker int) error {
 		var err error
 		callers[worker], err = prepare(ctx, connections[worker%len(connections)], worker)
 		return err
@@ -19,8 +19,8 @@ func makeCallers(ctx context.Context, s settings, connections []*grpc.ClientConn
 	return callers, err
 }
 
-// together does count pieces of work, `lanes` at a time; the error is one of theirs.
-func together(count, lanes int, work func(index int) error) error {
+// inParallel calls work for each index below count, on `lanes` goroutines. If any call fails, it returns one of the errors.
+func inParallel(count, lanes int, work func(index int) error) error {
 	failed := make(chan error, lanes)
 	var group sync.WaitGroup
 	for lane := range lanes {
@@ -42,8 +42,8 @@ func together(count, lanes int, work func(index int) error) error {
 	}
 }
 
-// closedLoop runs one caller per client, back to back or with pauses, and measures the calls that are answered in the measured period:
-// to count only those that begin in it too would take more from who answers slowly.
+// closedLoop lets each client send its next request when the previous one has completed, after an optional pause. It counts
+// the requests that complete in the measured period. Requiring them to start in it too would penalise a slower server.
 func closedLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (result, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -78,5 +78,5 @@ func closedLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) 
 	measured.end()
 	cancel()
 	group.Wait()
-	return failed.tell(measured.result(s, latencies)), nil
+	return failed.addTo(measured.result(s, latencies)), nil
 }

@@ -8,28 +8,28 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// rawCodec sends messages that are encoded already and reads of an answer only what its receiver wants. What goes over
-// the wire is the same as with generated stubs; the generator spends less on it.
+// rawCodec sends pre-encoded requests and decodes only the response fields that a receiver needs. The bytes on the wire
+// are the same as with generated stubs, but the load generator uses less CPU.
 type rawCodec struct{}
 
-// receiver is the reply argument of a call.
+// receiver decodes a response. It is passed to grpc-go as the reply argument.
 type receiver interface {
 	receive(message []byte) error
 }
 
-// Name is empty because the content type is to stay "application/grpc".
+// Name is empty so that the content type remains "application/grpc".
 func (rawCodec) Name() string { return "" }
 
 func (rawCodec) Marshal(message any) (mem.BufferSlice, error) {
 	bytes, ok := message.([]byte)
 	if !ok {
-		return nil, fmt.Errorf("a request is bytes, not %T", message)
+		return nil, fmt.Errorf("expected an encoded request ([]byte), got %T", message)
 	}
 	return mem.BufferSlice{mem.SliceBuffer(bytes)}, nil
 }
 
 func (rawCodec) Unmarshal(data mem.BufferSlice, reply any) error {
-	if _, ok := reply.(nobody); ok {
+	if _, ok := reply.(discard); ok {
 		return nil
 	}
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
@@ -37,10 +37,10 @@ func (rawCodec) Unmarshal(data mem.BufferSlice, reply any) error {
 	return reply.(receiver).receive(buffer.ReadOnlyData())
 }
 
-// nobody receives answers that are not looked at.
-type nobody struct{}
+// discard is the reply argument for responses that are not decoded.
+type discard struct{}
 
-// fields calls visit for every field of a message: with its payload when it has one, with its value when it is an integer.
+// fields calls visit with the payload of each length-delimited field and the value of each varint field in a message.
 func fields(message []byte, visit func(field protowire.Number, payload []byte, value uint64)) error {
 	for len(message) > 0 {
 		field, kind, length := protowire.ConsumeTag(message)
@@ -70,7 +70,7 @@ func fields(message []byte, visit func(field protowire.Number, payload []byte, v
 	return nil
 }
 
-// occurrences counts one field of an answer.
+// occurrences counts how often a field occurs in a response.
 type occurrences struct {
 	field protowire.Number
 	count int
@@ -85,7 +85,7 @@ func (o *occurrences) receive(message []byte) error {
 	})
 }
 
-// integer keeps the value of one field of an answer.
+// integer extracts one integer field from a response.
 type integer struct {
 	field protowire.Number
 	value int64
@@ -100,13 +100,13 @@ func (i *integer) receive(message []byte) error {
 	})
 }
 
-// watchAnswer keeps of a WatchResponse what the fan-out measures: the times that the values of its events begin with.
-type watchAnswer struct {
+// watchResponse extracts the status flags of a WatchResponse and the send timestamp at the start of each event's value.
+type watchResponse struct {
 	created, canceled bool
 	sentUs            []int64
 }
 
-func (w *watchAnswer) receive(message []byte) error {
+func (w *watchResponse) receive(message []byte) error {
 	w.created, w.canceled, w.sentUs = false, false, w.sentUs[:0]
 	var inner error
 	keep := func(err error) {

@@ -16,12 +16,12 @@ const connectionsMax = 50
 
 const connectTime = 30 * time.Second
 
-// dial opens a connection for every s.perConnection callers, so that frames of many do not queue behind one socket.
+// dial opens one connection per s.perConnection callers, up to connectionsMax, so that a single socket is not the bottleneck.
 func dial(s settings) ([]*grpc.ClientConn, error) {
 	callers := max(s.clients, s.watchers)
 	endpoints := strings.Split(s.endpoint, ",")
 	count := min(connectionsMax, (callers+s.perConnection-1)/s.perConnection)
-	// To the endpoints in turn; to each of them when there are callers enough.
+	// Endpoints are used round-robin. Each one gets a connection if there are enough callers.
 	count = max(count, min(callers, len(endpoints)))
 	transport := insecure.NewCredentials()
 	if s.ca != "" {
@@ -34,7 +34,7 @@ func dial(s settings) ([]*grpc.ClientConn, error) {
 	for i := range connections {
 		connection, err := grpc.NewClient(endpoints[i%len(endpoints)],
 			grpc.WithTransportCredentials(transport),
-			// A failed call is to be seen, and to keep one for a second attempt costs.
+			// Retries would hide failures, and buffering requests for a retry costs CPU.
 			grpc.WithDisableRetry(),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30), grpc.ForceCodecV2(rawCodec{})))
 		if err != nil {
@@ -45,7 +45,7 @@ func dial(s settings) ([]*grpc.ClientConn, error) {
 	return connections, connected(connections)
 }
 
-// connected waits until all are up: what they cost belongs to no call.
+// connected waits until all connections are ready, so that their setup does not count toward any request's latency.
 func connected(connections []*grpc.ClientConn) error {
 	ctx, cancel := context.WithTimeout(context.Background(), connectTime)
 	defer cancel()

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-var bothWays = &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
+var bidiStream = &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
 
-// keepAlive gives each client a lease and a stream of its own; a call is one message and its answer.
+// keepAlive grants a lease and opens a keep-alive stream for one client. Each call is one round trip on the stream.
 func keepAlive(ctx context.Context, connection *grpc.ClientConn, _ int) (caller, error) {
 	grant, err := proto.Marshal(&pb.LeaseGrantRequest{TTL: leaseTTLSeconds})
 	if err != nil {
@@ -25,7 +25,7 @@ func keepAlive(ctx context.Context, connection *grpc.ClientConn, _ int) (caller,
 	if err != nil {
 		return nil, err
 	}
-	stream, err := connection.NewStream(ctx, bothWays, "/etcdserverpb.Lease/LeaseKeepAlive")
+	stream, err := connection.NewStream(ctx, bidiStream, "/etcdserverpb.Lease/LeaseKeepAlive")
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func keepAlive(ctx context.Context, connection *grpc.ClientConn, _ int) (caller,
 			return err
 		}
 		if ttl.value != leaseTTLSeconds {
-			return fmt.Errorf("a lease of %d s has become one of %d", leaseTTLSeconds, ttl.value)
+			return fmt.Errorf("expected a TTL of %d s after keep-alive, got %d", leaseTTLSeconds, ttl.value)
 		}
 		return nil
 	}, nil

@@ -1,8 +1,7 @@
-// Command loadgen drives one server, or the members of a cluster, of the etcd v3 API with one workload and prints what
-// it measured as a line of JSON.
+// Command loadgen runs one workload against an etcd v3 server or cluster and prints the measurements as a line of JSON.
 //
-// It speaks through grpc-go, over several connections, without clientv3 in between. The lines "begin" and "end" on
-// stdout mark the measured period, so that the caller may read the server's CPU time at both.
+// It uses grpc-go directly, without clientv3, over several connections. The lines "begin" and "end" on
+// stdout delimit the measured period, so that the parent process can read the server's CPU time at both points.
 package main
 
 import (
@@ -14,9 +13,9 @@ import (
 	"time"
 )
 
-// garbagePercent lets the heap grow to tens of megabytes between collections: the generator shares the machine with
-// the server, and what it spends on garbage the server lacks.
-const garbagePercent = 1600
+// gcPercent lets the heap grow to tens of megabytes between collections. The load generator shares the machine
+// with the server, so CPU time spent on garbage collection would be taken from the server.
+const gcPercent = 1600
 
 type settings struct {
 	endpoint      string
@@ -35,21 +34,21 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.endpoint, "endpoint", "127.0.0.1:2379", "host:port of the server; several separated by commas")
-	flag.StringVar(&s.ca, "ca", "", "PEM file of the certificate that the server must have; no TLS without")
+	flag.StringVar(&s.endpoint, "endpoint", "127.0.0.1:2379", "comma-separated host:port of the servers")
+	flag.StringVar(&s.ca, "ca", "", "PEM file of the certificate to trust; enables TLS")
 	flag.StringVar(&s.workload, "workload", "put", "put, txn, range, range-serializable, list, page, count, lease, keep-alive, watch or preload")
-	flag.IntVar(&s.clients, "clients", 100, "callers at once, each with one call in flight")
+	flag.IntVar(&s.clients, "clients", 100, "concurrent clients, each with at most one request in flight")
 	flag.IntVar(&s.watchers, "watchers", 100, "watch streams of the watch workload")
-	flag.IntVar(&s.perConnection, "per-connection", 20, "callers that share a connection, as long as 50 connections suffice")
-	flag.Float64Var(&s.rate, "rate", 0, "calls to begin a second, however long they take; 0: each caller when its last call is answered")
-	flag.Float64Var(&s.pause, "pause", 0, "seconds between an answer and the next call of its caller, where there is no rate")
-	flag.Float64Var(&s.seconds, "seconds", 5, "length of the measured period")
-	flag.Float64Var(&s.warmup, "warmup", 1, "seconds before it")
-	flag.IntVar(&s.keys, "keys", 10000, "keys that calls choose from")
-	flag.IntVar(&keyDigits, "key-digits", keyDigits, "digits of a key, behind the six bytes that all have")
-	flag.IntVar(&s.valueSize, "value-size", 256, "bytes of a value")
+	flag.IntVar(&s.perConnection, "per-connection", 20, "clients per connection; more if 50 connections would be exceeded")
+	flag.Float64Var(&s.rate, "rate", 0, "requests to start per second (open loop); 0 selects a closed loop")
+	flag.Float64Var(&s.pause, "pause", 0, "seconds between a response and the client's next request (closed loop only)")
+	flag.Float64Var(&s.seconds, "seconds", 5, "length of the measured period in seconds")
+	flag.Float64Var(&s.warmup, "warmup", 1, "seconds of load before the measured period")
+	flag.IntVar(&s.keys, "keys", 10000, "number of distinct keys")
+	flag.IntVar(&keyDigits, "key-digits", keyDigits, "digits in a key after the prefix bench/")
+	flag.IntVar(&s.valueSize, "value-size", 256, "value size in bytes")
 	flag.Parse()
-	debug.SetGCPercent(garbagePercent)
+	debug.SetGCPercent(gcPercent)
 	if err := run(s); err != nil {
 		fmt.Fprintln(os.Stderr, "loadgen:", err)
 		os.Exit(1)
@@ -58,7 +57,7 @@ func main() {
 
 func run(s settings) error {
 	if keyDigits < 1 || keyDigits > keyDigitsMax {
-		return fmt.Errorf("a key has 1 to %d digits", keyDigitsMax)
+		return fmt.Errorf("--key-digits must be between 1 and %d", keyDigitsMax)
 	}
 	connections, err := dial(s)
 	if err != nil {

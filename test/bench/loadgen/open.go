@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc"
 )
 
-// overdueTime is how long calls may be late before they count as failed.
+// overdueTime is how long after the measured period unfinished requests are cancelled and counted as failed.
 const overdueTime = 10 * time.Second
 
-// openLoop begins s.rate calls a second at even distances, by whichever of the clients is free. A latency counts from
-// the moment when the call was to begin, so a server that stalls pays for all calls that had to wait meanwhile. How long
-// the longest call itself took is told beside it: it leaves out what the schedule fell behind, by whosever fault.
+// openLoop starts s.rate evenly spaced requests per second, each on whichever client is free. Latency counts from the
+// scheduled send time, so a stall affects every request that it delays (this avoids coordinated omission). The maximum
+// latency from the actual send time is reported separately, because the load generator itself can fall behind.
 func openLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (result, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -26,7 +26,7 @@ func openLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (r
 	var measured period
 	var failed failures
 	var next atomic.Int64
-	distance := seconds(1 / s.rate)
+	interval := seconds(1 / s.rate)
 	start := time.Now()
 	from := start.Add(seconds(s.warmup))
 	to := from.Add(seconds(s.seconds))
@@ -36,7 +36,7 @@ func openLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (r
 	for worker, call := range callers {
 		group.Go(func() {
 			for serial := 0; ; serial++ {
-				due := start.Add(time.Duration(next.Add(1)-1) * distance)
+				due := start.Add(time.Duration(next.Add(1)-1) * interval)
 				if !due.Before(to) {
 					return
 				}
@@ -58,7 +58,7 @@ func openLoop(s settings, connections []*grpc.ClientConn, prepare makeCaller) (r
 	overdue := time.AfterFunc(overdueTime, cancel)
 	defer overdue.Stop()
 	group.Wait()
-	all := failed.tell(measured.result(s, latencies))
+	all := failed.addTo(measured.result(s, latencies))
 	all.CallMaxUs = slices.Max(longest)
 	return all, nil
 }

@@ -11,10 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// preloadBatch is how many keys a transaction puts.
+// preloadBatch is the number of keys per transaction.
 const preloadBatch = 100
 
-// preload puts every key once, by all clients at once.
+// preload writes every key once, using all clients concurrently.
 func preload(s settings, connections []*grpc.ClientConn) error {
 	value := bytes.Repeat([]byte("v"), s.valueSize)
 	ctx, cancel := context.WithCancelCause(context.Background())
@@ -49,5 +49,5 @@ func putAll(ctx context.Context, connection *grpc.ClientConn, from, to int, valu
 	if err != nil {
 		return err
 	}
-	return connection.Invoke(ctx, "/etcdserverpb.KV/Txn", encoded, nobody{})
+	return connection.Invoke(ctx, "/etcdserverpb.KV/Txn", encoded, discard{})
 }

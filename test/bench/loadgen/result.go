@@ -17,7 +17,7 @@ type result struct {
 	P50Us    int64   `json:"p50Us"`
 	P99Us    int64   `json:"p99Us"`
 	MaxUs    int64   `json:"maxUs"`
-	// CallMaxUs is how long the longest call of a paced load took from its own begin on.
+	// CallMaxUs is the maximum latency from the actual send time. Only open-loop runs set it.
 	CallMaxUs int64 `json:"callMaxUs,omitempty"`
 	// OwnCPUMs is the generator's own CPU time in the measured period.
 	OwnCPUMs float64 `json:"ownCpuMs"`
@@ -25,7 +25,7 @@ type result struct {
 	FirstError string `json:"firstError,omitempty"`
 }
 
-// period is the measured one. It begins and ends with a line on stdout.
+// period tracks the measured period and announces its start and end on stdout.
 type period struct {
 	began     time.Time
 	beganCPU  time.Duration
@@ -72,7 +72,7 @@ func (p *period) result(s settings, parts [][]int64) result {
 	}
 }
 
-// failures counts failed calls and keeps the first one's text.
+// failures counts failed calls and keeps the first error message.
 type failures struct {
 	count atomic.Int64
 	first atomic.Value
@@ -83,7 +83,7 @@ func (f *failures) add(err error) {
 	f.first.CompareAndSwap(nil, err.Error())
 }
 
-func (f *failures) tell(r result) result {
+func (f *failures) addTo(r result) result {
 	r.Errors = f.count.Load()
 	r.FirstError, _ = f.first.Load().(string)
 	return r

@@ -15,19 +15,19 @@ import (
 
 const watchedKey = "bench-watched"
 
-// aheadMax is how many puts may be on their way to the watchers at once: enough to keep the server busy, few enough
-// that latency is that of delivery and not of a queue.
+// aheadMax is the maximum number of puts whose events have not reached all watchers yet. It is high enough to keep the
+// server busy, and low enough that latency measures delivery and not queueing.
 const aheadMax = 8
 
 const settleTime = 500 * time.Millisecond
 
-// watchFanOut puts one key and counts the events that all watchers get of it. A latency is the time from the begin of
-// the put to the arrival of the event; count is events.
+// watchFanOut writes one key repeatedly and counts the events that all watchers receive. Latency is the time from sending
+// the put to receiving the event.
 func watchFanOut(s settings, connections []*grpc.ClientConn) (result, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	streams := make([]grpc.ClientStream, s.watchers)
-	err := together(s.watchers, len(connections), func(index int) error {
+	err := inParallel(s.watchers, len(connections), func(index int) error {
 		var err error
 		streams[index], err = openWatch(ctx, connections[index%len(connections)])
 		return err
@@ -42,18 +42,18 @@ func watchFanOut(s settings, connections []*grpc.ClientConn) (result, error) {
 	var group sync.WaitGroup
 	for index, stream := range streams {
 		group.Go(func() {
-			var answer watchAnswer
+			var response watchResponse
 			for {
-				if err := stream.RecvMsg(&answer); err != nil {
+				if err := stream.RecvMsg(&response); err != nil {
 					if !measured.stopped.Load() {
 						failed <- err
 					}
 					return
 				}
 				now := time.Now().UnixMicro()
-				delivered.Add(int64(len(answer.sentUs)))
+				delivered.Add(int64(len(response.sentUs)))
 				if measured.measuring.Load() && !measured.stopped.Load() {
-					for _, sent := range answer.sentUs {
+					for _, sent := range response.sentUs {
 						latencies[index] = append(latencies[index], now-sent)
 					}
 				}
@@ -86,7 +86,7 @@ func watchFanOut(s settings, connections []*grpc.ClientConn) (result, error) {
 }
 
 func openWatch(ctx context.Context, connection *grpc.ClientConn) (grpc.ClientStream, error) {
-	stream, err := connection.NewStream(ctx, bothWays, "/etcdserverpb.Watch/Watch")
+	stream, err := connection.NewStream(ctx, bidiStream, "/etcdserverpb.Watch/Watch")
 	if err != nil {
 		return nil, err
 	}
@@ -98,17 +98,17 @@ func openWatch(ctx context.Context, connection *grpc.ClientConn) (grpc.ClientStr
 	if err := stream.SendMsg(request); err != nil {
 		return nil, err
 	}
-	var answer watchAnswer
-	if err := stream.RecvMsg(&answer); err != nil {
+	var response watchResponse
+	if err := stream.RecvMsg(&response); err != nil {
 		return nil, err
 	}
-	if !answer.created || answer.canceled {
+	if !response.created || response.canceled {
 		return nil, errors.New("the watch was not created")
 	}
 	return stream, nil
 }
 
-// write puts the watched key, with the time of the put in front of its value, as fast as the watchers get it.
+// write puts the watched key as fast as the watchers receive the events. Each value starts with its send timestamp.
 func write(ctx context.Context, s settings, connection *grpc.ClientConn, delivered *atomic.Int64) error {
 	value := make([]byte, max(8, s.valueSize))
 	for puts := int64(0); ctx.Err() == nil; {
@@ -121,7 +121,7 @@ func write(ctx context.Context, s settings, connection *grpc.ClientConn, deliver
 		if err != nil {
 			return err
 		}
-		if err := connection.Invoke(ctx, "/etcdserverpb.KV/Put", request, nobody{}); err != nil {
+		if err := connection.Invoke(ctx, "/etcdserverpb.KV/Put", request, discard{}); err != nil {
 			return err
 		}
 		puts++

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// listSize is how many keys the list and page workloads read at once.
+	// listSize is the number of keys that the list and page workloads read per request.
 	listSize = 1000
 	// groupSize is how many keys the count workload counts.
 	groupSize = 10000
@@ -19,10 +19,10 @@ const (
 
 const leaseTTLSeconds = 3600
 
-// caller makes one call; serial tells which of this client's.
+// caller sends one request. serial is the request's sequence number within its client.
 type caller func(serial int) error
 
-// makeCaller prepares what one client needs: its request, its stream.
+// makeCaller creates one client's caller, including its request buffer or stream.
 type makeCaller func(ctx context.Context, connection *grpc.ClientConn, worker int) (caller, error)
 
 func workload(s settings) (makeCaller, error) {
@@ -72,11 +72,11 @@ func workload(s settings) (makeCaller, error) {
 	case "keep-alive":
 		return keepAlive, nil
 	}
-	return nil, fmt.Errorf("there is no workload %q", s.workload)
+	return nil, fmt.Errorf("unknown workload %q", s.workload)
 }
 
-// unary makes callers of a method; `fill` puts the keys of a call into its request. The answer must have want.count
-// fields want.field; it is not looked at when want.field is 0.
+// unary creates callers of a unary method. fill writes the keys into the request before each call. The response must
+// contain want.field exactly want.count times. If want.field is 0, the response is not decoded.
 func unary(method string, message proto.Message, keys int, fill func(worker, serial int, r request), want occurrences) (makeCaller, error) {
 	model, err := requestOf(message, keys)
 	if err != nil {
@@ -84,12 +84,12 @@ func unary(method string, message proto.Message, keys int, fill func(worker, ser
 	}
 	return func(ctx context.Context, connection *grpc.ClientConn, worker int) (caller, error) {
 		own := model.clone()
-		// Boxed once, not with every call.
+		// Convert to an interface once, to avoid an allocation per call.
 		var sent any = own.bytes
 		if want.field == 0 {
 			return func(serial int) error {
 				fill(worker, serial, own)
-				return connection.Invoke(ctx, method, sent, nobody{})
+				return connection.Invoke(ctx, method, sent, discard{})
 			}, nil
 		}
 		got := &occurrences{field: want.field}
@@ -97,7 +97,7 @@ func unary(method string, message proto.Message, keys int, fill func(worker, ser
 			fill(worker, serial, own)
 			err := connection.Invoke(ctx, method, sent, got)
 			if err == nil && got.count != want.count {
-				err = fmt.Errorf("an answer to %s has %d times field %d, not %d", method, got.count, got.field, want.count)
+				err = fmt.Errorf("response to %s has %d occurrences of field %d, expected %d", method, got.count, got.field, want.count)
 			}
 			return err
 		}, nil
@@ -111,7 +111,7 @@ func scatter(worker, serial, keys int) int {
 	return int(mixed % uint64(keys))
 }
 
-// compareAndPut is the txn of an optimistic update: it compares, puts and reads back.
+// compareAndPut builds an optimistic update: a transaction that checks the key's version, puts the key and reads it back.
 func compareAndPut(key, value []byte) *pb.TxnRequest {
 	return &pb.TxnRequest{
 		Compare: []*pb.Compare{{

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePorts, ServerProcess } from "../../support/harness/index.ts";
 import type { LoadGenerator } from "../harness/generator.ts";
-import { type Contender, commandLine } from "../harness/server-under-test.ts";
+import { commandLine, type ServerUnderTest } from "../harness/server-under-test.ts";
 import { medianOf, ratioOf, spreadText } from "../harness/statistics.ts";
 import { markdownTable } from "../report/table.ts";
 
@@ -33,16 +33,18 @@ const NO_PROBE: readonly string[] = [];
 
 /** Loads each server once, restarts the servers alternately `repeat` times, and returns the result tables. */
 export async function measureStores(
-  subjects: readonly Contender[],
-  base: Contender | undefined,
+  subjects: readonly ServerUnderTest[],
+  base: ServerUnderTest | undefined,
   settings: StoreSettings,
 ): Promise<string[]> {
-  const contenders = base === undefined ? subjects : [...subjects, base];
-  const costs = contenders.map((): StoreCosts => ({ loadedBytes: [], restartedBytes: [], readyMs: [] }));
+  const serversUnderTest = base === undefined ? subjects : [...subjects, base];
+  const costs = serversUnderTest.map(
+    (): StoreCosts => ({ loadedBytes: [], restartedBytes: [], readyMs: [] }),
+  );
   const servers: ServerProcess[] = [];
   try {
-    for (const [index, contender] of contenders.entries()) {
-      const server = await prepare(contender, join(settings.folder, `store-${index}`));
+    for (const [index, serverUnderTest] of serversUnderTest.entries()) {
+      const server = await prepare(serverUnderTest, join(settings.folder, `store-${index}`));
       servers.push(server);
       server.spawn();
       await server.ready(READY_LIMIT_MS);
@@ -68,25 +70,25 @@ export async function measureStores(
   });
 }
 
-async function prepare(contender: Contender, folder: string): Promise<ServerProcess> {
+async function prepare(serverUnderTest: ServerUnderTest, folder: string): Promise<ServerProcess> {
   mkdirSync(folder, { recursive: true });
   const [peerPort] = (await freePorts(1)) as [number];
   const launch = { folder, peerPort, tlsPort: undefined, nodeFlags: NO_PROBE };
   return ServerProcess.prepare({
     kind: "bare",
     folder,
-    bareCommand: (clientPort) => commandLine(contender, { ...launch, clientPort }),
+    bareCommand: (clientPort) => commandLine(serverUnderTest, { ...launch, clientPort }),
   });
 }
 
 async function load(server: ServerProcess, { generator, keys }: StoreSettings): Promise<void> {
   const nothing = async (): Promise<undefined> => undefined;
-  const server2 = {
+  const measured = {
     ...{ endpoint: server.endpoint, ca: undefined },
     usage: () => server.usage(),
     ...{ begin: nothing, end: nothing },
   };
-  await generator.preload(server2, keys);
+  await generator.preload(measured, keys);
 }
 
 async function residentBytes(server: ServerProcess): Promise<number> {
@@ -95,12 +97,17 @@ async function residentBytes(server: ServerProcess): Promise<number> {
 }
 
 const rows = [
-  ["RSS after loading", "loadedBytes", 1.2, mebibytes],
-  ["RSS after restart", "restartedBytes", 1.2, mebibytes],
-  ["startup time", "readyMs", 0.5, seconds],
+  ["resident memory after loading", "loadedBytes", 1.2, mebibytes],
+  ["resident memory after restart", "restartedBytes", 1.2, mebibytes],
+  ["time to ready", "readyMs", 0.5, seconds],
 ] as const;
 
-function lines(subject: Contender, own: StoreCosts, base: StoreCosts | undefined, keys: number): string[] {
+function lines(
+  subject: ServerUnderTest,
+  own: StoreCosts,
+  base: StoreCosts | undefined,
+  keys: number,
+): string[] {
   const head = [`${keys.toLocaleString("en-US")} keys, 256-byte values`, subject.title];
   const table = markdownTable(
     [...head, ...(base === undefined ? [] : ["etcd", "ratio", "target ratio", "target met"])],

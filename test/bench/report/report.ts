@@ -4,15 +4,15 @@ import type { Result } from "../harness/comparison.ts";
 import type { Measurement } from "../harness/generator.ts";
 import { type Point, titleOf } from "../harness/plan.ts";
 import type { RuntimeStats } from "../harness/probe-client.ts";
-import type { Contender } from "../harness/server-under-test.ts";
+import type { ServerUnderTest } from "../harness/server-under-test.ts";
 import { medianOf, ratioOf, type Spread, sideOf, spreadText } from "../harness/statistics.ts";
 import { formatNumber, markdownTable, milliseconds } from "./table.ts";
 import { type PerformanceTarget, targetText, verdict } from "./targets.ts";
 
 /** A server under test and the baseline that it is compared with. */
 export interface Pairing {
-  readonly subject: Contender;
-  readonly base: Contender | undefined;
+  readonly subject: ServerUnderTest;
+  readonly base: ServerUnderTest | undefined;
   /**
    * Returns the target ratios for a point. With "no target" (two revisions), the table shows which side is
    * faster instead.
@@ -40,14 +40,17 @@ export function pairingLines(pairing: Pairing, results: readonly Result[]): stri
 type Column = readonly [head: string, cell: (result: Result) => string];
 
 function* columnsOf({ subject, base, targetOf }: Pairing): Generator<Column> {
-  const runsOf = (result: Result, contender = subject): readonly Measurement[] =>
-    result.runs.get(contender) ?? [];
+  const runsOf = (result: Result, serverUnderTest = subject): readonly Measurement[] =>
+    result.runs.get(serverUnderTest) ?? [];
   yield ["workload", ({ point }) => titleOf(point)];
   yield ["clients", ({ point }) => point.clients.toLocaleString("en-US")];
-  for (const contender of base === undefined ? [subject] : [subject, base]) {
+  for (const serverUnderTest of base === undefined ? [subject] : [subject, base]) {
     const median = (result: Result, pick: (run: Measurement) => number): number =>
-      medianOf(runsOf(result, contender).map(pick));
-    yield [`${contender.title} ops/s`, (result) => formatNumber(median(result, (run) => run.perSecond))];
+      medianOf(runsOf(result, serverUnderTest).map(pick));
+    yield [
+      `${serverUnderTest.title} ops/s`,
+      (result) => formatNumber(median(result, (run) => run.perSecond)),
+    ];
     yield ["p50 ms", (result) => milliseconds(median(result, (run) => run.p50Us))];
     yield ["p99 ms", (result) => milliseconds(median(result, (run) => run.p99Us))];
     yield ["CPU µs", (result) => formatNumber(median(result, (run) => run.cpuUs))];
