@@ -25,12 +25,16 @@ import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /**
- * Number of prefetch requests at which a batch is closed. Without a limit, commands that do not fit in memory
- * would be collected again for every following batch.
+ * Maximum number of prefetch requests that the applier collects into one batch of commands for the disk
+ * engine. Without a limit, commands that do not fit in memory would be collected again for every following
+ * batch.
  */
 const BATCH_PREFETCH_MAX = 512;
 
-/** Consecutive commands whose keys are prefetched together. */
+/**
+ * Consecutive log commands whose keys are loaded from the disk engine together, before the commands are
+ * applied.
+ */
 interface Batch {
   /** The decoded command of each entry, or undefined for an entry that has none. */
   readonly commands: readonly (ProposedCommand | undefined)[];
@@ -41,11 +45,13 @@ interface Batch {
 
 /** Callbacks through which the applier reaches the rest of the member. */
 export interface ApplierSink {
-  /** Returns whether the proposal that is pending under `sequence` has exactly the bytes `data`. */
+  /**
+   * Returns whether this member's pending proposal with that sequence number has exactly the bytes `data`.
+   */
   matches(sequence: number, data: Uint8Array): boolean;
   /**
-   * Returns the cached command of this incarnation's pending proposal with that sequence number, if there is
-   * one.
+   * Returns the already decoded command of this member's pending proposal with that sequence number, if it is
+   * cached.
    */
   cachedCommand(sequence: number): ProposedCommand | undefined;
   /**
@@ -53,7 +59,7 @@ export interface ApplierSink {
    * entry.
    */
   takeForwardedCommand(data: Uint8Array): ProposedCommand | undefined;
-  /** Completes this incarnation's pending proposal with the result of applying it. */
+  /** Completes this member's pending proposal with the result of applying it. */
   resolve(sequence: number, result: unknown): void;
   reject(sequence: number, error: Error): void;
   /** Applies a membership change to Raft. The node id is 0 if the state machine rejected the change. */
@@ -67,11 +73,14 @@ export interface ApplierSink {
   leaseGranted(ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
   /**
-   * Called when the log contains a later incarnation of this member, so that commands of the current one are
-   * skipped.
+   * Called when the log contains commands from a later incarnation (process lifetime) of this member, so that
+   * the state machine skips the commands of the current one.
    */
   outdated(): void;
-  /** Called after each prefetched batch has been applied. Only engines that prefetch use batches. */
+  /**
+   * Called after each batch of commands whose keys were prefetched has been applied. Only the disk engine
+   * uses such batches.
+   */
   applied(): void;
 }
 
@@ -86,7 +95,7 @@ export class Applier {
   readonly #clock: Clock;
   readonly #log: Logger;
   #incarnation: Omit<CommandId, "sequence">;
-  /** Returns the sequence number of an entry that this incarnation has proposed, or 0 for any other entry. */
+  /** Returns the sequence number of a log entry that this process has proposed, or 0 for any other entry. */
   #ownSequence: (entry: Uint8Array) => number;
   readonly #slowMs: number;
   readonly #observer: NodeObserver | undefined;
@@ -99,7 +108,10 @@ export class Applier {
     readonly state: StateMachine;
     readonly clock: Clock;
     readonly log: Logger;
-    /** Identifies this process's commands. No caller in this process waits for any other command. */
+    /**
+     * The member id and incarnation id that this process puts in its commands. No caller in this process
+     * waits for any other command.
+     */
     readonly incarnation: Omit<CommandId, "sequence">;
     readonly slowMs: number;
     readonly observer: NodeObserver | undefined;
@@ -115,7 +127,7 @@ export class Applier {
     this.#sink = options.sink;
   }
 
-  /** Switches to the incarnation under which this member proposes from now on. */
+  /** Sets the incarnation id by which the applier recognizes this process's own commands from now on. */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
     this.#ownSequence = sequenceReader(incarnation);
@@ -133,8 +145,8 @@ export class Applier {
   }
 
   /**
-   * Applies entries without prefetching. `commands` holds the command of each entry if it is already decoded.
-   * For `isLoaded`, see `StateMachine.apply`.
+   * Applies entries without prefetching their keys. `commands` holds the command of each entry if it is
+   * already decoded. `isLoaded` is false for a transaction whose keys did not fit in memory.
    */
   #applyNow(
     entries: readonly Entry[],
@@ -205,8 +217,9 @@ export class Applier {
   }
 
   /**
-   * Prefetches a batch and returns how many of its leading commands are fully loaded. Key counts are loaded
-   * first: if they show that a transaction will be rejected, nothing else is loaded for it.
+   * Loads the keys of a batch of commands from disk, and returns how many of its leading commands are fully
+   * loaded. Key counts are loaded first: if they show that a transaction will be rejected, nothing else is
+   * loaded for it.
    */
   async #prefetch(loader: EngineLoader, { commands, prefetches, prefetchEnds }: Batch): Promise<number> {
     if (prefetches.length === 0) return commands.length;
@@ -264,8 +277,9 @@ export class Applier {
   }
 
   /**
-   * Handles a duplicate or outdated command. If a duplicate is still pending here, its first copy was part of
-   * an installed snapshot and its result is lost.
+   * Handles a command that is not applied because it is a duplicate or comes from an earlier process of its
+   * proposer. If a duplicate is still pending here, its first copy was part of an installed snapshot and its
+   * result is lost.
    */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
@@ -350,7 +364,7 @@ export class Applier {
       : this.#resolveProposal(command, sequence, result);
   }
 
-  /** Reports a deterministic rejection to the waiting caller. Rethrows any other error. */
+  /** Reports the state machine's rejection of a command to the waiting caller. Rethrows any other error. */
   #rejectProposal(sequence: number, error: unknown): false {
     if (!(error instanceof RequestError) || error.kind !== "request") throw error;
     if (sequence > 0) this.#sink.reject(sequence, error);
@@ -365,8 +379,9 @@ export class Applier {
   }
 
   /**
-   * Returns the sequence number of the pending proposal that the entry contains, or 0. The id alone is not enough: a process that
-   * was reverted to an earlier memory snapshot uses ids again for different commands.
+   * Returns the sequence number of the pending proposal that a log entry contains, or 0. The command id alone
+   * is not enough: if a virtual machine is reverted to an earlier memory snapshot, the process uses ids again
+   * for different commands.
    */
   #pendingSequence(id: CommandId, data: Uint8Array): number {
     return this.#isOurs(id) && this.#sink.matches(id.sequence, data) ? id.sequence : 0;

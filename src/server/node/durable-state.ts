@@ -7,13 +7,13 @@ import { decodeStateChunk, encodeStateChunk, type StateMachine, type StateMeta }
 import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.ts";
 
 /**
- * Name of the side record that holds users and roles. It cannot collide with a lease's side record, whose
- * name has eight bytes.
+ * Name under which users and roles are stored in the disk engine's side data (named entries that are written
+ * together with the keys). It cannot collide with the entry of a lease, whose name has eight bytes.
  */
 const usersName = Buffer.from("users");
 
 /**
- * Persists the rest of the state machine when the disk engine stores the keys.
+ * Persists everything in the state machine other than the keys, when the disk engine is in use.
  *
  * Leases, users, members, alarms and the applied index go into the same atomic writes as the keys. After a
  * restart, the member replays the log from that index.
@@ -30,7 +30,8 @@ export class DurableState {
   }
 
   /**
-   * Loads the state that the engine has stored. Call this before applying any entry.
+   * Loads the leases, users, members and log position that the disk engine has stored into the state machine.
+   * Call this before applying any entry.
    * @throws StorageFailure if the stored state is corrupt.
    */
   recover(): void {
@@ -57,12 +58,15 @@ export class DurableState {
     throw corruptionError("its members do not match its log index");
   }
 
-  /** Schedules a write of the applied state. */
+  /** Asks the disk engine to write the applied state to disk soon. */
   applied(): void {
     this.#engine.flushSoon();
   }
 
-  /** Resolves once the current state, or a later one, is durable. Rejects with StorageFailure. */
+  /**
+   * Resolves once the currently applied state, or a later one, is durable in the disk engine. Rejects with
+   * StorageFailure.
+   */
   sync(): Promise<void> {
     return this.#engine.sync();
   }

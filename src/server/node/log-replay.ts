@@ -8,7 +8,7 @@ import type { Entry } from "../raft/index.ts";
 import type { StateMachine } from "../state/index.ts";
 import { Applier, type ApplierSink } from "./applier.ts";
 
-/** Number of entries that are passed to the applier at a time. */
+/** Number of log entries that an offline replay applies at a time. */
 const BATCH_ENTRIES = 1_000;
 
 const noopSink: ApplierSink = {

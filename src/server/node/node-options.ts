@@ -20,7 +20,7 @@ export interface NodeOptions {
   readonly bootstrap: readonly ConfChange[] | undefined;
   /** The transport to the other members. A member without peers may omit it. */
   readonly network?: PeerNetwork;
-  /** The peers to contact until the log provides the membership. */
+  /** The peers to contact at startup, until the Raft log provides the membership. */
   readonly initialPeers?: readonly Peer[];
   /** Generates the id for a new member. */
   readonly newMemberId: (peerUrls: readonly string[]) => bigint;
@@ -30,7 +30,9 @@ export interface NodeOptions {
     readonly learnersMax: number;
   };
   readonly isPreVote: boolean;
-  /** Whether a starting member skips most of its first election timeout. */
+  /**
+   * Whether a starting member skips most of its first election timeout, so that a leader is elected sooner.
+   */
   readonly isElectionTickAdvanced: boolean;
   /** Number of applied entries kept for followers that lag slightly (`--snapshot-catchup-entries`). */
   readonly catchUpEntries: number;
@@ -40,7 +42,10 @@ export interface NodeOptions {
   readonly raftLog?: Logger;
   readonly prng: Prng;
   readonly state: StateMachine;
-  /** Set if the disk engine is in use. `state` has then been recovered from it. */
+  /**
+   * Persists the state machine in the disk engine. Set only if that engine is in use; `state` has then been
+   * recovered from it.
+   */
   readonly durable?: DurableState;
   readonly watchHub: WatchHubContract;
   /** Called after a snapshot from the leader has replaced the store's contents. */
@@ -58,7 +63,7 @@ export interface NodeOptions {
   readonly electionMs: number;
   readonly requestSizeBytesMax: number;
   readonly quotaBytes: number;
-  /** Minimum number of entries between snapshots (`--snapshot-count`). */
+  /** Minimum number of log entries between snapshots (`--snapshot-count`). */
   readonly snapshotEntriesMin: number;
   /** Minimum size of the log between snapshots, in bytes. */
   readonly snapshotLogBytesMin: number;

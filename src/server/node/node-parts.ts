@@ -30,9 +30,15 @@ const APPLY_BYTES_MAX = 1_048_576;
 const APPEND_BYTES_MAX = 1_048_576;
 const INFLIGHT_BYTES_MAX = 64 * 1_048_576;
 
-/** The callbacks from the parts into `MemberNode`. None is called while the parts are being constructed. */
+/**
+ * The callbacks from a member's components into `MemberNode`. None is called while the components are being
+ * constructed.
+ */
 export interface NodeHost extends Pick<ServerNode, "propose" | "readBarrier"> {
-  /** Like `propose`, but rejects with `notLeader` instead of forwarding the command. */
+  /**
+   * Proposes a command like `propose`, but rejects with `notLeader` instead of forwarding it to another
+   * member.
+   */
   readonly proposeAsLeader: ServerNode["propose"];
   /** Returns whether the member has stopped or failed. */
   isEnded(): boolean;
@@ -66,7 +72,10 @@ export class NodeParts {
   readonly forwarded: ForwardedProposals;
   readonly reads: ReadIndexQueue;
   readonly leaderOperations: LeaderOperations;
-  /** Undefined without pre-vote, because a false report would then depose a healthy leader. */
+  /**
+   * Starts an early election when the leader's process has exited. Undefined without pre-vote, because a
+   * false report would then depose a healthy leader.
+   */
   readonly fastElection: FastElection | undefined;
   readonly noQuorumWarning: NoQuorumWarning;
   readonly versionUpgrade: ClusterVersionUpgrade;
@@ -81,10 +90,16 @@ export class NodeParts {
   readonly #state: StateMachine;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** Random number that distinguishes this process's ReadIndex requests from those of an earlier incarnation. */
+  /**
+   * Random number that distinguishes this process's ReadIndex requests from those that the member sent before
+   * a restart.
+   */
   readonly #readNonce: number;
 
-  /** No closure may capture `recovered`, because that would keep megabytes of log entries alive. */
+  /**
+   * Creates the member's components. No closure may capture `recovered`, because that would keep megabytes of
+   * log entries alive.
+   */
   constructor(options: Omit<NodeOptions, "recovered">, recovered: NodeOptions["recovered"], host: NodeHost) {
     const { memberId, clock, log, state } = options;
     this.#options = options;
@@ -341,9 +356,10 @@ export class NodeParts {
   }
 
   /**
-   * Switches to an incarnation id above the newest one in the log. This is needed if the clock has gone back since the
-   * previous incarnation, because the state machine then skips this one's commands as outdated. The next start may be in
-   * the same situation, so the id has a random offset that keeps the commands of the two apart.
+   * Switches to an incarnation id above this member's newest one in the log. Incarnation ids are process
+   * start times, so after the clock has gone back, the state machine skips this process's commands as
+   * outdated. The next start may be in the same situation, so the id has a random offset that keeps the
+   * commands of the two apart.
    */
   #beginIncarnation(): void {
     const incarnationId =
@@ -357,7 +373,10 @@ export class NodeParts {
     return { metadata: this.#state.position, state: this.#state.openSnapshot(earlier) };
   }
 
-  /** Returns the log position without any chunks, because the disk engine already holds the state. */
+  /**
+   * Returns a snapshot that has a log position but no content, because the disk engine already holds the
+   * state.
+   */
   #positionOnly() {
     return { metadata: this.#state.position, state: { chunks: [], close: () => {} } };
   }

@@ -34,7 +34,7 @@ export class MemberNode implements ServerNode {
   /** The identity information for handshakes with peers. */
   readonly identityInfo: IdentityChecks;
   quotaRejections = 0;
-  /** Called each time that `fitsQuota` returns false. */
+  /** Called each time that a request does not fit in the storage quota (see `fitsQuota`). */
   onQuotaRejected: () => void = () => {};
   /** Called after applying entries that made the store larger. */
   onGrown: () => void = () => {};
@@ -164,15 +164,17 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Publishes this member's name and client URLs through the log. A pending voter then waits for its promotion, up to
-   * the request timeout, so that it normally serves as a voter from the start. Rejects like `start`.
+   * Publishes this member's name and client URLs through the log. A learner that awaits automatic promotion
+   * then waits for it, up to the request timeout, so that it normally serves as a voter from the start.
+   * Rejects like `start`.
    */
   async publish(clientUrls: readonly string[]): Promise<void> {
     await this.#preferFatalError(this.#startup.publish(clientUrls));
   }
 
   /**
-   * Awaits `work`. If the member has failed, rejects with that error, which says more than the rejections it caused.
+   * Awaits `work`. If it fails after the member has had a fatal error, rejects with that fatal error, which
+   * is the real cause.
    */
   async #preferFatalError(work: Promise<void>): Promise<void> {
     try {
@@ -203,7 +205,7 @@ export class MemberNode implements ServerNode {
     return this.#raw.isInLease;
   }
 
-  /** See `isPristineRaftState`. */
+  /** Whether this member's Raft state contains only what bootstrapping wrote (see `isPristineRaftState`). */
   get isPristine(): boolean {
     return isPristineRaftState(this.#isRestored, this.#raw.term);
   }
@@ -347,7 +349,10 @@ export class MemberNode implements ServerNode {
     return { metadata: this.#state.position, state: this.#state.openView() };
   }
 
-  /** Waits for a running compaction, then defragments the disk engine. The memory engine needs only the first step. */
+  /**
+   * Waits for a running compaction, then defragments the disk engine. With the memory engine, it only waits
+   * for the compaction.
+   */
   async defragment(): Promise<void> {
     const startMs = this.#clock.nowMs();
     this.#defragmentations++;
@@ -398,7 +403,10 @@ export class MemberNode implements ServerNode {
     return this.#clock.nowMs() < this.#suspendedUntilMs;
   }
 
-  /** Rejects proposals and linearizable reads for the given time. Nothing about a suspension is stored. */
+  /**
+   * Makes this member reject proposals and linearizable reads for the given time, after an unverified report
+   * that its data is outdated. The suspension does not survive a restart.
+   */
   #suspend(durationMs: number): void {
     if (!this.#isSuspended) {
       this.#log.error(
@@ -435,7 +443,10 @@ export class MemberNode implements ServerNode {
     await this.resign(this.#options.electionMs);
   }
 
-  /** Fails the proposals that have timed out. On a follower, also queues those that the leader may have lost. */
+  /**
+   * Fails the proposals that have timed out. On a follower, also queues for re-proposal those that may never
+   * have reached the leader.
+   */
   #scanPendingProposals(): void {
     this.#parts.proposals.expire((sinceMs) => this.#timeoutReason(sinceMs));
     if (this.#raw.leader === 0n || this.#raw.isLeader) return;
@@ -444,8 +455,9 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Handles the first entry of the current term. All earlier entries are now applied, so a new leader may start its
-   * lease duties, and proposals that are still pending must be repeated.
+   * Handles an applied empty entry if it is the first entry of the current term. All earlier entries are then
+   * applied, so a new leader may start its lease duties, and proposals that are still pending must be
+   * re-proposed.
    */
   #emptyEntryApplied(entry: Entry): void {
     if (entry.term !== this.#raw.term) return;
@@ -481,7 +493,7 @@ export class MemberNode implements ServerNode {
   }
 
   #leaderChanged(): void {
-    // Deadlines that were kept in memory are void even if this member wins the next election.
+    // Lease deadlines that were kept in memory are void even if this member wins the next election.
     if (!this.#raw.isLeader) this.#parts.leaderOperations.leases.demote();
     if (this.#raw.leader === this.#leaderId) return;
     this.#leaderId = this.#raw.leader;

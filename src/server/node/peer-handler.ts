@@ -7,7 +7,10 @@ import type { NodeOptions } from "./node-options.ts";
 import type { NodeHost, NodeParts } from "./node-parts.ts";
 import type { PeerHandler } from "./peer-network.ts";
 
-/** Returns the handler for `PeerNetwork.start`. */
+/**
+ * Returns the handler that passes incoming messages, snapshots, calls and connection events to a member's
+ * components.
+ */
 export function createPeerHandler(
   { memberId, name, state }: Pick<NodeOptions, "memberId" | "name" | "state">,
   parts: NodeParts,

@@ -8,7 +8,7 @@ import { RequestError } from "../../lib/errors.ts";
 import type { Message } from "../raft/index.ts";
 import type { StateSnapshot } from "../state/index.ts";
 
-/** Another member. It is reached only through its advertised peer URLs. */
+/** Another member of the cluster, with the peer URLs that the membership lists for it. */
 export interface Peer {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
@@ -29,7 +29,7 @@ export interface PeerNetwork {
    */
   send(messages: readonly Message[]): void;
   /**
-   * Sends a snapshot message and its state on a separate, rate-limited connection.
+   * Sends a snapshot message and its state on a separate connection, as fast as the peer reads it.
    *
    * Calls `state.close()` and `PeerHandler.snapshotSent` exactly once each. The latter is delayed if an
    * immediate retry would fail too.
@@ -38,8 +38,8 @@ export interface PeerNetwork {
   sendSnapshot(message: Message, state: StateSnapshot, contentBytes?: number): void;
   /**
    * Makes a request-response call to a peer (see `leader/peer-rpc.ts`). Rejects with the RequestError that
-   * the peer returned, with a timeout error if the outcome is unknown, or with an unavailable error if the
-   * peer certainly did not receive the call.
+   * the peer returned, with `timeout` if the outcome is unknown, or with `timeoutConnectionLost` if the peer
+   * certainly did not execute the call.
    */
   call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
   /**
@@ -81,19 +81,29 @@ export interface PeerHandler {
    * to the peer.
    */
   handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
-  /** A handshake has shown that this member must stop. It may be called repeatedly. */
+  /**
+   * Reports that a handshake with a peer has shown that this member must stop. It may be called repeatedly.
+   */
   mustStop(reason: StopReason): void;
 }
 
-/** Why a member must stop. The rules are in `peer/DESIGN.md`. */
+/** The reason why a handshake with a peer forces this member to stop. The rules are in `peer/DESIGN.md`. */
 export type StopReason =
   /** A peer reports that this member was removed. */
   | { readonly kind: "removed" }
-  /** A peer knows that this member has served, but its data directory is new. */
+  /**
+   * A peer knows that this member was part of the cluster before, but this member's data directory is new.
+   */
   | { readonly kind: "dataLost" }
-  /** This member is the only voter by its own data, but its cluster has grown. The data directory is already marked. */
+  /**
+   * This member's data says that it is the only voter, but its cluster has more members. A marker file
+   * already blocks the data directory from being used again.
+   */
   | { readonly kind: "superseded" }
-  /** An unverified sender reports that the cluster has grown. This member stops serving for the given time, and does not exit. */
+  /**
+   * An unverified sender reports that the cluster has members that this member's log lacks. This member stops
+   * serving for the given time, and does not exit.
+   */
   | { readonly kind: "suspended"; readonly durationMs: number }
   /** These members, a majority of the voters, belong to a different cluster with the same ids. */
   | { readonly kind: "otherCluster"; readonly members: readonly Member[] }
@@ -101,15 +111,18 @@ export type StopReason =
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /**
- * What a member knows about its own history and its peers'. Peer admission reads it again for every
- * handshake.
+ * What a member knows about its own data and about which peers have run before. It is checked in every
+ * handshake with a peer, to detect lost data and data of another cluster.
  */
 export interface IdentityInfo {
-  /** Distinguishes this cluster from another one with the same ids. Empty if it is not known yet. */
+  /**
+   * A value that distinguishes this cluster from another one with the same ids. Empty if it is not known yet.
+   */
   readonly clusterFingerprint: string;
   /**
-   * The fingerprint of the first command on this member's disk, even if that command is not known to be
-   * committed. Undefined if the data directory contains only what bootstrapping or a restore has written.
+   * The cluster fingerprint derived from the first command on this member's disk, even if that command is not
+   * known to be committed. Undefined if the data directory contains only what bootstrapping or a restore has
+   * written.
    */
   readonly fingerprintOnDisk: string | undefined;
   /**
@@ -119,14 +132,17 @@ export interface IdentityInfo {
   readonly isRestored: boolean;
   /** The index of the last entry in this member's log. */
   readonly lastIndex: number;
-  /** Returns whether this member knows that the peer has served before. */
+  /** Returns whether this member knows that the peer has run as a member of the cluster before. */
   hasStarted(peer: bigint): boolean;
   /** Whether everything that was known to be committed at startup has been applied. */
   readonly isReplayed: boolean;
   readonly hasRemovedMembers: boolean;
   /** Whether the whole log is applied and no key has ever been written. */
   readonly isEmpty: boolean;
-  /** Returns whether the whole log makes this member the only voter, and has never contained `peer`. */
+  /**
+   * Returns whether this member is the only voter according to its whole log, and `peer` has never been a
+   * member according to that log.
+   */
   isOnlyVoterWithout(peer: bigint): boolean;
 }
 

@@ -39,7 +39,10 @@ export interface LogWriter {
   ): void;
 }
 
-/** The member's callbacks. The loop calls them synchronously. */
+/**
+ * The callbacks through which the Raft loop reaches the rest of the member. The loop calls them
+ * synchronously.
+ */
 export interface RaftLoopSink {
   /**
    * Applies committed entries, in log order and exactly once each. If it returns a promise, it is not called
@@ -49,8 +52,8 @@ export interface RaftLoopSink {
   readIndexConfirmed(states: readonly ReadState[]): void;
   leaderChanged(): void;
   /**
-   * Called at the start of each cycle, so that proposals and reads that have accumulated are passed to Raft
-   * together.
+   * Called at the start of each cycle of the Raft loop, so that proposals and reads that have accumulated are
+   * passed to Raft together.
    */
   beforeCycle(): void;
   /** Failpoint before each Ready. Until its promise resolves, the loop is paused and ignores ticks. */
@@ -63,7 +66,7 @@ export interface RaftLoopSink {
   install(metadata: SnapshotMetadata): Promise<void>;
 }
 
-/** Time after which a cycle yields to the event loop, so that pending I/O is handled. */
+/** Time after which a cycle of the Raft loop yields to the event loop, so that pending I/O is handled. */
 const CYCLE_BUDGET_MS = 8;
 
 /**
@@ -84,15 +87,21 @@ export class RaftLoop {
   #isWoken = false;
   #isInCycle = false;
   #isStopped = false;
-  /** State of the `beforeReady` failpoint for the next Ready. */
+  /**
+   * Whether the `beforeReady` failpoint has yet to run for the next Ready, is pausing the loop, or has
+   * finished.
+   */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
   #writesInFlight = 0;
   #ticksWithoutWrite = 0;
-  /** The newest hard state that no response depends on. It is persisted with the next write. */
+  /**
+   * The newest Raft hard state whose write was put off because no response depends on it. It is persisted
+   * with the next WAL write.
+   */
   #hardStateWaiting: HardState | undefined;
   /**
-   * Writes that arrived during the installation of a snapshot, in order. Undefined if no snapshot is being
-   * installed.
+   * WAL writes that Raft requested during the installation of a snapshot, in order. Undefined if no snapshot
+   * is being installed.
    */
   #writesAfterSnapshot: Message[] | undefined;
   /** The newest hard state that Raft has produced, whether or not it is durable. */
@@ -104,12 +113,15 @@ export class RaftLoop {
   /** Whether a write is in flight that makes the commit index of a membership change durable. */
   #isCommitAwaited = false;
   /**
-   * Outgoing messages that reveal that commit, held in order until it is durable. `#appliesHeld` holds the
-   * entries to apply.
+   * Outgoing messages that announce the commit of a membership change. They are held in order until that
+   * commit index is durable. `#appliesHeld` holds the committed entries that wait for the same reason.
    */
   #messagesHeld: Message[] = [];
   #appliesHeld: Message[] = [];
-  /** The asynchronous apply in progress. `#appliesWaiting` holds the batches that follow it, in order. */
+  /**
+   * Settles when the batch of entries that is being applied asynchronously is done. `#appliesWaiting` holds
+   * the batches that follow it, in order.
+   */
   #applying: Promise<void> | undefined;
   #appliesWaiting: Message[] = [];
 
@@ -126,7 +138,7 @@ export class RaftLoop {
     readonly changeIndex: number;
     /** Returns the number of applied entries to keep in memory for followers that lag slightly. */
     readonly entriesKept: () => number;
-    /** See `limits.appliedLogBytesMax`. */
+    /** Maximum size of the applied entries that stay in the in-memory log, in bytes. */
     readonly appliedLogBytesMax: number;
     /** Maximum size of the log that is retained for followers that catch up from a snapshot. Unlimited by default. */
     readonly catchUpLogBytesMax?: number | undefined;
@@ -184,7 +196,7 @@ export class RaftLoop {
     this.wake();
   }
 
-  /** Schedules a cycle to run after the I/O that is already pending. */
+  /** Schedules a cycle of the Raft loop to run after the I/O that is already pending. */
   wake(): void {
     if (this.#isWoken || this.#isStopped) return;
     this.#isWoken = true;
@@ -339,7 +351,10 @@ export class RaftLoop {
     this.#compactLog(message.entries[message.entries.length - 1]!.index);
   }
 
-  /** Waits for an asynchronous apply, then continues with the queued batches. Never rejects. */
+  /**
+   * Waits until a batch of entries has been applied asynchronously, then continues with the queued batches.
+   * Never rejects.
+   */
   async #whenApplied(applying: Promise<void>, message: Message): Promise<void> {
     try {
       await applying;
@@ -356,7 +371,7 @@ export class RaftLoop {
     }
   }
 
-  /** Resolves when no apply is in progress or queued. */
+  /** Resolves when no committed entries are being applied or are queued behind such a batch. */
   async settled(): Promise<void> {
     while (this.#applying !== undefined) await this.#applying;
   }
@@ -376,8 +391,8 @@ export class RaftLoop {
     }
     const hardState = message.hardState ?? this.#hardStateWaiting;
     if (message.entries.length === 0 && message.responses.length === 0) {
-      // No response depends on this hard state, so it can wait. A commit index is recovered after a crash
-      // (Raft paper, section 5.4.2), and a vote or acknowledgement in a new term always comes with a
+      // No response depends on this hard state, so it can wait. A commit index is learned again after a crash
+      // (Raft dissertation, section 3.8), and a vote or acknowledgement in a new term always comes with a
       // response.
       this.#hardStateWaiting = hardState;
       return;
@@ -389,7 +404,10 @@ export class RaftLoop {
     });
   }
 
-  /** Appends a batch to the WAL. Once it is durable, calls `done` and runs a cycle. */
+  /**
+   * Appends a batch of entries and hard state to the WAL. Once it is durable, calls `done` and runs a cycle
+   * of the Raft loop.
+   */
   #appendToWal(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
     this.#writesInFlight++;
     this.#writer.append(batch, () => {
@@ -410,8 +428,8 @@ export class RaftLoop {
   }
 
   /**
-   * Installs a snapshot, then performs the write of the same message, then the writes that arrived in the
-   * meantime.
+   * Installs a snapshot from the leader. Then persists the entries and hard state that came with it, followed
+   * by the WAL writes that were requested in the meantime.
    *
    * The snapshot contains all entries that were waiting to be applied, so they are reported to Raft as
    * applied. Raft delivers no further entries until the snapshot is in place.
@@ -446,7 +464,7 @@ export class RaftLoop {
   }
 
   /**
-   * Installs a snapshot after the apply in progress has finished, because that apply belongs to the previous
+   * Installs a snapshot once the entries that are being applied are done, because they belong to the previous
    * state.
    */
   async #installLater(metadata: SnapshotMetadata): Promise<void> {
@@ -484,7 +502,7 @@ export class RaftLoop {
 }
 
 /**
- * Number of entries that are dropped at a time if none are kept for followers. It is small so that a single
- * member's entries are freed before the garbage collector has copied them twice.
+ * Number of applied entries that are dropped from the in-memory log at a time if none are kept for followers.
+ * It is small so that a single member's entries are freed before the garbage collector has copied them twice.
  */
 const COMPACT_ENTRIES_MIN = 100;

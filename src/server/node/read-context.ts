@@ -5,7 +5,10 @@ import type { ConfirmedRead } from "./read-index.ts";
 
 const CONTEXT_BYTES = 12;
 
-/** Encodes a context from the process's random nonce (4 bytes) and the number of the request (8 bytes). */
+/**
+ * Encodes the context of a ReadIndex request from the process's random nonce (4 bytes) and the number of the
+ * request (8 bytes).
+ */
 export function encodeReadContext(nonce: number, context: number): Uint8Array {
   const bytes = new Uint8Array(CONTEXT_BYTES);
   const view = new DataView(bytes.buffer);
@@ -15,8 +18,8 @@ export function encodeReadContext(nonce: number, context: number): Uint8Array {
 }
 
 /**
- * Returns the read states that carry this process's nonce. Responses to an earlier incarnation's requests are
- * dropped.
+ * Returns the ReadIndex responses whose context carries this process's nonce. Responses to requests from
+ * before a restart are dropped.
  */
 export function decodeOwnReads(nonce: number, states: readonly ReadState[]): ConfirmedRead[] {
   const reads: ConfirmedRead[] = [];

@@ -16,10 +16,13 @@ export type RequestReadIndex = (context: number) => boolean;
 
 interface Round {
   readonly done: Deferred<void>;
-  /** The contexts of this round's attempts. A response to any of them completes the round. */
+  /**
+   * The contexts of the ReadIndex requests that were sent for this round of reads. A response to any of them
+   * provides the round's read index.
+   */
   readonly contexts: Set<number>;
   readonly deadlineMs: number;
-  /** Whether Raft accepted the last attempt. False if there was no leader. */
+  /** Whether Raft accepted this round's last ReadIndex request. False if there was no leader. */
   isRequested: boolean;
   index: number | undefined;
 }
@@ -44,7 +47,7 @@ export class ReadIndexQueue {
   #contextLast = 0;
   #retry: Timer | undefined;
   #isStopped = false;
-  /** Counters for metrics. */
+  /** Numbers of failed and of slow ReadIndex requests, for metrics. */
   failedTotal = 0;
   slowTotal = 0;
 
@@ -82,7 +85,9 @@ export class ReadIndexQueue {
     return this.#next.done.promise;
   }
 
-  /** Starts the waiting round unless one is in progress. */
+  /**
+   * Sends a ReadIndex request for the waiting reads, unless an earlier round of reads is still in progress.
+   */
   startNextRound(): void {
     if (this.#current !== undefined || this.#next === undefined) return;
     this.#current = this.#next;
@@ -104,7 +109,8 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Completes the current round if its read index is applied. Call this whenever the applied index advances.
+   * Completes the current round of linearizable reads if its read index is applied. Call this whenever the
+   * applied index advances.
    */
   completeRoundIfApplied(): void {
     const round = this.#current;
@@ -114,8 +120,8 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Handles a change or loss of the leader. A round that was sent to the old leader fails, and a round that
-   * found no leader is retried.
+   * Handles a change or loss of the leader. Reads whose ReadIndex request went to the old leader fail, and a
+   * request that found no leader is retried.
    */
   leaderChanged(): void {
     const round = this.#current;

@@ -11,7 +11,10 @@ import type { NodeHost, NodeParts } from "./node-parts.ts";
 
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
-/** Ticks of the first election timeout that are not skipped, so that an existing leader can make contact. */
+/**
+ * Number of ticks of its first election timeout that a starting member does not skip, so that an existing
+ * leader can make contact.
+ */
 const TICKS_LEFT_AT_START = 2;
 
 /**
@@ -53,7 +56,7 @@ export class Startup {
     snapshotter.started();
   }
 
-  /** See `MemberNode.publish`. */
+  /** Publishes this member's name and client URLs through the log (see `MemberNode.publish`). */
   async publish(clientUrls: readonly string[]): Promise<void> {
     const { memberId, name, clock, state, heartbeatMs } = this.#options;
     await this.#ensureFirstCommand();
@@ -67,9 +70,9 @@ export class Startup {
   }
 
   /**
-   * Makes sure that the cluster's first command is applied, and therefore on disk, before this member publishes its name.
-   * A member that is known to have served then always has the cluster fingerprint (`IdentityInfo.fingerprintOnDisk`). In
-   * a new cluster, the first command is an empty transaction.
+   * Makes sure that the cluster's first command is applied, and therefore on disk, before this member
+   * publishes its name. A member whose name is known then always has the cluster fingerprint, which is
+   * derived from that command. If the cluster has no command yet, this proposes an empty transaction.
    */
   async #ensureFirstCommand(): Promise<void> {
     if (!this.#options.state.isBeforeFirstCommand) return;

@@ -13,18 +13,22 @@ import { costOf } from "../storage/index.ts";
 export interface StoreCapacity {
   /** Size of the data in memory at which the member raises the NOSPACE alarm. */
   readonly storeBytes: number;
-  /** Size of the data in memory that the member cannot exceed, even if it does nothing else. */
+  /** Largest size of data that the member can load into memory at all, even if it does nothing else. */
   readonly loadableBytes: number;
   /** Returns advice on how to give the member enough memory for data of the given size. */
   readonly adviceFor: (storeBytes: number) => string;
 }
 
 /**
- * A received snapshot may be this many times `storeBytes`. That is more than a member of the same size can send, and it
- * fits in memory next to a full store.
+ * Maximum size of a received snapshot, as a multiple of `storeBytes`. That is more than a member with the
+ * same memory can send, and it fits in memory next to a full store.
  */
 const RECEIVED_SNAPSHOT_FACTOR = 1.5;
-/** Deleting every key of a full store at most doubles its size, so normal operation stays below this multiple. */
+/**
+ * Size of the store, as a multiple of `storeBytes`, above which applying entries waits for a running
+ * compaction. Deleting every key of a full store at most doubles its size, so normal operation stays below
+ * it.
+ */
 const COMPACTION_WAIT_FACTOR = 2;
 
 /**

@@ -71,8 +71,8 @@ export interface ServerNode {
 
   /**
    * Proposes a command and resolves with its result once it is durable on a quorum and applied here. Rejects
-   * with `requestTooLarge`, `tooManyRequests`, `timeout` (the outcome is unknown), `stopped`, or the error
-   * from applying it.
+   * with `requestTooLarge`, `tooManyRequests`, `noLeader`, `leaderChanged`, `stopped`, a timeout (the outcome
+   * is unknown), or the error from applying it.
    * @param caller - The user whose permissions are checked when the command is applied. May be undefined
    *   while authentication is disabled.
    */
@@ -82,9 +82,9 @@ export interface ServerNode {
     call?: ClientCall,
   ): Promise<ApplyResults[K]>;
   /**
-   * Like `propose`, but returns a `Pending`, which is cheaper than a promise on hot paths. Throws immediate
-   * rejections (`requestTooLarge`, `tooManyRequests`, `stopped`) synchronously. Implemented by
-   * `Proposer.submitCommand`.
+   * Proposes a command like `propose`, but returns a `Pending`, which is cheaper than a promise on hot paths.
+   * Throws immediate rejections, such as `requestTooLarge`, `tooManyRequests` and `stopped`, synchronously.
+   * Implemented by `Proposer.submitCommand`.
    */
   submitCommand<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
@@ -97,11 +97,14 @@ export interface ServerNode {
   readBarrier(): Promise<void>;
   /** Bytes that count against the quota: keys with their history, leases and alarms. */
   readonly usedBytes: number;
-  /** The used share of the quota, or of the memory for stored data if that is higher, as it can be with RocksDB and many leases. */
+  /**
+   * The used share of the storage quota, or of the memory for stored data if that share is higher. It can be
+   * higher with RocksDB and many leases, because leases stay in memory.
+   */
   readonly quotaUsedRatio: number;
   /** Returns whether `costBytes` more would fit in the storage quota. */
   fitsQuota(costBytes: number): boolean;
-  /** Number of times that `fitsQuota` has returned false. */
+  /** Number of requests that did not fit in the storage quota, as reported by `fitsQuota`. */
   readonly quotaRejections: number;
   alarms(): AlarmMember[];
   members(): Member[];
@@ -110,8 +113,8 @@ export interface ServerNode {
    * is applied here.
    *
    * They reject with `memberNotFound`, `memberExists`, `peerUrlExists`, `learnerTooMany`, `learnerNotReady`,
-   * `memberNotLearner`, `memberNotEnoughStarted` or `unhealthy` (see `lib/errors.ts`), or with an error of
-   * `propose`.
+   * `memberNotLearner`, `memberNotEnoughStarted`, `memberChangeUnderWay` or `unhealthy` (see
+   * `lib/errors.ts`), or with an error of `propose`.
    */
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded>;
   memberRemove(id: bigint, call?: ClientCall): Promise<Member[]>;

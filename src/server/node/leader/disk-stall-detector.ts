@@ -1,12 +1,13 @@
 import type { RawNode } from "../../raft/index.ts";
 
 /**
- * Followers count as fast if they commit the leader's log within the election timeout divided by this number.
+ * For detecting a stalled leader disk, followers count as fast if they commit the leader's entries within the
+ * election timeout divided by this number.
  */
 const FAST_COMMIT_DIVISOR = 3;
 /**
- * Minimum tenure of a leader, in election timeouts. Without it, disks that stall now and then would make
- * leadership rotate.
+ * Minimum time for which a member leads before it gives up leadership because of a stalled disk, in election
+ * timeouts. Without it, disks that stall now and then would make leadership rotate.
  */
 const TIMEOUTS_LED_MIN = 5;
 /**
@@ -26,8 +27,8 @@ export class DiskStallDetector {
   readonly #raw: Pick<RawNode, "isLeader" | "committed" | "stableIndex" | "lastIndex">;
   readonly #electionTicks: number;
   /**
-   * The index that the followers are expected to commit next. `#lateTicks` counts the ticks spent waiting for
-   * it.
+   * The log index that the followers are expected to commit next. `#lateTicks` counts the ticks spent waiting
+   * for it.
    */
   #awaitedIndex = 0;
   #lateTicks = 0;
@@ -44,10 +45,10 @@ export class DiskStallDetector {
   }
 
   /**
-   * Advances the detector by one Raft tick.
+   * Advances the disk stall detector by one Raft tick.
    * @param ticksWithoutWrite - Number of ticks for which a write has been in flight and none has completed.
-   * @returns true once per election timeout while the followers commit entries that the leader's disk has not
-   *   stored.
+   * @returns true if the leader should transfer leadership. This happens at most once per election timeout,
+   *   while the followers commit entries that the leader's disk has not stored.
    */
   tick(ticksWithoutWrite: number): boolean {
     const { isLeader, committed, stableIndex, lastIndex } = this.#raw;

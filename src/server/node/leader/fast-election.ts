@@ -2,8 +2,8 @@ import type { Clock, Timer } from "../../../lib/clock.ts";
 import { type RawNode, role } from "../../raft/index.ts";
 
 /**
- * Maximum number of rounds in which each voter gets a slot to campaign. After that, only the election timeout
- * applies.
+ * Maximum number of times that each voter campaigns early after the leader's process has exited. After that,
+ * only the election timeout applies.
  */
 const ROUNDS_MAX = 3;
 
@@ -13,7 +13,8 @@ export interface FastElectionOptions {
   readonly clock: Clock;
   readonly wake: () => void;
   /**
-   * Interval between the slots of two voters. It is one heartbeat interval, which is enough for an election.
+   * Delay between the early campaigns of two consecutive voters. It is one heartbeat interval, which is
+   * enough for an election.
    */
   readonly slotMs: number;
 }
@@ -35,7 +36,10 @@ export class FastElection {
     this.#options = options;
   }
 
-  /** Forgets the leader and schedules a campaign, if `peer` is the leader that this member follows. */
+  /**
+   * Handles the report that a peer's process has exited. If the peer is this member's leader, forgets the
+   * leader and schedules a campaign.
+   */
   onPeerGone(peer: bigint): void {
     const { raw, clock, wake, memberId, slotMs } = this.#options;
     if (raw.leader !== peer || peer === memberId) return;

@@ -6,7 +6,10 @@ import type { ClientCall } from "../types.ts";
 export interface LeaderForwardingOptions {
   readonly raw: Pick<RawNode, "isLeader" | "leader">;
   readonly clock: Clock;
-  /** Total time for which an operation is retried. `retryMs` is the delay between attempts. */
+  /**
+   * Total time for which an operation that needs the leader is retried. `retryMs` is the delay between
+   * attempts.
+   */
   readonly timeoutMs: number;
   readonly retryMs: number;
   /** Returns whether this member has stopped or failed. */
@@ -27,8 +30,8 @@ export class LeaderForwarding {
   }
 
   /**
-   * Runs `local` if this member leads, otherwise `remote`, and retries on leadership errors. No attempt
-   * starts once `call` is abandoned.
+   * Calls `runLocally` if this member leads, otherwise `remote`, and retries if the leader changes or is
+   * unreachable. No attempt starts once the client has cancelled `call` or timed out.
    * @throws RequestError `stopped` or `timeout`, or the operation's own error.
    */
   async run<T>(
@@ -53,8 +56,8 @@ export class LeaderForwarding {
   }
 
   /**
-   * Like `run`, for an operation that is safe to repeat. If the leader changes, it retries without waiting
-   * for the old leader's response.
+   * Runs an operation that is safe to repeat on the leader, like `run`. If the leader changes, it retries
+   * without waiting for the old leader's response.
    */
   runIdempotent<T>(runLocally: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
     return this.run(runLocally, (leader) => {
@@ -75,8 +78,8 @@ export class LeaderForwarding {
   }
 
   /**
-   * Like `run`, for an operation that must not be repeated. Rejects with `timeoutLeaderFailed` if the leader
-   * stops while handling the call.
+   * Runs an operation that must not be repeated on the leader, like `run`. Rejects with `timeoutLeaderFailed`
+   * if the leader stops while handling the call.
    */
   runAtMostOnce<T>(
     runLocally: () => Promise<T>,

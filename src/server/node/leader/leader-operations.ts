@@ -40,7 +40,7 @@ export interface LeaderOperationsOptions {
   readonly readBarrier: () => Promise<void>;
   readonly wake: () => void;
   readonly isEnded: () => boolean;
-  /** See `NodeOptions.beforeRenewal`. */
+  /** Failpoint that delays the renewal of an existing lease. */
   readonly beforeRenewal: (() => Promise<void>) | undefined;
 }
 
@@ -88,12 +88,17 @@ export class LeaderOperations {
     return this.#changes.promotedTotal;
   }
 
-  /** Call this whenever the leader changes or is lost. */
+  /**
+   * Makes forwarded lease requests retry on the new leader. Call this whenever the leader changes or is lost.
+   */
   leaderChanged(): void {
     this.#forwarding.leaderChanged();
   }
 
-  /** Promotes a pending voter that has caught up. Call this once per heartbeat interval. */
+  /**
+   * Promotes a learner that awaits automatic promotion, if it has caught up. Call this once per heartbeat
+   * interval.
+   */
   tick(): void {
     this.#autoPromotion.promoteCaughtUp();
   }

@@ -23,7 +23,7 @@ export class LeaderTransfer {
     readonly clock: Clock;
     readonly wake: () => void;
     readonly connectedSinceMs: (member: bigint) => number | undefined;
-    /** Interval between checks of whether the transfer has finished. */
+    /** Interval between checks of whether a leadership transfer has finished. */
     readonly pollMs: number;
   }) {
     this.#memberId = options.memberId;
@@ -37,8 +37,8 @@ export class LeaderTransfer {
 
   /**
    * Transfers leadership to `target` and resolves once it leads.
-   * @throws RequestError `notLeader`, `badLeaderTransferee`, or `leaderTransferTimeout` as soon as the
-   *   transfer is aborted or a third member leads.
+   * @throws RequestError `notLeader`, `badLeaderTransferee`, or `leaderTransferTimeout`. The last is thrown
+   *   after `timeoutMs`, or as soon as Raft aborts the transfer or a third member leads.
    */
   async transferTo(target: bigint, timeoutMs: number): Promise<void> {
     if (!this.#raw.isLeader) throw new RequestError("notLeader");
@@ -55,8 +55,8 @@ export class LeaderTransfer {
   }
 
   /**
-   * Returns whether the transfer has failed. Raft aborts a transfer after one election timeout, and a third
-   * member may win the election.
+   * Returns whether the leadership transfer to `target` has failed. Raft aborts a transfer after one election
+   * timeout, and a third member may win the election.
    */
   #hasFailed(target: bigint): boolean {
     const { leader, isLeader } = this.#raw;

@@ -13,8 +13,9 @@ const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
 /**
- * Errors that guarantee that a leaseTick will never be applied. After `leaderChanged` the entry may be in the
- * log, but it belongs to an outdated incarnation (see `Proposer.beginIncarnation`).
+ * Proposal errors which guarantee that a leaseTick command will never be applied. After `leaderChanged` the
+ * entry may be in the log, but it has an outdated incarnation id and is skipped (see
+ * `Proposer.beginIncarnation`).
  */
 const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
@@ -28,23 +29,26 @@ const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
  * ids.
  */
 const ID_COUNT_MASK = (1n << 48n) - 1n;
-/** Maximum encoded size of one lease in a leaseTick or leaseFloat command. */
+/** Maximum encoded size of one lease in a leaseTick or leaseFloat command, in bytes. */
 const LEASE_IN_COMMAND_BYTES = 25;
 
 /**
- * Number of leases that a new leader takes over per event-loop iteration, which takes one or two
- * milliseconds.
+ * Number of leases for which a new leader starts to track expiry in one event-loop iteration. A batch takes
+ * one or two milliseconds.
  */
 const TAKEOVER_BATCH_SIZE = 2_000;
 
-/** Renewals that wait for the same leaseFloat command. */
+/**
+ * Lease renewals that wait for the same leaseFloat command, which removes their leases' replicated deadlines.
+ */
 interface FloatBatch {
   readonly ids: Set<bigint>;
   readonly done: Deferred<void>;
 }
 
 /**
- * Work in flight during one period of leadership. Results that arrive after the epoch has ended are ignored.
+ * The lease revocations and lease clock update that are in flight during one period of this member's
+ * leadership. Results that arrive after that period has ended are ignored.
  */
 interface LeadershipEpoch {
   revokesInFlight: number;
@@ -77,26 +81,27 @@ export class LeaseManager {
   readonly #timeoutMs: number;
   readonly #leasesPerCommandMax: number;
   #timers: Timer[] = [];
-  /** The Raft term in which this member was last promoted. */
+  /** The Raft term in which this member last took over the leader's lease duties. */
   #term = 0;
   #epoch = newEpoch();
   #idCount: bigint;
   /**
-   * The batch that collects renewals of fixed leases, which must become floating first. It is proposed at the
-   * end of the event-loop iteration.
+   * The batch that collects renewals of fixed leases (those with a replicated deadline). One leaseFloat
+   * command, proposed at the end of the event-loop iteration, removes those deadlines before the renewals
+   * continue.
    */
   #floatBatch: FloatBatch | undefined;
-  /** The leaseFloat commands in flight. */
+  /** The leaseFloat commands that are proposed but not applied yet. Lease renewals wait for them. */
   readonly #floating = new Set<Deferred<void>>();
   /** Renewals of leases that have already expired, by lease id. They wait for the revocation. */
   readonly #expiring = new Map<bigint, Deferred<void>>();
   /**
-   * Settles when the most recent listing is complete. `#nextListing` is the listing that is queued and has
-   * not started.
+   * Settles when the most recent listing of all leases is complete. `#nextListing` is the listing that is
+   * queued and has not started.
    */
   #listed: Promise<unknown> = Promise.resolve();
   #nextListing: Promise<bigint[]> | undefined;
-  /** Counters for metrics. */
+  /** Numbers of leases that have expired and of lease renewals on this member, for metrics. */
   expiredTotal = 0;
   renewedTotal = 0;
 
@@ -105,9 +110,15 @@ export class LeaseManager {
     readonly clock: Clock;
     readonly log: Logger;
     readonly propose: ServerNode["propose"];
-    /** As propose, but rejects with notLeader instead of sending the command to another member. */
+    /**
+     * Proposes a command like `propose`, but rejects with `notLeader` instead of forwarding it to another
+     * member.
+     */
     readonly proposeAsLeader: ServerNode["propose"];
-    /** See `ServerNode.readBarrier`. When it resolves, a quorum has confirmed the current leader. */
+    /**
+     * Waits for a ReadIndex round (see `ServerNode.readBarrier`). When it resolves, a quorum has confirmed
+     * the current leader.
+     */
     readonly readBarrier: () => Promise<void>;
     /** Failpoint that delays the renewal of an existing lease (see `NodeOptions.beforeRenewal`). */
     readonly beforeRenewal?: (() => Promise<void>) | undefined;
@@ -146,7 +157,8 @@ export class LeaseManager {
   }
 
   /**
-   * Starts the leader's duties. Call this once this member, as leader, has applied the first entry of `term`.
+   * Starts the leader's lease duties: expiry and the lease clock. Call this once this member, as leader, has
+   * applied the first entry of `term`.
    */
   promote(term: number): void {
     if (this.#lessor.isPrimary && this.#term === term) return;
@@ -162,8 +174,8 @@ export class LeaseManager {
   }
 
   /**
-   * Ends the leader's duties. Waiting renewals fail with `leaderChanged`, so that they are retried on the
-   * next leader.
+   * Ends the leader's lease duties. Waiting renewals fail with `leaderChanged`, so that they are retried on
+   * the next leader.
    */
   demote(): void {
     this.stop();
@@ -248,9 +260,9 @@ export class LeaseManager {
 
   /**
    * Renews a lease a second time, after leadership was confirmed. The confirmation may have been slow, and
-   * clients count the TTL from the response. A leaseTick may also have fixed the lease with its reduced
-   * remaining time, which the next leader would inherit.
-   * @returns false if the lease is gone or another member now tracks its deadline.
+   * clients count the TTL from the response. A leaseTick may also have replicated the lease's earlier
+   * deadline in the meantime, which the next leader would inherit.
+   * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
   async #renewAgain(id: bigint): Promise<boolean> {
     const renew = (): RenewOutcome["kind"] => this.#lessor.renew(id, this.#clock.nowMs()).kind;
@@ -309,9 +321,9 @@ export class LeaseManager {
   }
 
   /**
-   * Resolves once a quorum has confirmed that this member is still the leader of the term in which it was
-   * promoted. A read barrier alone does not prove that: if this member is deposed, the next leader confirms
-   * the pending barrier.
+   * Resolves once a quorum has confirmed that this member is still the leader of the term in which it took
+   * over the leases. A read barrier alone does not prove that: if this member is deposed, the next leader
+   * confirms the pending barrier.
    */
   async #confirmLeadership(): Promise<void> {
     const term = this.#term;
@@ -321,7 +333,8 @@ export class LeaseManager {
   }
 
   /**
-   * Takes over the leases in batches, one per event-loop iteration, because there may be a million leases.
+   * Starts to track the expiry of all leases on a new leader. It handles one batch per event-loop iteration,
+   * because there may be a million leases.
    */
   #takeOver(epoch: LeadershipEpoch): void {
     if (epoch !== this.#epoch || !this.#lessor.takeOver(TAKEOVER_BATCH_SIZE)) return;
@@ -329,8 +342,8 @@ export class LeaseManager {
   }
 
   /**
-   * Returns a positive lease id that is not in use. The counter starts from the wall clock, so a later
-   * incarnation continues with higher values.
+   * Returns a positive lease id that is not in use. The counter starts from the wall clock, so it continues
+   * with higher values after a restart.
    */
   #nextId(): bigint {
     for (;;) {

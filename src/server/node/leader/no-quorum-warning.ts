@@ -3,8 +3,8 @@ import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
 /**
- * Time without a leader before the first warning, and between warnings. Elections and restarts normally
- * finish sooner.
+ * Time without a leader before the first "no quorum" warning, and between warnings. Elections and restarts
+ * normally finish sooner.
  */
 const WARNING_INTERVAL_MS = 10_000;
 
@@ -32,7 +32,7 @@ export class NoQuorumWarning {
     this.#sinceMs = options.clock.nowMs();
   }
 
-  /** Logs the warning if it is due. Call this once per heartbeat interval. */
+  /** Logs the "no quorum" warning if it is due. Call this once per heartbeat interval. */
   tick(): void {
     const { clock, log, members, hasLeader, isConnected, memberId } = this.#options;
     const nowMs = clock.nowMs();

@@ -27,7 +27,7 @@ import type { ContentHash } from "../../mvcc/index.ts";
 import { type ConfChange, decodeConfChange, encodeConfChange } from "../../raft/index.ts";
 import type { PeerNetwork } from "../peer-network.ts";
 
-/** Handlers for the calls that only the leader can serve. */
+/** Handlers for the calls from other members that only the leader can serve. */
 export interface LeaderRpcHandlers {
   leaseRenew(id: bigint): Promise<number>;
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;

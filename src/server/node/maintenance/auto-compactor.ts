@@ -13,8 +13,8 @@ export type AutoCompactionPolicy =
 
 const HOUR_MS = 3_600_000;
 /**
- * Number of compactions per retention period, so history exceeds the retention by at most a fifth. Each
- * compaction scans all retained history.
+ * Number of automatic compactions per retention period (or per hour, if that is shorter), so history exceeds
+ * the retention by at most a fifth. It is small because each compaction scans all retained history.
  */
 const COMPACTIONS_PER_RETENTION = 5;
 /** Interval between automatic compactions in revision mode (the same as etcd's). */
@@ -46,7 +46,7 @@ export class AutoCompactor {
   readonly #log: Logger;
   readonly #policy: AutoCompactionPolicy;
   #timer: Timer | undefined;
-  /** Sampled revisions, one per interval, oldest first. */
+  /** The store's revision at each sampling interval of periodic compaction, oldest first. */
   #samples: number[] = [];
   #lastCompactMs: number;
   #lastRevision = 0;

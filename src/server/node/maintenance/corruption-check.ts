@@ -6,9 +6,12 @@ import { memberItself } from "../../auth/index.ts";
 import type { ContentHash } from "../../mvcc/index.ts";
 import type { ServerNode } from "../types.ts";
 
-/** Time that a peer may take to hash its data. A peer that takes longer is left out of the comparison. */
+/**
+ * Time that a peer may take to hash its data for a corruption check. A peer that takes longer is left out of
+ * the comparison.
+ */
 const HASH_MS_MAX = 300_000;
-/** Time that a peer may take to hash its data during this member's startup check. */
+/** Time that a peer may take to hash its data during the corruption check at this member's startup. */
 const START_HASH_MS_MAX = 10_000;
 const RETRY_MS = 100;
 
@@ -42,7 +45,7 @@ export class CorruptionCheck {
   readonly #log: Logger;
   #timers: Timer[] = [];
   #isComparing = false;
-  /** The last compaction revision for which the comparison was conclusive. */
+  /** The last compaction revision at which the members' hashes were compared with a conclusive result. */
   #checkedCompaction = 0;
 
   constructor(node: ComparedNode, clock: Clock, log: Logger) {
@@ -52,8 +55,8 @@ export class CorruptionCheck {
   }
 
   /**
-   * Starts the full check and the compaction check with the given intervals, in milliseconds. An interval of
-   * 0 disables that check.
+   * Starts the two periodic corruption checks, at the current revision and at the last compaction revision.
+   * The intervals are in milliseconds, and 0 disables a check.
    */
   start({ contentMs, compactionMs }: { readonly contentMs: number; readonly compactionMs: number }): void {
     const every = (ms: number, check: () => Promise<void>): void => {
@@ -113,7 +116,7 @@ export class CorruptionCheck {
     if (!differing.includes(memberId) && !differing.includes(0n)) return;
     throw new StorageFailure(
       `this member's data differs from its peers' at revision ${revision}`,
-      'Copy its data directory, then replace the member: docs/operations/troubleshooting.md, "A member holds other data".',
+      'Keep a copy of its data directory, then replace the member. See "Members have inconsistent data" in docs/operations/troubleshooting.md.',
     );
   }
 
@@ -133,8 +136,8 @@ export class CorruptionCheck {
   }
 
   /**
-   * Compares the hashes at `revision` and raises alarms. Returns true if the result is conclusive: every
-   * member was compared, or a difference was found.
+   * Compares the members' hashes at `revision`, and raises CORRUPT alarms if they differ. Returns true if the
+   * result is conclusive: every member was compared, or a difference was found.
    */
   async #compare(revision: number): Promise<boolean> {
     const { compared, memberCount } = await this.#hashes(revision, HASH_MS_MAX);

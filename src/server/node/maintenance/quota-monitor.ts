@@ -6,18 +6,18 @@ import type { ServerNode } from "../types.ts";
 
 const CHECK_MS = 1_000;
 /**
- * Number of consecutive checks with free space before the alarm is cleared. If it were cleared immediately,
- * operators would never see it, and `alarm disarm` would find nothing.
+ * Number of consecutive quota checks with free space before the NOSPACE alarm is cleared. If it were cleared
+ * immediately, operators would never see it, and `alarm disarm` would find nothing.
  */
 const CHECKS_BEFORE_CLEAR = 5;
 /**
- * Number of checks for which an alarm is still expected after the quota was full. A proposed alarm can be
- * delayed by an election or longer.
+ * Number of quota checks for which the monitor remembers that the quota was full although no NOSPACE alarm is
+ * active. A proposed alarm can be delayed by an election or longer.
  */
 const CHECKS_AWAITING_ALARM = 60;
-/** Share of the quota at which a warning is logged. */
+/** Used share of the storage quota at which a warning is logged. */
 const WARNED_SHARE = 0.8;
-/** Share of the quota below which the alarm is cleared automatically. */
+/** Used share of the storage quota below which the NOSPACE alarm is cleared automatically. */
 const CLEARED_SHARE = 0.9;
 
 type MonitoredNode = Pick<
@@ -32,7 +32,7 @@ type MonitoredNode = Pick<
   | "propose"
 > & { onQuotaRejected: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
-/** A flag that survives restarts and records whether the quota was full. */
+/** A flag that survives restarts and records whether the storage quota was full. */
 export interface QuotaMemory {
   readonly wasSet: boolean;
   set(isFull: boolean): void;
@@ -49,19 +49,24 @@ export class QuotaMonitor {
   readonly #node: MonitoredNode;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** Whether alarms are cleared automatically (`--quota-auto-clear`). */
+  /** Whether NOSPACE alarms are cleared automatically (`--quota-auto-clear`). */
   readonly #isClearing: boolean;
   readonly #memory: QuotaMemory;
   #timer: Timer | undefined;
   #wasFull: boolean;
   /**
-   * The node's `quotaRejections` at the last check. An increase shows that the quota was full between two
-   * checks.
+   * The number of requests that the quota had rejected at the last check. An increase shows that the quota
+   * was full between two checks.
    */
   #rejectionsSeen = 0;
-  /** Number of consecutive checks at which the alarm was active and could have been cleared. */
+  /**
+   * Number of consecutive quota checks at which the NOSPACE alarm was active although there was enough free
+   * space to clear it.
+   */
   #checksBelowThreshold = 0;
-  /** Number of consecutive checks at which an alarm was expected but not active. */
+  /**
+   * Number of consecutive quota checks, since the quota was last full, at which no NOSPACE alarm was active.
+   */
   #checksAwaitingAlarm = 0;
   #isWarned = false;
   #isProposing = false;
@@ -124,8 +129,9 @@ export class QuotaMonitor {
   }
 
   /**
-   * Raises the alarm if writes that other members admitted have filled this member's quota, which may be smaller than
-   * theirs. The writes are still applied: only the alarm, which goes through the log, changes what a command does.
+   * Raises the NOSPACE alarm if writes that other members accepted have filled this member's quota, which may
+   * be smaller than theirs. The writes are still applied: only the alarm, which goes through the log, changes
+   * what a command does.
    */
   async #raise(): Promise<void> {
     const { memberId, quotaBytes, usedBytes } = this.#node;
@@ -151,7 +157,7 @@ export class QuotaMonitor {
       .map(({ memberId }) => memberId);
   }
 
-  /** Clears the alarm of a removed member, which cannot do so itself. Runs only on the leader. */
+  /** Clears the NOSPACE alarm of a removed member, which cannot do so itself. Runs only on the leader. */
   #clearOfRemoved(): void {
     const { memberId, leaderId } = this.#node;
     if (leaderId !== memberId) return;
@@ -165,7 +171,7 @@ export class QuotaMonitor {
     this.#memory.set(isFull);
   }
 
-  /** Proposes to clear a member's alarm. If that fails, the next check tries again. */
+  /** Proposes to clear a member's NOSPACE alarm. If that fails, the next check tries again. */
   async #clear(memberId: bigint, logFields: LogFields): Promise<void> {
     if (this.#isProposing) return;
     this.#isProposing = true;
@@ -175,7 +181,10 @@ export class QuotaMonitor {
       // A write that was rejected in the meantime has raised the alarm again, so the flag must stay set.
       const isOwn = memberId === this.#node.memberId;
       if (isOwn && this.#node.quotaRejections === this.#rejectionsSeen) this.#persistFull(false);
-      this.#log.info("storage usage is below the quota again: cleared the NOSPACE alarm", logFields);
+      this.#log.info(
+        "cleared the NOSPACE alarm of a member that is below its storage quota again or was removed",
+        logFields,
+      );
     } catch (error) {
       this.#log.warn("failed to clear the NOSPACE alarm; will retry", { error });
     } finally {

@@ -23,7 +23,7 @@ export class ClusterVersionMonitor {
   readonly #options: ClusterVersionMonitorOptions;
   #timer: Timer | undefined;
   #recordedVersion = 0;
-  /** Resolves when the most recent version has been written to the data directory. Never rejects. */
+  /** Resolves when the most recent cluster version has been written to the data directory. Never rejects. */
   #recorded: Promise<void> = Promise.resolve();
 
   constructor(node: MonitoredNode, options: ClusterVersionMonitorOptions) {
@@ -32,8 +32,8 @@ export class ClusterVersionMonitor {
   }
 
   /**
-   * Starts polling. The first check is immediate, so a single-member cluster proposes the version before any
-   * later command.
+   * Starts the periodic check of the cluster version. The first check is immediate, so a single-member
+   * cluster proposes a newer version before any later command.
    */
   start(): void {
     this.#poll();

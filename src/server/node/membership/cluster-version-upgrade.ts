@@ -7,7 +7,7 @@ export interface ClusterVersionUpgradeOptions {
   readonly state: Pick<StateMachine, "clusterVersion" | "membership">;
   /** Returns the newest cluster version that a connected member supports (see `PeerNetwork.versionKnown`). */
   readonly versionKnown: (member: bigint) => number | undefined;
-  /** Proposes the version as the leader. The proposal is never forwarded. */
+  /** Proposes a new cluster version as the leader. The proposal is never forwarded. */
   readonly propose: (version: number) => Promise<void>;
 }
 

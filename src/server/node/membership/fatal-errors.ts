@@ -7,11 +7,11 @@ import type { Member } from "../../../codec/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import type { StopReason } from "../peer-network.ts";
 
-/** The member that an error refers to. */
+/** The member that a fatal error's message describes. */
 
 interface StartedMember {
   readonly id: bigint;
-  /** Empty if the name is unknown. */
+  /** The member's name, or an empty string if it is unknown. */
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
@@ -43,8 +43,8 @@ export function removedError(): UsageError {
 }
 
 /**
- * Returns the error for a member that has served before and starts without its data. It has lost its votes
- * and acknowledged entries, so it must be replaced.
+ * Returns the error for a member that was part of the cluster before and starts without its data. It has lost
+ * its votes and acknowledged entries, so it must be replaced.
  */
 export function dataLostError(member: StartedMember): UsageError {
   return new UsageError(
@@ -54,8 +54,9 @@ export function dataLostError(member: StartedMember): UsageError {
 }
 
 /**
- * Returns the error for a member that lost its data and has served alone since. It also applies if the
- * member's address belonged to a member of another cluster with the same ids.
+ * Returns the error for a member that lost its data and has been running as a single-member cluster since,
+ * while its real cluster has more members. It also applies if the member's address belonged to a member of
+ * another cluster with the same ids.
  */
 export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
@@ -73,8 +74,8 @@ function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
 }
 
 /**
- * Returns the error for a member whose peers, in their majority, form another cluster with the same ids. This
- * happens if they were bootstrapped with the same flags or restored from the same backup.
+ * Returns the error for a member that finds that a majority of the voters belong to another cluster with the
+ * same ids. This happens if they were bootstrapped with the same flags or restored from the same backup.
  */
 export function otherClusterError(others: readonly Member[]): UsageError {
   return new UsageError(

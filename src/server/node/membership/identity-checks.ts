@@ -13,7 +13,7 @@ import type { IdentityInfo } from "../peer-network.ts";
 export interface IdentityChecksOptions {
   readonly memberId: bigint;
   readonly state: StateMachine;
-  /** The durable log. */
+  /** The part of the Raft log that is durable on this member's disk. */
   readonly log: Pick<MemoryLog, "firstIndex" | "lastIndex" | "entries">;
   readonly recovered: {
     readonly hardState: { readonly commit: number };
@@ -33,8 +33,8 @@ export class IdentityChecks implements IdentityInfo {
   readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
   /**
-   * The fingerprint found in the committed log at startup. It is used until the state machine has applied the
-   * first command.
+   * The cluster fingerprint found in the committed log at startup. It is used until the state machine has
+   * applied the first command.
    */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
@@ -74,8 +74,8 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   /**
-   * Returns whether `peer` has served before. Uncommitted entries received since startup count too, because
-   * the leader that sent them may be the member that lost its data.
+   * Returns whether `peer` has run as a member of this cluster before. Uncommitted entries received since
+   * startup count too, because the leader that sent them may be the member that lost its data.
    */
   hasStarted(peer: bigint): boolean {
     const { state, log } = this.#options;

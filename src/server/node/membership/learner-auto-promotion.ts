@@ -11,7 +11,8 @@ export interface LearnerAutoPromotionOptions {
 }
 
 /**
- * Promotes pending voters to voters. Runs on the leader.
+ * Promotes pending voters, which are members that were added as voters but join as learners. Runs on the
+ * leader.
  *
  * In a cluster of two voters both are needed for a quorum, so adding an unreachable second voter (for example
  * with a mistyped URL) would stop the cluster permanently. The second voter therefore joins as a learner. It
@@ -54,7 +55,7 @@ export class LearnerAutoPromotion {
     this.#isPromoting = true;
     try {
       await promote(id);
-      log.info("promoted a pending voter that has caught up", { peer: id.toString(16) });
+      log.info("promoted a learner that was added as a voter and has caught up", { peer: id.toString(16) });
     } catch {
       // Another membership change may be in progress. The member that leads at the next check tries again.
     } finally {

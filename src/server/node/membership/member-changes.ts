@@ -24,8 +24,8 @@ export interface MemberChangesOptions {
   readonly connectedForMs: (member: bigint) => number | undefined;
   readonly raftStatus: () => RaftStatus;
   /**
-   * Proposes the change and resolves with the member list once it is applied here. Rejects if the state
-   * machine rejects the change.
+   * Proposes a membership change and resolves with the member list once it is applied here. Rejects if the
+   * state machine rejects the change.
    */
   readonly propose: (
     type: ConfChangeType,
@@ -72,8 +72,8 @@ export class MemberChanges {
   }
 
   /**
-   * Validates a change on the leader and returns it in the form in which it enters the log. A second voter
-   * becomes a learner (see `learner-auto-promotion.ts`).
+   * Validates a membership change on the leader and returns it in the form in which it enters the log. A
+   * cluster's second voter is added as a learner (see `learner-auto-promotion.ts`).
    *
    * The checks of `add` and `remove` run again here, because the member that received the request may not
    * know about all earlier changes.
@@ -96,7 +96,10 @@ export class MemberChanges {
     };
   }
 
-  /** Throws the RequestError that `remove` would throw before proposing. */
+  /**
+   * Throws RequestError if the member is unknown or cannot be removed safely. `remove` runs the same check
+   * before proposing.
+   */
   assertRemovable(id: bigint): void {
     const { membership, isStrict } = this.#options;
     const member = membership.get(id);
@@ -164,7 +167,7 @@ export class MemberChanges {
 
   /**
    * Throws if adding a member could cause a loss of quorum. A new voter raises the quorum before it can help
-   * to reach it. Pending voters count as voters.
+   * to reach it. Learners that await automatic promotion count as voters.
    */
   #assertSafeToAdd(isLearner: boolean): void {
     const { membership } = this.#options;
@@ -181,7 +184,10 @@ export class MemberChanges {
     }
   }
 
-  /** Throws unless the remaining voters include a quorum of started and connected members. */
+  /**
+   * Throws unless the voters that remain after removing `member` include a quorum of started and connected
+   * members.
+   */
   #assertSafeToRemove(member: Member): void {
     const voters = this.#voters();
     const left = voters.filter(({ id }) => id !== member.id);
@@ -218,7 +224,7 @@ function quorum(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** Returns whether the member has served. A member publishes its name when it first serves. */
+/** Returns whether the member has ever started serving clients, which is when it publishes its name. */
 function isStarted({ name }: Member): boolean {
   return name !== "";
 }

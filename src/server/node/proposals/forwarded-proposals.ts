@@ -14,14 +14,15 @@ import {
   type ProposedCommand,
 } from "../../state/index.ts";
 
-/** Minimum interval between log messages about rejected proposals. */
+/** Minimum interval between log messages about invalid proposals that other members have forwarded. */
 const LOG_INTERVAL_MS = 10_000;
 /**
- * Maximum number of cached commands. Beyond it the cache is cleared and commands are decoded again. Proposals
- * that Raft dropped during a leader change would otherwise stay forever.
+ * Maximum number of forwarded commands that the leader caches in decoded form. Beyond it the cache is cleared
+ * and commands are decoded again. Proposals that Raft dropped during a leader change would otherwise stay
+ * forever.
  */
 const DECODED_MAX = 4_096;
-/** Maximum total size of the entries whose commands are cached. */
+/** Maximum total size, in bytes, of the forwarded entries whose decoded commands the leader caches. */
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
@@ -30,7 +31,10 @@ const DECODED_BYTES_MAX = 16_777_216;
  * safe integer would leave none for later incarnations.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
-/** Maximum amount by which a member raises its incarnation id after its clock has gone back. */
+/**
+ * Maximum amount by which a member raises its incarnation id (normally its process's start time) after its
+ * clock has gone back.
+ */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
 export interface ForwardedProposalsOptions {
@@ -43,7 +47,7 @@ export interface ForwardedProposalsOptions {
    * members.
    */
   readonly isMember: (id: bigint) => boolean;
-  /** Returns the member's newest incarnation that has had a command applied. */
+  /** Returns the id of the member's newest incarnation (process lifetime) that has had a command applied. */
   readonly incarnationOf: (member: bigint) => number;
   /**
    * Returns whether this member has a pending proposal with that id. A former leader may forward such a
@@ -83,7 +87,7 @@ export class ForwardedProposals {
     return proposed;
   }
 
-  /** Returns the messages without their invalid proposals. */
+  /** Returns the Raft messages from a peer with all invalid forwarded proposals removed. */
   filterMessages(messages: readonly Message[]): readonly Message[] {
     if (!messages.some(({ type }) => type === messageType.prop)) return messages;
     return messages

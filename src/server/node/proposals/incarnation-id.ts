@@ -8,7 +8,7 @@ import { sequenceReader } from "../../state/index.ts";
 
 export interface EarlierIncarnations {
   readonly memberId: bigint;
-  /** The newest incarnation that has had a command applied. */
+  /** Id of this member's newest incarnation (process lifetime) that has had a command applied. */
   readonly applied: number;
   /** The log entries recovered at startup. */
   readonly entries: readonly Entry[];

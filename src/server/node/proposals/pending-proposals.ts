@@ -14,7 +14,7 @@ import type { ClientCall } from "../types.ts";
 /** A proposal and the result that its caller waits for. */
 class PendingProposal extends Pending<unknown> {
   readonly deadlineMs: number;
-  /** The bytes of the log entry. */
+  /** The encoded proposal, as it appears in the log entry. */
   readonly data: Uint8Array;
   readonly proposed: ProposedCommand | undefined;
   /** The bytes to propose again if the proposal is lost. Undefined if it must not be repeated. */
@@ -25,7 +25,7 @@ class PendingProposal extends Pending<unknown> {
    * leader.
    */
   term: number;
-  /** Position in the order in which this member sent its proposals. */
+  /** Position of this proposal in the order in which this member sent its proposals to the leader. */
   sendOrder = 0;
 
   constructor(deadlineMs: number, data: Uint8Array, options: RegisterOptions) {
@@ -44,7 +44,10 @@ export interface RegisterOptions {
   readonly proposed?: ProposedCommand | undefined;
   /** The bytes to propose again, under the same id, if the proposal is lost. */
   readonly retryData?: Uint8Array | undefined;
-  /** Undefined for the member's own commands. */
+  /**
+   * The client call that caused the proposal, or undefined for a command that the member proposes on its own
+   * behalf.
+   */
   readonly call?: ClientCall | undefined;
   /** The term of the leader to which the proposal was sent, or 0 if it is queued. */
   readonly term: number;
@@ -71,9 +74,14 @@ export class PendingProposals {
   #sequenceLast = 0;
   #sizeBytes = 0;
   #sendCount = 0;
-  /** The highest `sendOrder` of any proposal that has come back through the log. */
+  /**
+   * The highest `sendOrder` of any proposal that has been applied. Pending proposals that were sent before it
+   * may have been lost.
+   */
   #completedSendOrder = 0;
-  /** The proposal that was last repeated to find out whether earlier ones were lost. */
+  /**
+   * The proposal that was last re-proposed as a probe, to find out whether the leader has lost earlier ones.
+   */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
   /** Resolves when no proposal is pending. Exists only while `drain` waits. */
   #idle: Deferred<void> | undefined;
@@ -177,8 +185,8 @@ export class PendingProposals {
   }
 
   /**
-   * Queues the proposals that were sent to leaders before `term`. Call this once the first entry of `term` is
-   * applied: any proposal that is still pending then never reached the new leader's log.
+   * Queues for re-proposal the proposals that were sent to leaders before `term`. Call this once the first
+   * entry of `term` is applied: any proposal that is still pending then never reached the new leader's log.
    */
   requeueFromEarlierTerms(term: number): void {
     const lost = this.#bySequence
@@ -190,8 +198,8 @@ export class PendingProposals {
   }
 
   /**
-   * Queues the overdue proposals that the leader of `term` may never have received. They can be lost with a
-   * connection, or dropped during a leadership transfer. Call this only on a follower.
+   * Queues for re-proposal the overdue proposals that the leader of `term` may never have received. They can
+   * be lost with a connection, or dropped during a leadership transfer. Call this only on a follower.
    *
    * If no later proposal has completed, only the last one is repeated, as a probe. A leader that is merely
    * slow then gets little extra work.
@@ -207,8 +215,8 @@ export class PendingProposals {
   }
 
   /**
-   * Queues the overdue proposals that a later one has overtaken, and returns whether there were any. The
-   * leader receives proposals in order, so these were lost.
+   * Queues for re-proposal the overdue proposals that were sent before one that has since been applied, and
+   * returns whether there were any. The leader receives proposals in order, so these were lost.
    */
   #requeueOvertaken(term: number): boolean {
     const lost = this.#overdue(term).filter(([, { sendOrder }]) => sendOrder < this.#completedSendOrder);

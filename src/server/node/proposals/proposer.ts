@@ -32,21 +32,21 @@ export interface ProposerOptions {
     | "status"
   >;
   readonly proposals: PendingProposals;
-  /** Identifies this process's commands. */
+  /** The member id and incarnation id that this process puts in its commands. */
   readonly incarnation: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
   /** Returns the highest sequence number of `incarnation` that has been applied, or 0. */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
-  /** Returns whether authentication is enabled. Commands then carry their caller. */
+  /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
   readonly isAuthenticated: () => boolean;
   /** Schedules a cycle of the Raft loop (`RaftLoop.wake`). */
   readonly wake: () => void;
   /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
   /**
-   * Returns whether this member may have been superseded, and therefore proposes nothing (see
-   * `peer/DESIGN.md`).
+   * Returns whether this member must propose nothing for now, because a peer has reported that its data is
+   * outdated (see "Superseded members" in `peer/DESIGN.md`).
    */
   readonly isSuspended: () => boolean;
 }
@@ -118,7 +118,7 @@ export class Proposer {
     return pending;
   }
 
-  /** Like `submitCommand`, but returns a promise and reports all errors as rejections. */
+  /** Proposes a command like `submitCommand`, but returns a promise and reports all errors as rejections. */
   propose(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Promise<unknown> {
     try {
       return this.submitCommand(command, isForLeaderOnly, caller, call).promise();
@@ -145,7 +145,7 @@ export class Proposer {
     return pending.promise() as Promise<Member[]>;
   }
 
-  /** Returns whether this incarnation has proposed the command and still awaits its result. */
+  /** Returns whether this process has proposed the command and still awaits its result. */
   isPending({ proposer, incarnationId, sequence }: CommandId): boolean {
     const isOfIncarnation =
       proposer === this.#incarnation.proposer && incarnationId === this.#incarnation.incarnationId;
@@ -160,8 +160,8 @@ export class Proposer {
   }
 
   /**
-   * Switches to a new incarnation. The pending proposals of the previous one fail, because they will not be
-   * applied.
+   * Makes this member propose its commands under a new incarnation id. The proposals that are pending under
+   * the previous id fail, because they will not be applied.
    */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
@@ -169,8 +169,9 @@ export class Proposer {
   }
 
   /**
-   * Returns an unused sequence number. If the process was reverted to an earlier memory snapshot, the log contains numbers that it
-   * does not remember using, and the state would drop commands that use them again as duplicates.
+   * Returns an unused sequence number for a command. If a virtual machine was reverted to an earlier memory
+   * snapshot, the log contains numbers that the process does not remember using. The state machine would drop
+   * commands that use them again as duplicates.
    */
   #nextSequence(): number {
     const { proposals, lastAppliedSequence } = this.#options;

@@ -6,7 +6,7 @@ export class IncomingSnapshot {
   readonly term: number;
   readonly #isNeeded: () => boolean;
   readonly #ended = createDeferred<void>();
-  /** The pending read of the next chunk. */
+  /** The pending read of the snapshot's next chunk. */
   #next: Deferred<IteratorResult<Uint8Array>> | undefined;
   #isReplaced = false;
 
@@ -16,8 +16,9 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Passes the chunks through, and throws once the snapshot is cancelled or no longer needed. A new leader
-   * may catch this member up from its log, or send its own snapshot. Raft would then discard this one anyway.
+   * Passes an incoming snapshot's chunks through, and throws once the snapshot is cancelled or no longer
+   * needed. A new leader may catch this member up from its log, or send its own snapshot. Raft would then
+   * discard this one anyway.
    */
   async *chunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
     const iterator = chunks[Symbol.asyncIterator]();
@@ -39,7 +40,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Aborts the transfer, without waiting for the sender's next chunk. Resolves once `end` has been called.
+   * Aborts the snapshot transfer, without waiting for the sender's next chunk. Resolves once `end` has been
+   * called.
    */
   cancel(): Promise<void> {
     this.#isReplaced = true;
@@ -47,7 +49,7 @@ export class IncomingSnapshot {
     return this.#ended.promise;
   }
 
-  /** Reports that nothing of this snapshot is being written any more. */
+  /** Reports that the receiver has finished or stopped writing this snapshot to disk. */
   end(): void {
     this.#ended.resolve();
   }

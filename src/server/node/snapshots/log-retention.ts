@@ -1,12 +1,12 @@
 import type { Clock } from "../../../lib/clock.ts";
 
-/** Maximum time for which the log is retained for one snapshot. */
+/** Maximum time for which the leader retains log entries for a follower that catches up from a snapshot. */
 export const LOG_RETENTION_MS_MAX = 600_000;
-/** Memory that an entry takes in addition to its data. */
+/** Memory that a log entry takes in addition to its data, in bytes. */
 const ENTRY_OVERHEAD_BYTES = 256;
 
-interface Hold {
-  /** Index of the snapshot. */
+interface RetainedSnapshot {
+  /** Index of the snapshot that was sent to the follower. The log entries after it are retained. */
   readonly index: number;
   readonly beganMs: number;
 }
@@ -14,46 +14,55 @@ interface Hold {
 export interface LogRetentionOptions {
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: { readonly sizeBytes: number; firstIndex(): number; lastIndex(): number };
-  /** Maximum memory that the log may take because of holds. */
+  /**
+   * Maximum memory, in bytes, that the log may take while entries are retained for followers that catch up
+   * from a snapshot.
+   */
   readonly bytesMax: number;
   /** Returns the last index that the peer has, or undefined if this member is not its leader. */
   readonly matchIndexOf: (peer: bigint) => number | undefined;
 }
 
 /**
- * Retains the leader's log after each snapshot that it sends, until the receiver has caught up with what was written in the
- * meantime. Otherwise a snapshot that takes longer than the log reaches back would be followed by another, indefinitely.
+ * Retains the leader's log after each snapshot that it sends, until the receiver has caught up with what was
+ * written in the meantime. Otherwise the entries after a slow snapshot could be gone by the time it is
+ * installed, and the follower would need one snapshot after another.
  */
 export class LogRetention {
   readonly #options: LogRetentionOptions;
-  /** The holds by peer id, oldest first. */
-  readonly #holds = new Map<bigint, Hold>();
+  /** The snapshots for which log entries are being retained, by the receiver's id, oldest first. */
+  readonly #retained = new Map<bigint, RetainedSnapshot>();
 
   constructor(options: LogRetentionOptions) {
     this.#options = options;
   }
 
-  /** Starts to retain the entries after `index` for `peer`. */
+  /**
+   * Starts to retain the log entries after `index` for `peer`, which is being sent a snapshot at that index.
+   */
   begin(peer: bigint, index: number): void {
-    this.#holds.delete(peer);
-    this.#holds.set(peer, { index, beganMs: this.#options.clock.nowMs() });
+    this.#retained.delete(peer);
+    this.#retained.set(peer, { index, beganMs: this.#options.clock.nowMs() });
   }
 
-  /** Returns the index up to which the log may be dropped, which is at most `index`. Ends holds that have expired. */
+  /**
+   * Returns the index up to which the log may be dropped, which is at most `index`. Stops retaining entries
+   * for followers that have caught up, or that exceed the time or memory limit.
+   */
   droppable(index: number): number {
     const { clock, log, bytesMax, matchIndexOf } = this.#options;
     const entries = log.lastIndex() - log.firstIndex() + 1;
     let isTooLarge = log.sizeBytes + entries * ENTRY_OVERHEAD_BYTES > bytesMax;
     let droppable = index;
-    for (const [peer, hold] of this.#holds) {
+    for (const [peer, retained] of this.#retained) {
       const matchIndex = matchIndexOf(peer);
-      const isNeeded = matchIndex !== undefined && matchIndex < Math.max(index, hold.index);
-      if (isNeeded && !isTooLarge && clock.nowMs() - hold.beganMs <= LOG_RETENTION_MS_MAX) {
-        droppable = Math.min(droppable, Math.max(hold.index, matchIndex));
+      const isNeeded = matchIndex !== undefined && matchIndex < Math.max(index, retained.index);
+      if (isNeeded && !isTooLarge && clock.nowMs() - retained.beganMs <= LOG_RETENTION_MS_MAX) {
+        droppable = Math.min(droppable, Math.max(retained.index, matchIndex));
         continue;
       }
-      this.#holds.delete(peer);
-      // Ending the oldest hold may free enough for the others.
+      this.#retained.delete(peer);
+      // Releasing the entries of the oldest snapshot may free enough memory for the others.
       isTooLarge = false;
     }
     return droppable;

@@ -10,7 +10,10 @@ export class ReusableChunks {
   readonly #open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
   readonly #headChunks: number;
 
-  /** @param headChunks - Number of chunks that precede the records in the previous snapshot. */
+  /**
+   * Creates a source of chunks from the previous snapshot file, which `open` opens.
+   * @param headChunks - Number of chunks that precede the records in the previous snapshot.
+   */
   constructor(open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>, headChunks: number) {
     this.#open = open;
     this.#headChunks = headChunks;

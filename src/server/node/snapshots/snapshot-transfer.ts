@@ -77,7 +77,10 @@ export class SnapshotTransfer {
     this.#checkSize = options.checkSize ?? (() => {});
   }
 
-  /** Sends the current applied state, which is at or beyond the index in Raft's message. */
+  /**
+   * Sends the current applied state to a follower as a snapshot. The state is at or beyond the index in
+   * Raft's snapshot message.
+   */
   send(message: Message): void {
     const { metadata, state } = this.#open();
     this.#log.info("sending a snapshot", { to: message.to.toString(16), index: metadata.index });

@@ -36,19 +36,21 @@ export interface SnapshotLog {
 /** The applied state and its log position. */
 export interface OpenState {
   readonly metadata: SnapshotMetadata;
-  /** If it has no extent, later snapshots cannot reuse its chunks. */
+  /** The encoded state. If it has no `extent`, later snapshots cannot reuse its chunks. */
   readonly state: StateSnapshot & Partial<ContinuableSnapshot>;
 }
 
-/** A durable snapshot and the extent of its contents. */
+/**
+ * A snapshot that is durable on disk, with the description that a later snapshot needs to reuse its chunks.
+ */
 interface SavedState {
   readonly metadata: SnapshotMetadata;
   readonly extent: StateExtent;
 }
 
 /**
- * Bytes that each entry counts in addition to its data. Replaying an entry costs about as much as loading
- * this much of a snapshot.
+ * Bytes that each log entry counts, in addition to its data, towards the next snapshot. Replaying an entry
+ * costs about as much as loading this much of a snapshot.
  */
 const ENTRY_OVERHEAD_BYTES = 512;
 /**
@@ -57,11 +59,14 @@ const ENTRY_OVERHEAD_BYTES = 512;
  * snapshot was always in progress.
  */
 const LOG_PER_SNAPSHOT = 2;
-/** Pause after each chunk, as a multiple of the time that it took to encode and write. */
+/**
+ * Pause after each chunk of a local snapshot, as a multiple of the time that the chunk took to encode and
+ * write.
+ */
 const CHUNK_PAUSE_FACTOR = 3;
 /**
- * Maximum pause after a chunk. A chunk that took very long was waiting for the disk and did not delay
- * requests.
+ * Maximum pause after a chunk of a local snapshot. A chunk that took very long was waiting for the disk and
+ * did not delay requests.
  */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
@@ -114,14 +119,19 @@ export class Snapshotter {
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     /**
-     * Minimum number of entries between snapshots. It is waived once the entries add up to
-     * `appliedLogBytesMax`. `logBytesMin` is their minimum size, including overhead.
+     * Minimum number of log entries between snapshots. It is waived once the entries add up to
+     * `appliedLogBytesMax`. `logBytesMin` is their minimum total size, including overhead.
      */
     readonly entriesMin: number;
     readonly logBytesMin: number;
-    /** See `limits.appliedLogBytesMax`. */
+    /**
+     * Size of the log since the last snapshot, in bytes, at which the minimum number of entries is waived.
+     */
     readonly appliedLogBytesMax: number;
-    /** A snapshot is due after this much log however large the state is, because a restart reads the log into memory. */
+    /**
+     * Size of the log since the last snapshot, in bytes, at which a snapshot is due however large the state
+     * is. A restart reads that log into memory.
+     */
     readonly logBytesMax?: number | undefined;
     /**
      * Opens the state when a snapshot starts. `earlier` describes the previous snapshot, whose records may be
@@ -306,7 +316,7 @@ export class Snapshotter {
     return metadata;
   }
 
-  /** Passes the chunks through with a pause after each, unless the snapshot has become urgent. */
+  /** Passes a snapshot's chunks through with a pause after each, unless the snapshot has become urgent. */
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#clock.nowMs();
     for await (const chunk of chunks) {
