@@ -11,7 +11,7 @@ type AcceptedSocket = Duplex & { readonly _parent?: Socket };
  */
 export class PeerConnectionLimiter {
   readonly #countMax: number;
-  /** Connections that have not passed admission, oldest first. */
+  /** Connections to the peer port whose handshake has not been accepted, oldest first. */
   readonly #unadmitted = new Set<Duplex>();
   #count = 0;
 
@@ -33,7 +33,10 @@ export class PeerConnectionLimiter {
     oldest.destroy();
   }
 
-  /** Records that the connection has passed admission, which protects it from eviction. */
+  /**
+   * Records that a peer connection's handshake was accepted, which protects it from being closed at the
+   * connection limit.
+   */
   markAdmitted(socket: AcceptedSocket): void {
     this.#unadmitted.delete(socket._parent ?? socket);
   }

@@ -4,33 +4,36 @@ import { limits } from "../../lib/limits.ts";
 /** Size limits and timeouts of the peer transport. */
 export const peerLimits = {
   /**
-   * Maximum payload of a frame, and therefore of one message or snapshot chunk. It is fixed so that members
-   * with different flags stay compatible.
+   * Maximum payload of a frame between members, in bytes, and therefore of one Raft message or snapshot
+   * chunk. It is fixed so that members with different flags stay compatible.
    */
   frameBytesMax: 150_994_944,
-  /** A sender starts a new frame once the current frame would exceed this size or `messagesPerFrameMax`. */
+  /**
+   * A member starts a new frame for a peer once the current frame would exceed this size or
+   * `messagesPerFrameMax`.
+   */
   frameBytesTarget: 1_048_576,
   messagesPerFrameMax: 4_096,
   /**
-   * Maximum number of entries in a frame. This bounds the number of objects that decoding a small payload can
-   * allocate.
+   * Maximum number of log entries in a frame between members. This bounds the number of objects that decoding
+   * a small payload can allocate.
    */
   entriesPerFrameMax: 262_144,
   /**
-   * Limits on the messages queued for one stream under backpressure: total bytes for each channel, and number
-   * of messages.
+   * Limits on the Raft messages queued for one peer stream under backpressure: total bytes for each of the
+   * two channels, and number of messages.
    */
   urgentQueueBytesMax: 4_194_304,
   bulkQueueBytesMax: 33_554_432,
   queueMessagesMax: 4_096,
   /**
-   * Minimum interval between reports to Raft that a peer is unreachable. It restarts when a connection opens
-   * or closes.
+   * Minimum interval between reports to Raft that a peer is unreachable. After a connection opens or closes,
+   * the next report is not delayed.
    */
   unreachableIntervalMs: 100,
-  /** Interval between keepalive heartbeats on a stream. These are unrelated to Raft heartbeats. */
+  /** Interval between keepalive pings on a peer stream. These are unrelated to Raft heartbeats. */
   linkHeartbeatMs: 1_250,
-  /** A stream is closed after this many keepalive intervals (5 s) without incoming data. */
+  /** A peer stream is closed after this many keepalive intervals (5 s) without incoming data. */
   linkSilenceHeartbeatsMax: 4,
   /**
    * Timeout for a connection attempt, from the first packet to the upgrade response, including the TLS
@@ -43,13 +46,16 @@ export const peerLimits = {
    */
   redialMsMin: 50,
   redialMsMax: 1_000,
-  /** If an attempt has had no result for this long, the peer's next URL is dialled concurrently. */
+  /**
+   * If an attempt to connect to a peer has had no result for this long, the peer's next URL is dialled
+   * concurrently.
+   */
   dialStaggerMs: 500,
   /** Maximum number of URLs from a peer's handshake that are dialled. */
   announcedUrlsMax: 4,
   /**
-   * A member stops once a peer has reported a duplicate process for this long, with no gap longer than
-   * `duplicateReportGapMsMax`.
+   * A member stops once a peer has reported for this long that another process uses the member's id, with no
+   * gap between reports longer than `duplicateReportGapMsMax`.
    */
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
@@ -58,7 +64,10 @@ export const peerLimits = {
    * (admission rule "superseded").
    */
   suspensionMs: 5_000,
-  /** How long a peer's response with a different cluster fingerprint counts towards a majority. */
+  /**
+   * How long a peer's response from a different cluster with the same ids is remembered. A member stops once
+   * a majority of the voters have responded that way.
+   */
   foreignReportMsMax: 30_000,
   /**
    * If a peer's connected process has sent nothing for this long, a new process with the same member id may

@@ -35,8 +35,8 @@ export interface SocketPeerNetwork extends PeerNetwork {
 }
 
 /**
- * Maximum number of distinct rejections that are logged, so that a sender cannot flood the log by inventing
- * member ids.
+ * Maximum number of distinct rejections of peer connections that are logged, so that a sender cannot flood
+ * the log by inventing member ids.
  */
 const REJECTIONS_LOGGED_MAX = 64;
 const CLOSE_POLL_INTERVAL_MS = 5;

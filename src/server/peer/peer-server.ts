@@ -30,7 +30,10 @@ import type { PeerLimits } from "./limits.ts";
 import type { UpgradedSocket } from "./stream/connection.ts";
 import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } from "./types.ts";
 
-/** The admitted sender with the handshake headers for the response, or the response that rejects the request. */
+/**
+ * The result of checking a peer's request: the accepted sender with the handshake headers for the response,
+ * or the response that rejects the request.
+ */
 export type AdmissionResult =
   | { readonly from: bigint; readonly headers: Readonly<Record<string, string>> }
   | { readonly rejection: BufferedResponse };
@@ -38,7 +41,9 @@ export type AdmissionResult =
 export interface PeerServerOptions {
   readonly identity: PeerIdentity;
   readonly tls: TlsSource | undefined;
-  /** See {@link PeerNetworkOptions.hostWhitelist}. */
+  /**
+   * Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name.
+   */
   readonly hostWhitelist?: readonly string[] | undefined;
   readonly serverVersion: string;
   readonly status: () => PeerStatus;

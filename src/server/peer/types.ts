@@ -17,7 +17,7 @@ export interface PeerIdentity {
 
 /** An address on which this member listens for peers (--listen-peer-urls). */
 export interface PeerListenAddress {
-  /** An IP address, or "localhost". */
+  /** The IP address to listen on, or "localhost". */
   readonly host: string;
   /** TCP port, or 0 to use any free port. */
   readonly port: number;
@@ -35,7 +35,10 @@ export interface PeerStatus {
   members(): readonly Member[];
   /** Returns true if the member with this id was removed from the cluster. A removed id is never reused. */
   isRemoved(id: bigint): boolean;
-  /** The cluster version, as an index into `clusterVersions`. Peers that do not support it are rejected. */
+  /**
+   * The number of the current cluster version (see `state/cluster-version.ts`). Peers that do not support it
+   * are rejected.
+   */
   readonly clusterVersion: number;
   readonly identityInfo: IdentityInfo;
   /** Whether GET /health reports this member as healthy. */
@@ -58,8 +61,8 @@ export interface PeerNetworkOptions {
    */
   readonly isIdFromFlags: boolean;
   /**
-   * Writes a marker that prevents later starts from using the data directory (rule "superseded" in
-   * DESIGN.md). Never rejects.
+   * Writes a marker file that prevents later starts from using the data directory, once a peer has shown that
+   * the data is outdated (rule "superseded" in DESIGN.md). Never rejects.
    */
   readonly markSuperseded?: () => Promise<void>;
   /**
@@ -95,8 +98,8 @@ export interface PeerObserver {
   /** Reports the current set of peers. */
   known(peers: readonly bigint[]): void;
   /**
-   * Reports that both channels to the peer are connected. `disconnected` follows when either is lost or the
-   * peer is removed.
+   * Reports that both the urgent and the bulk channel to the peer are connected. `disconnected` follows when
+   * either is lost or the peer is removed.
    */
   connected(peer: bigint): void;
   disconnected(peer: bigint): void;

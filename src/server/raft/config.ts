@@ -25,10 +25,7 @@ export interface RaftConfig {
    */
   readonly electionTicks: number;
   readonly stableLog: StableLog;
-  /**
-   * The hard state loaded from disk. `confState` below is the configuration in the snapshot that precedes the
-   * log.
-   */
+  /** The hard state loaded from disk. `confState` is the configuration at the applied index. */
   readonly hardState: HardState;
   readonly confState: ConfState;
   /**
@@ -65,8 +62,8 @@ export interface RaftConfig {
    */
   readonly maxSizePerMessage?: number;
   /**
-   * Maximum number of unacknowledged append messages per peer (default: 512). `inflightBytesMax` below is a
-   * soft limit on their total size (default: unlimited).
+   * Maximum number of unacknowledged append messages per peer (default: 512). `inflightBytesMax` is a soft
+   * limit on their total size (default: unlimited).
    */
   readonly inflightMessagesMax?: number;
   readonly inflightBytesMax?: number;

@@ -129,8 +129,8 @@ export interface Message {
   readonly reject: boolean;
   readonly rejectHint: number;
   /**
-   * Holds "CampaignTransfer" in the vote requests of a leadership transfer, and the read position in
-   * heartbeats and their responses. Empty otherwise.
+   * Holds "CampaignTransfer" in the vote requests of a leadership transfer. In heartbeats and their
+   * responses, it identifies the read index requests that they confirm. Empty otherwise.
    */
   readonly context: Uint8Array;
   /** The hard state to persist. Set on a storageAppend if the term, vote or commit index changed. */

@@ -8,9 +8,12 @@ import type { Command } from "./command.ts";
 
 /** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
 const CACHED_LEASES_MAX = 10_000;
-/** Maximum number of permission sets that are cached for one lease. */
+/** Maximum number of distinct sets of write permissions whose check result is cached for one lease. */
 const WRITERS_PER_LEASE_MAX = 100;
-/** Number of keys that are checked before yielding to the event loop, which takes one or two milliseconds. */
+/**
+ * Number of keys whose permissions are checked before yielding to the event loop, which takes one or two
+ * milliseconds.
+ */
 const KEYS_PER_SLICE = 5_000;
 
 /**
@@ -38,7 +41,7 @@ export class Authorizer {
   readonly users = new AuthStore();
   readonly #lessor: Lessor;
   readonly #leaseCache = new Map<bigint, LeaseCacheEntry>();
-  /** Keys that the current command may attach to leases with a valid cache entry. */
+  /** Keys that the command being applied may attach to leases whose permission checks are cached. */
   #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
 
   constructor(lessor: Lessor) {
@@ -46,8 +49,8 @@ export class Authorizer {
   }
 
   /**
-   * Checks a command just before it is applied. Internal commands, which only members propose, are not
-   * checked.
+   * Checks the caller's permission for a command just before it is applied. Internal commands, which only
+   * members propose, are not checked.
    */
   assertCommand(command: Command, caller: Caller | undefined): void {
     if (this.#attaching.length > 0) this.#attaching = [];
@@ -81,8 +84,8 @@ export class Authorizer {
   }
 
   /**
-   * Updates the lease cache with the keys that the command has attached. Call this after applying the command
-   * last passed to `assertCommand`.
+   * Updates the cached lease permissions with the keys that the command has attached to leases. Call this
+   * after applying the command last passed to `assertCommand`.
    */
   applied(): void {
     if (this.#attaching.length === 0) return;
@@ -123,8 +126,8 @@ export class Authorizer {
   }
 
   /**
-   * Checks read permission for lists of keys. Each list counts towards the time slice, because all of them
-   * may be empty.
+   * Checks read permission for lists of keys, yielding periodically. Each list counts as a key towards the
+   * next yield, because all of them may be empty.
    */
   *#assertReadLists(lists: Iterable<Iterable<ByteString>>, caller: Caller | undefined): Steps<void> {
     if (!this.users.isEnabled || this.users.isRoot(caller)) return;
@@ -138,7 +141,7 @@ export class Authorizer {
     }
   }
 
-  /** Checks a read-only transaction. */
+  /** Checks the caller's permissions for a read-only transaction. */
   assertReadTxn(request: TxnRequest, caller: Caller | undefined): void {
     if (this.users.isEnabled) this.#assertTxn(request, caller);
   }
@@ -164,8 +167,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns a lease's cache entry, or undefined if there is none, an unchecked key was attached, or users or
-   * roles have changed.
+   * Returns a lease's cached permission checks, or undefined if there are none, an unchecked key was
+   * attached, or users or roles have changed.
    */
   #validCacheEntry(id: bigint): LeaseCacheEntry | undefined {
     const cached = this.#leaseCache.get(id);
@@ -197,8 +200,8 @@ export class Authorizer {
   }
 
   /**
-   * Checks the comparisons and both branches. Checking only the branch that is taken would reveal the outcome
-   * of the comparisons.
+   * Checks permissions for a transaction's comparisons and both of its branches. Checking only the branch
+   * that is taken would reveal the outcome of the comparisons.
    */
   #assertTxn(request: TxnRequest, caller: Caller | undefined): void {
     this.users.assertKnown(caller);

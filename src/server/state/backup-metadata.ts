@@ -4,7 +4,7 @@ export interface BackupMetadata {
   readonly storageVersion: string;
   /** The MetaStore version that created the backup. */
   readonly productVersion: string;
-  /** Creation time by the member's clock, in milliseconds since the Unix epoch. */
+  /** The backup's creation time by the member's clock, in milliseconds since the Unix epoch. */
   readonly takenAtMs: number;
   readonly memberName: string;
 }

@@ -30,8 +30,8 @@ export class ClusterFingerprint {
   }
 
   /**
-   * Sets the fingerprint from a snapshot. It is empty if the cluster is new or was just restored from a
-   * backup.
+   * Sets the cluster fingerprint from a snapshot. It is empty if the cluster is new or was just restored from
+   * a backup.
    */
   restore(text: string): void {
     this.#text = text;

@@ -29,13 +29,13 @@ export function clusterVersionText(version: number): string {
 }
 
 /**
- * Throws UsageError if the version is newer than this build supports, because the build would misread the log
- * and the state.
+ * Throws UsageError if a cluster version is newer than this build supports, because the build would misread
+ * the log and the state.
  */
 export function assertClusterVersionKnown(version: number): void {
   if (version <= clusterVersionKnown) return;
   throw new UsageError(
-    `the cluster version is ${clusterVersionText(version)}, which is the newest version that this MetaStore build supports`,
+    `the cluster version is ${clusterVersionText(version)}; this MetaStore build supports only versions up to that one`,
     "Start the MetaStore release that wrote this data, or a later one. To downgrade, restore a backup from before the upgrade.",
   );
 }

@@ -70,8 +70,8 @@ export function encodeCommand(id: CommandId, command: Command): Buffer {
 }
 
 /**
- * Returns a function that recognizes one incarnation's commands without decoding them. That function returns
- * the sequence number of such an entry, and 0 for any other entry.
+ * Returns a function that recognizes the commands of one process lifetime of a member without decoding them.
+ * That function returns the sequence number of such a log entry, and 0 for any other entry.
  */
 export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
   const prefix = encodeIncarnationPrefix(incarnation).subarray(0, -1);
@@ -91,7 +91,8 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
 }
 
 /**
- * Encodes the bytes with which every command of an incarnation starts, followed by a sequence number of 0.
+ * Encodes the bytes with which every command of one process lifetime of a member starts, followed by a
+ * sequence number of 0.
  */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {

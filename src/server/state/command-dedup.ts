@@ -1,26 +1,29 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Maximum number of gaps that are tracked per member. Commands in older gaps count as applied, and are
- * skipped if they arrive later.
+ * Maximum number of gaps in a member's applied sequence numbers that are tracked for deduplication. Commands
+ * in older gaps count as applied, and are skipped if they arrive later.
  */
 const MISSING_RANGES_MAX = 1_000;
 
 /**
- * The commands of a member's newest incarnation that have been applied: all up to `last`, except those in
- * `missing`. Stored in snapshots as the `Session` message.
+ * The sequence numbers of the applied commands of a member's newest incarnation (process lifetime): all up to
+ * `last`, except those in `missing`. Stored in snapshots as the `Session` message.
  */
 export interface AppliedSequences {
   readonly proposer: bigint;
   readonly incarnationId: number;
   readonly last: number;
-  /** The gaps, as pairs of first and last sequence number, in ascending order. */
+  /**
+   * The ranges of sequence numbers that have not been applied, as pairs of first and last number, in
+   * ascending order.
+   */
   readonly missing: readonly number[];
 }
 
 /**
- * Whether to apply a command. `first`: apply it. `repeated`: it was already applied. `outdated`: it belongs
- * to an earlier incarnation, whose process has exited.
+ * Whether to apply a command. `first`: apply it. `repeated`: it was already applied. `outdated`: a later
+ * incarnation (process lifetime) of its proposer has had a command applied, or the proposer was removed.
  */
 export type DedupVerdict = "first" | "repeated" | "outdated";
 
@@ -63,7 +66,10 @@ export class CommandDedup {
     return removeMissing(applied.missing, sequence) ? "first" : "repeated";
   }
 
-  /** Returns the member's newest incarnation that has had a command applied, or 0 if there is none. */
+  /**
+   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied, or 0
+   * if there is none.
+   */
   incarnationOf(proposer: bigint): number {
     return this.#byMember.get(proposer)?.incarnationId ?? 0;
   }
@@ -77,13 +83,13 @@ export class CommandDedup {
     return applied?.incarnationId === incarnationId ? applied.last : 0;
   }
 
-  /** Forgets a removed member. Its id is never reused. */
+  /** Drops the deduplication state of a removed member. Its id is never reused. */
   removeMember(proposer: bigint): void {
     this.#byMember.delete(proposer);
   }
 
   /**
-   * Returns the table for a snapshot, ordered by member id.
+   * Returns the applied sequence numbers of all members for a snapshot, ordered by member id.
    * @param inProgress - A command that was recorded but whose changes are not visible yet. It is listed as
    *   missing.
    */
@@ -110,7 +116,7 @@ function withMissing(missing: readonly number[], sequence: number): number[] {
   return missing.toSpliced(at < 0 ? missing.length : at, 0, sequence, sequence);
 }
 
-/** Removes a sequence number from the gaps. Returns false if no gap contains it. */
+/** Removes a sequence number from the ranges of unapplied numbers. Returns false if no range contains it. */
 function removeMissing(missing: number[], sequence: number): boolean {
   for (let at = missing.length - 2; at >= 0; at -= 2) {
     const from = missing[at] as number;

@@ -8,10 +8,10 @@ import { UnknownFieldError } from "./unknown-field.ts";
 /**
  * Decodes log entries, and decides what happens to those that cannot be decoded.
  *
- * No build writes malformed entries, but an untrusted peer could insert them before forwarded proposals were
- * validated, and log entries are permanent. Every member ignores them. A well-formed entry with an unknown
- * field is different, because it probably comes from a newer build. Skipping it would make this member
- * diverge from members that understand it, so it is a fatal error.
+ * A correct member never proposes a malformed entry, but log entries are permanent, so one that got into the
+ * log must not stop the cluster. Every member ignores it. A well-formed entry with an unknown field is
+ * different, because it probably comes from a newer build. Skipping it would make this member diverge from
+ * members that understand it, so it is a fatal error.
  */
 
 /**

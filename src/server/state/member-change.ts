@@ -11,7 +11,9 @@ import { UnknownFieldError } from "./unknown-field.ts";
 
 /** The details of a membership change, in addition to the type and member id in its ConfChange. */
 export interface MemberChange {
-  /** Identifies the proposal. All fields are zero if no caller waits for the result. */
+  /**
+   * Identifies the proposal of this membership change. All fields are zero if no caller waits for the result.
+   */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];
   /** Whether an existing learner becomes a voter. */
@@ -27,7 +29,7 @@ export interface MemberChange {
 
 const noCommandId: CommandId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 
-/** Encodes a change as the `MemberChange` message of `proto/metastore.proto`. */
+/** Encodes a membership change as the `MemberChange` message of `proto/metastore.proto`. */
 export const encodeMemberChange = encoder((writer: Writer, change: MemberChange) => {
   writer.bool(0x38, change.isPendingVoter);
   writer.int64(0x30, change.learnersMax);
@@ -38,7 +40,7 @@ export const encodeMemberChange = encoder((writer: Writer, change: MemberChange)
   writer.bigUint64(0x08, change.id.proposer);
 });
 
-/** Decodes a change. Throws DecodeError if the data is malformed or has an unknown field. */
+/** Decodes a membership change. Throws DecodeError if the data is malformed or has an unknown field. */
 export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
   let proposer = 0n;
   let incarnationId = 0;
@@ -62,8 +64,8 @@ export const decodeMemberChange = decoder((reader: Reader): MemberChange => {
 });
 
 /**
- * Decodes and validates a change that another member has forwarded. A few arbitrary bytes can decode as a
- * change, and adding an unreachable voter could stop the cluster.
+ * Decodes and validates a membership change that another member has forwarded. A few arbitrary bytes can
+ * decode as a change, and adding an unreachable voter could stop the cluster.
  * @throws DecodeError if the change is malformed, has a reserved member id, or leaves a member without peer
  *   URLs.
  */
@@ -79,12 +81,12 @@ export function decodeForwardedChange({ type, nodeId, context }: ConfChange): Me
   return change;
 }
 
-/** Encodes a change without a command id. The member that proposes it assigns the id. */
+/** Encodes a membership change without a command id. The member that proposes it assigns the id. */
 export function encodeProposedChange(change: Omit<MemberChange, "id">): Uint8Array {
   return encodeMemberChange({ ...change, id: noCommandId });
 }
 
-/** Encodes the change that adds one of a cluster's initial members. */
+/** Encodes the membership change that adds one of a cluster's initial members. */
 export function encodePeerUrls(peerUrls: readonly string[]): Uint8Array {
   return encodeProposedChange({ peerUrls, isPromotion: false, learnersMax: 0, isPendingVoter: false });
 }

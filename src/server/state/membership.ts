@@ -7,7 +7,7 @@ import { decodeMemberChange, type MemberChange } from "./member-change.ts";
 
 /**
  * The membership as it is stored in a snapshot: the members, the ids of removed members, and the ids of
- * pending voters.
+ * learners that await automatic promotion.
  */
 export interface MembershipState {
   readonly members: readonly Member[];
@@ -15,7 +15,10 @@ export interface MembershipState {
   readonly pendingVoters: readonly bigint[];
 }
 
-/** Returns whether the member has served. It publishes its name and client URLs when it first does. */
+/**
+ * Returns whether the member has ever started serving clients, which is when it publishes its name and client
+ * URLs.
+ */
 export function hasStarted({ name, clientUrls }: Member): boolean {
   return name !== "" || clientUrls.length > 0;
 }
@@ -54,7 +57,7 @@ export class Membership {
     return this.#members.get(id);
   }
 
-  /** The ids of the pending voters, in ascending order. */
+  /** The ids of the learners that await automatic promotion, in ascending order. */
   get pendingVoters(): bigint[] {
     return ascending(this.#pendingVoters);
   }
@@ -100,7 +103,10 @@ export class Membership {
     }
   }
 
-  /** Throws the RequestError that applying the change now would throw. */
+  /**
+   * Validates a membership change without applying it. Throws the RequestError that applying it now would
+   * throw.
+   */
   check(type: ConfChange["type"], id: bigint, { peerUrls, isPromotion, learnersMax }: MemberChange): void {
     const known = this.#members.get(id);
     if (this.#removed.has(id)) throw new RequestError("memberNotFound");

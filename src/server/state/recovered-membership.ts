@@ -16,8 +16,9 @@ import type { StateMachine } from "./state-machine.ts";
 /** What a starting member knows about its cluster before it applies its log. */
 export interface RecoveredMembership {
   /**
-   * The members at the end of the log. A member whose name is in the log has served, even if that entry is
-   * not known to be committed. A member whose removal is not known to be committed is still included.
+   * The members according to the end of the log. A member whose name is in the log counts as started, even if
+   * that entry is not known to be committed. A member whose removal is not known to be committed is still
+   * included.
    */
   readonly members: readonly Member[];
   /** The cluster fingerprint, or an empty string if no committed command determines it. */
@@ -25,7 +26,7 @@ export interface RecoveredMembership {
 }
 
 /**
- * Returns the membership and fingerprint that the recovered log implies.
+ * Returns the membership and cluster fingerprint that the log recovered at startup implies.
  * @param entries - The recovered entries after the snapshot.
  * @param commit - The highest index that is known to be committed.
  */

@@ -32,7 +32,10 @@ export interface StateMeta {
   readonly removed: readonly bigint[];
   readonly clusterVersion: number;
   readonly appliedSequences: readonly AppliedSequences[];
-  /** See `ClusterFingerprint`. Empty if it is not set yet. */
+  /**
+   * A value that distinguishes this cluster from another one with the same ids (see `ClusterFingerprint`).
+   * Empty if it is not set yet.
+   */
   readonly clusterFingerprint: string;
   /** Ids of the learners that are promoted automatically once they have caught up. */
   readonly pendingVoters: readonly bigint[];
@@ -53,7 +56,7 @@ export const encodeStateChunk = encoder((writer: Writer, chunk: StateChunk) => {
   writer.message(0x0a, chunk.meta, writeMeta);
 });
 
-/** Decodes a chunk. Throws DecodeError if the data is malformed. */
+/** Decodes one chunk of a snapshot. Throws DecodeError if the data is malformed. */
 export const decodeStateChunk = decoder((reader: Reader): StateChunk => {
   let meta: StateMeta | undefined;
   const leases: LeaseRecord[] = [];
@@ -92,7 +95,7 @@ function writeMeta(writer: Writer, meta: StateMeta): void {
   writer.int64(0x08, meta.currentRevision);
 }
 
-/** Reads the metadata. Long: a case for each field. */
+/** Reads a snapshot's metadata. Long: a case for each field. */
 function readMeta(reader: Reader): StateMeta {
   const meta = {
     currentRevision: 0,

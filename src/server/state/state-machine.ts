@@ -47,7 +47,7 @@ import { decodeStateChunk, encodeStateChunk, type StateChunk, type StateMeta } f
 
 const CHUNK_BYTES = 262_144;
 const LEASES_PER_CHUNK = 5_000;
-/** Approximate size of a record in a chunk, excluding its key and value. */
+/** Approximate size of a record in a snapshot chunk, in bytes, excluding its key and value. */
 const RECORD_BYTES = 40;
 
 /**
@@ -55,7 +55,7 @@ const RECORD_BYTES = 40;
  * later snapshot's records, so they can be copied instead of encoded again.
  */
 export interface StateExtent {
-  /** Number of chunks that precede the records. */
+  /** Number of snapshot chunks (metadata and leases) that precede the key-value records. */
   readonly headChunks: number;
   /** The snapshot's revision. No record is newer. */
   readonly revision: number;
@@ -69,11 +69,11 @@ export interface StateExtent {
 export interface StateView {
   readonly meta: StateMeta;
   readonly leases: LeaseView;
-  /** The records, in ascending order of (modRevision, sub). */
+  /** The key-value records, in ascending order of (modRevision, sub). */
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
   /** Upper bounds for the number and size of the records in `pages`. */
   readonly stats: EngineStats;
-  /** Releases the view, so that compaction can continue. Call this exactly once. */
+  /** Releases this view of the state, so that compaction can continue. Call this exactly once. */
   close(): void;
 }
 
@@ -81,13 +81,13 @@ export interface StateView {
 export interface StateSnapshot {
   /** Encoded StateChunk messages. The first one contains the metadata. */
   readonly chunks: MaybeAsyncIterable<Buffer>;
-  /** Releases the view, so that compaction can continue. Call this exactly once. */
+  /** Releases this view of the state, so that compaction can continue. Call this exactly once. */
   close(): void;
 }
 
 /** A snapshot that can reuse the records of an earlier one, and whose records later ones can reuse. */
 export interface ContinuableSnapshot extends StateSnapshot {
-  /** The extent of the whole state, including any omitted records. */
+  /** Describes the whole snapshot, including any records that are omitted from `chunks`. */
   readonly extent: StateExtent;
   /**
    * Whether the earlier snapshot's records are omitted. The caller must insert them after the first
@@ -99,11 +99,11 @@ export interface ContinuableSnapshot extends StateSnapshot {
 /** A restore in progress. It takes the chunks of a snapshot in order. */
 export interface StateRestore {
   /**
-   * Loads one chunk. Wait for the result before the next call. Throws DecodeError if the bytes are not a
-   * chunk.
+   * Loads one chunk of the snapshot. Wait for the result before the next call. Throws DecodeError if the
+   * bytes are not a chunk.
    */
   load(chunk: Uint8Array): MaybePromise<void>;
-  /** Does the slow part of the restore. Call this after the last chunk and before `finish`. */
+  /** Does the slow part of restoring a snapshot. Call this after the last chunk and before `finish`. */
   prepare(): MaybePromise<void>;
   /**
    * Replaces the state atomically. `position` is the snapshot's log position. Throws AssertionError if no
@@ -120,8 +120,8 @@ const beforeLog: LogPosition = { index: 0, term: 0 };
 /**
  * Holds everything that the log determines: keys, leases, alarms, users and members.
  *
- * Commands are applied one at a time, without reading a clock or doing I/O, so the same log gives the same
- * state and results on every member. Parts of a result may be omitted if no caller waits for it.
+ * Commands are applied one at a time, without reading a clock, so the same log gives the same state and
+ * results on every member. Parts of a result may be omitted if no caller waits for it.
  *
  * This class is the only source for the applied index and for the membership at that index, so that a
  * snapshot always gets a consistent pair.
@@ -136,13 +136,13 @@ export class StateMachine {
   readonly #fingerprint = new ClusterFingerprint();
   #clusterVersion = clusterVersionBaseline;
   /**
-   * The entry that was begun last. While a command is applied over several event-loop iterations, the visible
-   * state is still that of `#previousEntry`.
+   * The log entry whose application started last. While its command is applied over several event-loop
+   * iterations, the visible state is still that of `#previousEntry`.
    */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
   #isTorn = false;
-  /** The id that was last passed to the deduplication table. */
+  /** The id of the command that was last checked for being a duplicate. */
   #lastRecordedId: CommandId | undefined;
   readonly #markTornUnlessRejection = (error: unknown): void => {
     if (!(error instanceof RequestError)) this.#isTorn = true;
@@ -183,7 +183,8 @@ export class StateMachine {
   }
 
   /**
-   * Distinguishes this cluster from another one with the same ids. Empty until the first command is applied.
+   * A value that distinguishes this cluster from another one with the same ids. Empty until the first command
+   * is applied.
    */
   get clusterFingerprint(): string {
     return this.#fingerprint.text;
@@ -220,13 +221,13 @@ export class StateMachine {
   }
 
   /**
-   * Returns what must be prefetched before a command is applied, if the engine has a loader.
+   * Returns what the disk engine must load into memory before a command is applied.
    *
    * Call this when all earlier commands are applied, except those in the same prefetch batch. That is safe
    * because a put that precedes a revoke attaches only the key that it prefetches itself. If the result
    * includes key counts, load them first and call `isWithinKeyLimit`. A command that exceeds the limit needs
    * nothing else.
-   * @param isAwaited - See `apply`.
+   * @param isAwaited - False if no caller on this member waits for the command's result.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
     switch (command.kind) {
@@ -263,12 +264,17 @@ export class StateMachine {
     return this.#dedup.record(id.proposer, id.incarnationId, id.sequence);
   }
 
-  /** Returns the member's newest incarnation that has had a command applied, or 0 if there is none. */
+  /**
+   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied, or 0
+   * if there is none.
+   */
   incarnationOf(proposer: bigint): number {
     return this.#dedup.incarnationOf(proposer);
   }
 
-  /** Returns the highest applied sequence number of the incarnation, or 0. */
+  /**
+   * Returns the highest applied sequence number among the commands of one process lifetime of a member, or 0.
+   */
   lastSequenceOf(incarnation: Omit<CommandId, "sequence">): number {
     return this.#dedup.lastSequenceOf(incarnation);
   }
@@ -282,7 +288,10 @@ export class StateMachine {
     this.#lastEntry = position;
   }
 
-  /** Returns false for a transaction that would read more than `limits.txnKeysMax` keys. */
+  /**
+   * Returns false for a transaction that could visit more than `limits.txnKeysMax` keys, counting both
+   * branches.
+   */
   isWithinKeyLimit(command: Command): boolean {
     return command.kind !== "txn" || this.store.isAffordable(command.request);
   }
@@ -388,8 +397,8 @@ export class StateMachine {
   }
 
   /**
-   * Restores the state around the records that the disk engine already holds. Call this before applying any
-   * entry.
+   * Restores the leases, users, members and other metadata at startup, when the disk engine already holds the
+   * key-value records. Call this before applying any entry.
    */
   recover(
     position: LogPosition,
@@ -521,7 +530,7 @@ class ChunkWriter {
   #records: VersionedRecord[] = [];
   #recordsBytes = 0;
 
-  /** Number of chunks that precede the records. */
+  /** Number of snapshot chunks (metadata and leases) that precede the key-value records. */
   readonly headChunks: number;
 
   constructor(meta: StateMeta, { leases, count }: LeaseView) {
@@ -529,7 +538,7 @@ class ChunkWriter {
     this.headChunks = 1 + Math.ceil(count / LEASES_PER_CHUNK);
   }
 
-  /** Adds records and yields the chunks that are now complete. */
+  /** Adds key-value records to the snapshot and yields the chunks that are now complete. */
   *add(records: readonly VersionedRecord[]): Generator<Buffer> {
     yield* this.#takeHead();
     for (const record of records) {
@@ -539,7 +548,7 @@ class ChunkWriter {
     }
   }
 
-  /** Yields the remaining chunks. Call this after the last record. */
+  /** Yields the snapshot's remaining chunks. Call this after the last record. */
   *finish(): Generator<Buffer> {
     yield* this.#takeHead();
     if (this.#records.length > 0) yield this.#encode();

@@ -32,7 +32,9 @@ export interface Rejection {
 export interface Acceptance {
   readonly isAdmitted: true;
   readonly peer: bigint;
-  /** True if the open connections to the peer belong to its previous process and must be closed. */
+  /**
+   * True if the open connections to the peer belong to a process from before its restart and must be closed.
+   */
   readonly replacesProcess: boolean;
   /** Peer URLs from the peer's handshake that this member may dial. */
   readonly announcedUrls: readonly string[];
@@ -49,7 +51,10 @@ export interface AdmissionOptions {
   /** The value of --initial-advertise-peer-urls. */
   readonly ownUrls: readonly string[];
   readonly hasPeerTls: boolean;
-  /** See {@link PeerNetworkOptions.isIdFromFlags}. */
+  /**
+   * True if this member's id is the one that its current bootstrap flags produce (see
+   * {@link PeerNetworkOptions.isIdFromFlags}).
+   */
   readonly isIdFromFlags: boolean;
   readonly clock: Pick<Clock, "nowMs">;
   readonly limits: PeerLimits;
@@ -70,8 +75,8 @@ interface Context {
    */
   readonly isKnown: boolean;
   /**
-   * True if this member has leader contact and the sender's process is not connected yet. Unverified senders
-   * are then rejected.
+   * True if this member leads or has recently heard from its leader, and the sender's process is not
+   * connected yet. Unknown senders, and those whose certificate is for another host, are then rejected.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
@@ -89,8 +94,8 @@ interface Rule {
 }
 
 /**
- * The admission rules, in order of evaluation. The table in ../DESIGN.md lists the same rules and explains
- * them.
+ * The rules by which a member rejects a peer's handshake, in order of evaluation. The table in ../DESIGN.md
+ * lists the same rules and explains them.
  */
 export const admissionRules = [
   {
@@ -203,7 +208,7 @@ export type RuleName = (typeof admissionRules)[number]["name"];
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #known = new Set<bigint>();
-  /** Id of the most recently admitted process of each peer. */
+  /** The process id from the most recently accepted handshake of each peer. */
   readonly #processes = new Map<bigint, string>();
   /**
    * Time at which each peer last responded with a different cluster fingerprint from one of its URLs in the
@@ -242,7 +247,10 @@ export class Admission {
     return dropped;
   }
 
-  /** Returns this member's handshake for a request to `peer`, or for a response with the given rejection. */
+  /**
+   * Returns the handshake that this member sends to `peer`, in a request or a response. `rejection` is set if
+   * the response rejects the peer.
+   */
   handshakeFor(peer: bigint, rejection?: Rejection): Handshake {
     const { identity, process, serverVersion, versionKnown, ownUrls } = this.#options;
     const { identityInfo, hasLeaderContact } = this.#options.status();
@@ -256,7 +264,7 @@ export class Admission {
     };
   }
 
-  /** Evaluates the handshake of an incoming request. */
+  /** Evaluates the handshake of a peer's incoming request, and returns whether the peer may connect. */
   checkRequest(peer: Handshake, credential: Credential): Verdict {
     const context = this.#contextOf(peer, credential);
     return this.#rejection(context, "request") ?? this.#accept(context);
@@ -382,10 +390,10 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
 }
 
 /**
- * Returns how this member stops when a sender reports that it is superseded. The sender is not in the log, so
- * the report cannot be verified and only suspends the member. The exception is an empty member that trusts
- * every sender, which exits. (An unknown sender only gets the `member` credential if every sender is
- * trusted.)
+ * Decides how this member stops when a sender that is missing from its log reports that the cluster has
+ * grown. The report cannot be verified, so it only suspends the member. The exception is a member that has
+ * never stored a key and trusts every sender, which exits. (An unknown sender only gets the `member`
+ * credential if every sender is trusted.)
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };
@@ -393,9 +401,9 @@ function supersededStopReason({ credential, options, status }: Context): StopRea
 }
 
 /**
- * Returns a reason to stop if a trustworthy sender reports that this member, which has no data, has served
- * before. All members listed in the flags may have been replaced since, so an unknown sender also counts if
- * it has a leader and the listener trusts every sender.
+ * Returns a reason to stop if a trustworthy sender reports that this member, which has no data, was part of
+ * the cluster before. All members listed in the flags may have been replaced since, so an unknown sender also
+ * counts if it has a leader and the listener trusts every sender.
  */
 function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
   return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;

@@ -17,7 +17,9 @@ import { decodeMembers } from "./members-json.ts";
 export interface ClusterMembers {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
-  /** The member that responded, and its cluster fingerprint ("" if it has none yet). */
+  /**
+   * The id of the member that returned the member list, and its cluster fingerprint ("" if it has none yet).
+   */
   readonly memberId: bigint;
   readonly clusterFingerprint: string;
 }

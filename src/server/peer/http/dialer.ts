@@ -36,8 +36,8 @@ export class Dialer {
   }
 
   /**
-   * Starts a request, and throws if the URL is invalid. The caller must handle the "error" event, end the
-   * request and enforce a timeout.
+   * Starts an HTTP request to a peer, and throws if the URL is invalid. The caller must handle the "error"
+   * event, end the request and enforce a timeout.
    */
   request(options: DialRequest): ClientRequest {
     const { url, method, path, headers } = options;
@@ -55,8 +55,8 @@ function tlsAgent(tls: TlsSource | undefined): HttpsAgent {
 }
 
 /**
- * Parses a peer URL and throws if it is invalid. URLs in the membership can be invalid, because MemberUpdate
- * accepts any string.
+ * Parses a peer URL and throws if it is invalid. The URL may come from another member, so it is not assumed
+ * to be valid.
  */
 function parsePeerUrl(url: string): {
   readonly address: { readonly host: string } & ({ readonly port: number } | { readonly socketPath: string });

@@ -15,19 +15,19 @@ import { type Clock, SystemClock, type Timer } from "../../../lib/clock.ts";
 type LookupDone = (error: NodeJS.ErrnoException | null, addresses: LookupAddress[]) => void;
 export type LookupAll = (hostname: string, options: LookupOptions & { all: true }, done: LookupDone) => void;
 
-/** Maximum number of concurrent lookups, not counting those that are considered hanging. */
+/** Maximum number of concurrent DNS lookups, not counting those that are considered hanging. */
 const CONCURRENT_LOOKUPS_MAX = 2;
 /**
- * A lookup that takes longer than this is considered hanging. Other lookups may then start, up to RUNNING_MAX
- * in total.
+ * A DNS lookup that takes longer than this is considered hanging. Other lookups may then start, up to
+ * RUNNING_MAX in total.
  */
 const HANGING_MS = 500;
 const RUNNING_MAX = 4;
-/** Maximum number of concurrent lookups of names whose previous lookup hung. */
+/** Maximum number of concurrent DNS lookups of names whose previous lookup hung. */
 const SLOW_LOOKUPS_MAX = 1;
 /**
- * How long a caller waits for a fresh result before it gets the cached addresses. Without cached addresses,
- * TIMEOUT_MS applies.
+ * How long a caller waits for a fresh DNS result before it gets the cached addresses. Without cached
+ * addresses, TIMEOUT_MS applies.
  */
 const CACHE_FALLBACK_MS = 100;
 const TIMEOUT_MS = 4_000;
@@ -58,7 +58,7 @@ export class DnsCache {
   /** Host names whose last lookup took longer than HANGING_MS. */
   readonly #slow = new Set<string>();
 
-  /** Tests can replace the system resolver with `lookupAll`. */
+  /** Creates an empty DNS cache. Tests can replace the system resolver with `lookupAll`. */
   constructor(lookupAll: LookupAll = lookup, clock: Clock = new SystemClock()) {
     this.#lookupAll = lookupAll;
     this.#clock = clock;
@@ -111,8 +111,8 @@ export class DnsCache {
   }
 
   /**
-   * Completes one caller's lookup. After a resolver failure or timeout it uses the cached addresses, since
-   * the host has probably not moved. ENOTFOUND is a definite result and is passed on.
+   * Completes one caller's DNS lookup. After a resolver failure or timeout it uses the cached addresses,
+   * since the host has probably not moved. ENOTFOUND is a definite result and is passed on.
    */
   #complete(
     hostname: string,

@@ -8,7 +8,10 @@ import type { IncomingHttpHeaders } from "node:http";
 /** Value of the Upgrade header that turns an HTTP connection into a Raft message stream. */
 export const STREAM_PROTOCOL = "metastore-raft";
 export const paths = { stream: "/raft/stream", snapshot: "/raft/snapshot" } as const;
-/** Header that selects the stream's channel, "urgent" or "bulk". */
+/**
+ * Header that selects the channel of a peer stream: "bulk" for log entries, or "urgent" for all other
+ * messages.
+ */
 export const CHANNEL_HEADER = "x-raft-stream";
 export const CLUSTER_HEADER = "X-Etcd-Cluster-ID";
 export const FROM_HEADER = "X-Server-From";

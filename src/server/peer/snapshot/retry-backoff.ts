@@ -3,7 +3,10 @@ import type { PeerLimits } from "../limits.ts";
 
 interface Backoff {
   readonly ms: number;
-  /** Undefined once the backoff has elapsed. The record is kept so that the next backoff can be doubled. */
+  /**
+   * The timer that ends the backoff, or undefined once it has elapsed. The record is kept so that the next
+   * backoff can be doubled.
+   */
   timer: Timer | undefined;
   /** Callbacks to call when the backoff ends. */
   readonly callbacks: (() => void)[];
@@ -26,8 +29,8 @@ export class RetryBackoff {
   }
 
   /**
-   * Starts a backoff, twice as long as the peer's previous one, and calls `onElapsed` when it ends. Returns
-   * the duration in milliseconds.
+   * Starts a backoff before the next snapshot to a peer, twice as long as its previous one up to the maximum,
+   * and calls `onElapsed` when it ends. Returns the duration in milliseconds.
    */
   begin(peer: bigint, onElapsed: () => void): number {
     const { snapshotRetryMsMin, snapshotRetryMsMax } = this.#limits;

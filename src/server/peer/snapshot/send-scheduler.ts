@@ -111,7 +111,10 @@ export class SendScheduler {
     if (this.#inFlight.size === 0) this.#onIdle();
   }
 
-  /** Ends the peer's backoff. A peer that reconnects may have been restarted with more disk space. */
+  /**
+   * Ends the backoff before the next snapshot to a peer. A peer that reconnects may have been restarted with
+   * more disk space.
+   */
   resetBackoff(peer: bigint): void {
     this.#backoff.reset(peer);
   }
@@ -121,7 +124,7 @@ export class SendScheduler {
     this.#inFlight.get(peer)?.abort(reason);
   }
 
-  /** Aborts all transfers, and resolves once each has ended. */
+  /** Aborts all outgoing snapshot transfers, and resolves once each has ended. */
   close(reason: string): Promise<void> {
     this.#backoff.close();
     return new Promise((resolve) => {

@@ -85,7 +85,10 @@ export class SnapshotHandler {
     send(request, response, this.#reportFailure(peer, receiver, failure), clock);
   }
 
-  /** Counts and logs a failed transfer, and returns the response for the sender. */
+  /**
+   * Counts and logs the failure of an incoming snapshot transfer, and returns the HTTP response for the
+   * sender.
+   */
   #reportFailure(peer: bigint, receiver: SnapshotReceiver, failure: Error): BufferedResponse {
     const { log, observer } = this.#options;
     observer.receiveFailed(peer);
@@ -100,7 +103,7 @@ export class SnapshotHandler {
     return textResponse(500, "the receiver could not store the snapshot; see its log");
   }
 
-  /** Aborts the transfers in flight from the peers for which `matches` returns true. */
+  /** Aborts the incoming snapshot transfers from the peers for which `matches` returns true. */
   abort(matches: (peer: bigint) => boolean, reason: string): void {
     for (const [receiver, peer] of this.#inFlight) if (matches(peer)) receiver.abort(reason);
   }

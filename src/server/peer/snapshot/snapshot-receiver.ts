@@ -42,7 +42,7 @@ export class SnapshotReceiver {
     return this.#error;
   }
 
-  /** Closes the connection. A pending read fails with `reason`. */
+  /** Closes the connection of the incoming snapshot. A pending read fails with `reason`. */
   abort(reason: string): void {
     this.#error ??= new DecodeError(reason);
     this.#options.request.destroy();
@@ -53,7 +53,7 @@ export class SnapshotReceiver {
     this.#body.return?.().catch(() => {});
   }
 
-  /** Reads the first record, which is the Raft snapshot message. */
+  /** Reads the first record of the snapshot stream, which is the Raft snapshot message. */
   async message(): Promise<Message> {
     const payload = await this.#payload();
     if (payload === undefined) throw this.#fail("the snapshot stream is empty");

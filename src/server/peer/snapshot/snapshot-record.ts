@@ -22,7 +22,7 @@ export type SnapshotRecord =
   | { readonly kind: "chunk"; readonly chunk: Uint8Array }
   | { readonly kind: "end"; readonly end: SnapshotEnd };
 
-/** Encodes a record as a complete frame, including the frame header. */
+/** Encodes a record of a snapshot stream as a complete frame, including the frame header. */
 export function encodeSnapshotRecord(record: SnapshotRecord): Buffer {
   return encodeFramed((writer) => {
     switch (record.kind) {
@@ -39,8 +39,8 @@ export function encodeSnapshotRecord(record: SnapshotRecord): Buffer {
 }
 
 /**
- * Decodes a record. A chunk shares memory with `payload`. Throws DecodeError if the record is malformed or of
- * an unknown kind.
+ * Decodes a record of a snapshot stream. A chunk shares memory with `payload`. Throws DecodeError if the
+ * record is malformed or of an unknown kind.
  */
 export function decodeSnapshotRecord(payload: Uint8Array): SnapshotRecord {
   const reader = new Reader(payload);

@@ -29,8 +29,8 @@ export interface SnapshotSenderOptions {
   readonly limits: PeerLimits;
   readonly onSent: (bytes: number) => void;
   /**
-   * Reports the outcome once, after `state` is closed. Never called synchronously from the constructor or
-   * `start()`.
+   * Reports the outcome of the snapshot transfer once, after `state` is closed. Never called synchronously
+   * from the constructor or `start()`.
    */
   readonly onEnd: (outcome: SnapshotOutcome) => void;
 }

@@ -30,7 +30,9 @@ interface PendingCall {
 /** The remote procedure calls on one connection, in both directions. A response travels on the connection of its request. */
 export class Calls {
   readonly #options: CallsOptions;
-  /** Calls that are queued, in order, until fewer than `callsInFlightMax` are in flight. */
+  /**
+   * Outgoing calls to the peer that are queued, in order, until fewer than `callsInFlightMax` are in flight.
+   */
   readonly #waiting = new Map<number, PendingCall>();
   readonly #inFlight = new Map<number, PendingCall>();
   #lastId = 0;
@@ -64,7 +66,7 @@ export class Calls {
     });
   }
 
-  /** Handles a request or a response. Throws DecodeError if its body is too large. */
+  /** Handles an RPC request or response from the peer. Throws DecodeError if its body is too large. */
   receive(frame: CallFrame): void {
     const { id, method, body, error } = frame;
     if (body.length > this.#options.limits.callBytesMax)

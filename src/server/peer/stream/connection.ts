@@ -48,8 +48,8 @@ const forwardedTypes = new Set<number>([messageType.prop, messageType.readIndex,
 /**
  * One connection to a peer, which carries Raft messages and calls in both directions.
  *
- * The end that dialled sends pings. Either end closes the connection if nothing arrives for `linkSilenceHeartbeatsMax`
- * heartbeats, or at the first frame that is corrupt or forbidden.
+ * The end that dialled sends pings. Either end closes the connection if nothing arrives for
+ * `linkSilenceHeartbeatsMax` keepalive intervals, or at the first frame that is corrupt or forbidden.
  */
 export class Connection {
   readonly calls: Calls;
@@ -65,7 +65,10 @@ export class Connection {
   readonly #reader: FrameReader;
   readonly #heartbeat: Timer;
   #state: "open" | "ending" | "closed" = "open";
-  /** Silence is counted in heartbeats, not in time, so that a pause of this process does not close the connection. */
+  /**
+   * Number of keepalive intervals since data last arrived. Intervals are counted instead of time, so that a
+   * pause of this process does not close the connection.
+   */
   #silentHeartbeats = 0;
   #pingsSent = 0;
   /** Time at which the outstanding ping was sent, or undefined if there is none. */
@@ -106,7 +109,7 @@ export class Connection {
     this.#ping();
   }
 
-  /** Queues the message. Returns false if the queue is full or the connection is ending. */
+  /** Queues a Raft message for the peer. Returns false if the queue is full or the connection is ending. */
   send(message: Message): boolean {
     return this.#state === "open" && this.#writer.enqueue(message);
   }

@@ -32,13 +32,13 @@ export interface PeerLinkOptions {
   readonly observer: PeerObserver;
   /** Returns the member's handler. It is undefined until the network has started, and no connection exists before that. */
   readonly handler: () => PeerHandler | undefined;
-  /** Called when both channels have become available. */
+  /** Called when both the urgent and the bulk channel to the peer have become connected. */
   readonly onConnected: () => void;
 }
 
 /**
- * The connections to one peer. Each channel can have two: one that this member dialled and one that the peer
- * dialled.
+ * The connections to one peer. Each of the two channels (urgent and bulk) can have two: one that this member
+ * dialled and one that the peer dialled.
  *
  * Outgoing traffic uses the dialled connection if it is open, and otherwise the accepted connection. The
  * fallback matters because an address change or a firewall may allow connections in one direction only.
@@ -51,8 +51,8 @@ export class PeerLink {
   readonly #errorsLogged = new Set<string>();
   #memberUrls: readonly string[] = [];
   /**
-   * The URL of the latest successful dial. It is tried first, because the membership is often updated before
-   * the member actually moves.
+   * The URL at which this member last connected to the peer. It is tried first, because the membership is
+   * often updated before the peer actually moves.
    */
   #reachedUrls: readonly string[] = [];
   /** The URLs that the peer announced in its handshake while this member had no dialled connection to it. */
@@ -75,12 +75,15 @@ export class PeerLink {
     return [...this.#reachedUrls, ...this.#memberUrls];
   }
 
-  /** The URLs to dial, the most promising first. */
+  /** The peer's URLs in the order in which they are dialled, the most promising first. */
   get urls(): readonly string[] {
     return [...new Set([...this.verifiedUrls, ...this.#announcedUrls])];
   }
 
-  /** Time since which both channels have been connected, or undefined if either is down. */
+  /**
+   * Time since which both the urgent and the bulk channel to the peer have been connected, or undefined if
+   * either is down.
+   */
   get connectedSinceMs(): number | undefined {
     const sinceMs = (connection: Connection | undefined): number => connection?.sinceMs ?? Infinity;
     const latestMs = Math.max(
@@ -91,7 +94,7 @@ export class PeerLink {
     return latestMs === Infinity ? undefined : latestMs;
   }
 
-  /** The time since data last arrived, or undefined if no connection is open. */
+  /** Time since data last arrived from the peer, in milliseconds, or undefined if no connection is open. */
   get silenceMs(): number | undefined {
     const heardMs = this.#connections.map((connection) => connection.heardMs);
     return heardMs.length === 0 ? undefined : this.#options.clock.nowMs() - Math.max(...heardMs);
@@ -116,7 +119,10 @@ export class PeerLink {
     this.#memberUrls = urls;
   }
 
-  /** Adds URLs from the peer's handshake, which are dialled until a dial succeeds. */
+  /**
+   * Records the URLs from the peer's handshake, unless this member already has a dialled connection to it.
+   * They are dialled until a dial succeeds.
+   */
   announce(urls: readonly string[]): void {
     if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
   }
@@ -195,18 +201,18 @@ export class PeerLink {
     connection.start();
   }
 
-  /** Closes all connections. Dialling continues unless the link has ended. */
+  /** Closes all connections to the peer. Dialling continues unless `end` or `close` was called. */
   disconnect(reason: string): void {
     for (const connection of this.#connections) connection.close(reason);
   }
 
-  /** Stops dialling, and lets the connections send what is queued. */
+  /** Stops dialling the peer, and lets the connections send what is queued. */
   end(): void {
     this.#stopDialling();
     for (const connection of this.#connections) connection.end();
   }
 
-  /** Stops dialling, and closes the connections immediately. */
+  /** Stops dialling the peer, and closes the connections immediately. */
   close(reason: string): void {
     this.#stopDialling();
     this.disconnect(reason);

@@ -10,11 +10,11 @@ import type { UpgradedSocket } from "./connection.ts";
 
 export interface StreamDialerOptions {
   readonly channel: Channel;
-  /** Returns the URLs to try, the most promising first. */
+  /** Returns the peer's URLs to try, the most promising first. */
   readonly urls: () => readonly string[];
   readonly dialer: Dialer;
   readonly headers: () => OutgoingHttpHeaders;
-  /** Evaluates a response. Returns the reason if the peer is not admitted. */
+  /** Evaluates the handshake in the peer's response. Returns the reason if the peer is rejected. */
   readonly checkResponse: (url: string, handshake: Handshake, status: number) => string | undefined;
   readonly clock: Clock;
   readonly prng: Prng;
@@ -38,7 +38,7 @@ export class StreamDialer {
   readonly #refused = new Set<string>();
   #timer: Timer | undefined;
   #nextUrl = 0;
-  /** Number of failures since the last connection that worked. */
+  /** Number of failed connection attempts since the last connection that worked. */
   #failures = 0;
 
   constructor(options: StreamDialerOptions) {
@@ -61,7 +61,10 @@ export class StreamDialer {
     }
   }
 
-  /** Dials again after the connection has closed. The backoff continues if the connection never worked. */
+  /**
+   * Dials the peer again after the connection has closed. The backoff is reset only if the connection had
+   * delivered a valid frame.
+   */
   restart(hasWorked: boolean): void {
     if (hasWorked) this.#failures = 0;
     this.#nextUrl = 0;
@@ -128,8 +131,8 @@ export class StreamDialer {
   }
 
   /**
-   * Schedules the next attempt. The next URL is tried immediately; after each full round there is an
-   * exponential backoff with jitter.
+   * Schedules the next connection attempt. The peer's next URL is tried immediately; after all its URLs have
+   * failed, there is an exponential backoff with jitter.
    */
   #retryLater(): void {
     const { clock, prng, limits, urls } = this.#options;

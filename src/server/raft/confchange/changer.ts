@@ -257,7 +257,10 @@ export function restoreMembership(
   return membership;
 }
 
-/** Compares two ConfStates. The ids in `left` may be in any order; those in `right` must be sorted. */
+/**
+ * Returns whether two ConfStates describe the same configuration. The ids in `left` may be in any order;
+ * those in `right` must be sorted.
+ */
 function isEquivalent(left: ConfState, right: ConfState): boolean {
   const lists = ["voters", "learners", "votersOutgoing", "learnersNext"] as const;
   return (

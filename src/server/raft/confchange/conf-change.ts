@@ -47,7 +47,7 @@ export interface ConfChangeV2 {
 const HEADER_BYTES = 9;
 const V2_HEADER_BYTES = 5;
 
-/** Encodes a V1 change as type (1 byte), node id (8 bytes, big-endian) and context. */
+/** Encodes a V1 configuration change as type (1 byte), node id (8 bytes, big-endian) and context. */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + change.context.length);
   bytes[0] = change.type;
@@ -124,7 +124,7 @@ export function isV2(change: ConfChange | ConfChangeV2): change is ConfChangeV2 
   return "changes" in change;
 }
 
-/** Converts a V1 change to the equivalent V2 change. Returns a V2 change as it is. */
+/** Converts a V1 configuration change to the equivalent V2 change. Returns a V2 change as it is. */
 export function asV2(change: ConfChange | ConfChangeV2): ConfChangeV2 {
   if (isV2(change)) return change;
   const { type, nodeId, context } = change;

@@ -2,7 +2,10 @@ import type { Entry } from "../types.ts";
 
 /** Placeholder that overwrites a dropped entry, so that the entry's data can be garbage-collected. */
 const DROPPED: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
-/** Minimum number of dropped slots before the array is copied to reclaim them. */
+/**
+ * Minimum number of dropped log entries at the front of the buffer before its array is copied to reclaim
+ * their slots.
+ */
 const DROPPED_MIN = 64;
 
 /**

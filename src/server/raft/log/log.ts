@@ -198,7 +198,7 @@ export class RaftLog {
 
   /**
    * Returns the committed entries that have not been passed to the application yet. Returns none while the
-   * apply budget is used up.
+   * entries that are still being applied have reached `applyBytesMax`.
    */
   nextCommitted(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return [];

@@ -24,7 +24,7 @@ export interface StableLog {
 
 /**
  * An in-memory copy of the durable log entries, like `MemoryStorage` in etcd-io/raft. The caller appends
- * entries once the WAL has persisted them, and compacts entries once a snapshot covers them.
+ * entries once the WAL has persisted them, and may compact entries once they are applied.
  */
 export class MemoryLog implements StableLog {
   readonly #entries = new EntryBuffer(1);
@@ -33,7 +33,10 @@ export class MemoryLog implements StableLog {
   #snapshotTerm = 0;
   #sizeBytes = 0;
 
-  /** `openSnapshot` supplies the result of `snapshot()`. By default no snapshot is ever available. */
+  /**
+   * Creates an empty log. `openSnapshot` supplies the result of `snapshot()`; by default no snapshot is ever
+   * available.
+   */
   constructor(openSnapshot: () => Snapshot | undefined = () => undefined) {
     this.#openSnapshot = openSnapshot;
   }

@@ -23,7 +23,7 @@ export function increaseUncommittedSize(raft: RaftState, bytes: number): boolean
   return true;
 }
 
-/** Appends one entry at the next index. The caller must call `acknowledgeSelf` afterwards. */
+/** Appends one entry to the end of the leader's log. The caller must call `acknowledgeSelf` afterwards. */
 export function pushEntry(raft: RaftState, type: Entry["type"], data: Uint8Array): void {
   raft.log.push({ term: raft.term, index: raft.log.lastIndex() + 1, type, data });
 }

@@ -10,7 +10,7 @@ import { hup } from "./election.ts";
 import { handleSnapshot } from "./snapshots.ts";
 
 /**
- * Number of entries at which a forwarded proposal message stops accepting more. This limits how many
+ * Maximum number of proposals that a follower batches into one message to the leader. This limits how many
  * proposals one lost message takes with it.
  */
 const FORWARDED_ENTRIES_MAX = 64;
@@ -114,8 +114,8 @@ function forwardProposal(raft: RaftState, message: Message): boolean {
 }
 
 /**
- * Adds the entries to a forwarded proposal that is already queued for the next Ready, if `coalesceAppends` is
- * on. Returns true on success.
+ * Adds proposed entries to a message to the leader that is already queued for the next Ready, if
+ * `coalesceAppends` is on. Returns true on success.
  */
 function coalesceForwarded({ settings, messages, leader }: RaftState, { from, entries }: Message): boolean {
   const last = messages[messages.length - 1];

@@ -36,7 +36,9 @@ export function propose(raft: RaftState, entries: readonly ProposedEntry[]): boo
   return true;
 }
 
-/** Fast path of `propose` for a single normal entry. */
+/**
+ * Appends a single normal entry to the leader's log and replicates it. This is the fast path of `propose`.
+ */
 export function proposeData(raft: RaftState, data: Uint8Array): boolean {
   if (!acceptsProposals(raft) || !increaseUncommittedSize(raft, data.length)) return false;
   pushEntry(raft, entryType.normal, data);

@@ -22,7 +22,9 @@ export class ReadRounds {
   readonly option: ReadOnlyOption;
   readonly #acks = new Map<bigint, number>();
   #unconfirmed: PendingRead[] = [];
-  /** Number of reads confirmed so far, which is also the position of the first unconfirmed read. */
+  /**
+   * Number of read index requests confirmed so far, which is also the position of the first unconfirmed one.
+   */
   #confirmed = 0;
 
   constructor(option: ReadOnlyOption) {
@@ -38,8 +40,8 @@ export class ReadRounds {
   }
 
   /**
-   * Returns the context for the next heartbeat: the latest read position (8 bytes, little-endian), or no
-   * bytes if no read is waiting.
+   * Returns the context for the leader's next heartbeat: the number of read index requests received so far (8
+   * bytes, little-endian), or no bytes if none is waiting.
    */
   heartbeatContext(): Uint8Array {
     if (this.#unconfirmed.length === 0) return new Uint8Array(0);

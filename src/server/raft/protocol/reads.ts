@@ -15,8 +15,8 @@ export function requestRead(raft: RaftState, request: Message): void {
 }
 
 /**
- * Confirms leadership with a round of heartbeats before responding. A sole voter, or a leader using
- * lease-based reads, responds immediately.
+ * Confirms leadership with a round of heartbeats before responding to a read index request. A sole voter, or
+ * a leader using lease-based reads, responds immediately.
  */
 function confirmRead(raft: RaftState, request: Message): void {
   const { reads, tracker, log } = raft;

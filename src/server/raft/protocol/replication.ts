@@ -107,8 +107,8 @@ export function sendAppends(raft: RaftState, peer: Progress): void {
 }
 
 /**
- * Sends every peer a heartbeat, which also carries the position of pending reads. Flow control never pauses
- * heartbeats.
+ * Sends every peer a heartbeat, whose response also confirms the pending read index requests. Flow control
+ * never pauses heartbeats.
  */
 export function broadcastHeartbeat(raft: RaftState): void {
   const context = raft.reads.heartbeatContext();

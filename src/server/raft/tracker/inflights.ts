@@ -1,6 +1,9 @@
 import { assert } from "../../../lib/assert.ts";
 
-/** Minimum number of freed slots before the arrays are copied to reclaim them. */
+/**
+ * Minimum number of acknowledged appends at the front of the in-flight window before its arrays are copied to
+ * reclaim their slots.
+ */
 const DROPPED_MIN = 64;
 
 /**
