@@ -25,9 +25,8 @@ import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /**
- * Maximum number of prefetch requests that the applier collects into one batch of commands for the disk
- * engine. Without a limit, commands that do not fit in memory would be collected again for every following
- * batch.
+ * Number of prefetch requests for the disk engine at which the applier stops adding commands to a batch.
+ * Without a limit, commands that do not fit in memory would be collected again for every following batch.
  */
 const BATCH_PREFETCH_MAX = 512;
 

@@ -35,7 +35,7 @@ export function clusterVersionText(version: number): string {
 export function assertClusterVersionKnown(version: number): void {
   if (version <= clusterVersionKnown) return;
   throw new UsageError(
-    `the cluster version is ${clusterVersionText(version)}; this MetaStore build supports only versions up to that one`,
+    `the cluster version is ${clusterVersionText(version)}, which is the newest version that this MetaStore build supports`,
     "Start the MetaStore release that wrote this data, or a later one. To downgrade, restore a backup from before the upgrade.",
   );
 }

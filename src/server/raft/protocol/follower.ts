@@ -10,8 +10,8 @@ import { hup } from "./election.ts";
 import { handleSnapshot } from "./snapshots.ts";
 
 /**
- * Maximum number of proposals that a follower batches into one message to the leader. This limits how many
- * proposals one lost message takes with it.
+ * Number of proposals at which a follower stops adding more to one message to the leader. This limits how
+ * many proposals one lost message takes with it.
  */
 const FORWARDED_ENTRIES_MAX = 64;
 
