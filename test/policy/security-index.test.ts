@@ -10,7 +10,7 @@ import { defaultSuites } from "../support/runner/suites.ts";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = (program: string, args: string[]) => promisify(execFile)(program, args, { cwd: root });
 
-const rows = readFileSync(`${root}SECURITY.md`, "utf8")
+const rows = readFileSync(`${root}docs/internals/security-tests.md`, "utf8")
   .split("\n")
   .filter((line) => line.startsWith("|"))
   .slice(2)
