@@ -77,8 +77,8 @@ export const nodeSnapshotMutants: readonly Mutant[] = [
     number: 170,
     rule: "retained log entries are released as the snapshot's receiver catches up",
     file: "snapshots/log-retention.ts",
-    from: "Math.max(hold.index, matchIndex)",
-    to: "hold.index",
+    from: "Math.max(retained.index, matchIndex)",
+    to: "retained.index",
   },
   {
     number: 171,
