@@ -45,7 +45,7 @@ export interface DumpedEntry {
   readonly skipped?: Exclude<DedupVerdict, "first"> | undefined;
   readonly id?: { readonly member: string; readonly incarnation: number; readonly sequence: number };
   readonly user?: string | undefined;
-  /** The arguments. A request of the etcd API has the format of etcd's JSON gateway. */
+  /** The command's arguments. A request of the etcd API is shown in the format of etcd's JSON gateway. */
   readonly request?: Fields | undefined;
 }
 
@@ -54,8 +54,8 @@ export interface WalDump {
   readonly memberId: string;
   readonly commitIndex: number;
   /**
-   * Whether the log has every entry from index 1. If not, `skipped` can be missing for a command whose
-   * skipping depends on an earlier entry.
+   * Whether the log has every entry from index 1. If not, the dump may fail to mark a command as `skipped`,
+   * because that depends on earlier entries.
    */
   readonly complete: boolean;
   readonly snapshots: readonly LogPosition[];
@@ -118,9 +118,9 @@ class SkipRecorder extends StateMachine {
   }
 
   override recordCommandId(id: CommandId): DedupVerdict {
-    const novelty = super.recordCommandId(id);
-    if (novelty !== "first") this.skipped.set(this.appliedIndex, novelty);
-    return novelty;
+    const verdict = super.recordCommandId(id);
+    if (verdict !== "first") this.skipped.set(this.appliedIndex, verdict);
+    return verdict;
   }
 
   override apply(command: Command): unknown {
@@ -179,7 +179,10 @@ function describeCommand(command: Command): Fields | undefined {
   }
 }
 
-/** Lists the fields that are safe to print, so that password hashes, signing keys and any future secret stay out of the dump. */
+/**
+ * Describes an auth change using only the fields that are safe to print, so that password hashes, signing
+ * keys and any future secret stay out of the dump.
+ */
 function describeAuthChange({ kind, name, role, permission }: AuthChange): Fields {
   return {
     change: kind,

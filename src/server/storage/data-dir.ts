@@ -242,8 +242,8 @@ export class DataDir {
   }
 
   /**
-   * Throws StorageFailure if another process has taken the lock. That cannot happen on the same host, but a
-   * process on another host that shares the volume cannot see that this process is alive.
+   * Throws StorageFailure if another process has taken the data directory's lock. That cannot happen on the
+   * same host, but a process on another host that shares the volume cannot see that this process is alive.
    */
   async assertHeld(): Promise<void> {
     // If the check itself fails, for example for lack of file descriptors, leave the decision to the next
@@ -300,7 +300,10 @@ async function takeLock(fs: Fs, path: string): Promise<FsLock> {
   }
 }
 
-/** Runs before the lock is taken, so that a directory in an unsupported format is not modified at all. */
+/**
+ * Throws StorageFailure if the metadata file is corrupt or has an unsupported format. Runs before the lock is
+ * taken, so that such a directory is not modified at all.
+ */
 async function assertReadableMetadata(fs: Fs, directory: string): Promise<void> {
   const path = join(directory, "member", "metadata");
   if ((await fs.stat(path)) !== undefined) decodeMetadata((await readWhole(fs, path)).toString("utf8"), path);

@@ -12,7 +12,10 @@ const NUL = Buffer.alloc(1);
 
 /** One batch of records to remove. */
 export interface GarbageBatch {
-  /** The deletes for the records and their index entries. The last one is for the compaction index. */
+  /**
+   * The database deletes for the records and their index entries. The last one deletes an entry of the
+   * compaction index.
+   */
   readonly operations: readonly DiskOperation[];
   readonly records: number;
   /** Total size of the records, as computed by costOf(). */

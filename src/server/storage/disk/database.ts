@@ -42,7 +42,7 @@ export interface DiskRange {
   readonly end: Uint8Array;
   /** Iterates in descending key order. */
   readonly isReverse?: boolean;
-  /** Returns empty values, which makes counting keys cheaper. */
+  /** Makes the iterator return empty values, which makes counting keys cheaper. */
   readonly isKeysOnly?: boolean;
 }
 

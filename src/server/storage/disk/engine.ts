@@ -56,7 +56,8 @@ export interface SideChange {
 }
 
 /**
- * The state machine's own state that corresponds to all records appended so far. Both are written atomically.
+ * The state machine's own state (everything but the key-value records) after all records appended so far. It
+ * is written atomically with those records.
  */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
@@ -76,9 +77,12 @@ export interface DiskEngineOptions {
   readonly database: DiskDatabase;
   /** Size of the cache of keys' newest records, in bytes. The database has a separate block cache. */
   readonly cacheSizeBytes: number;
-  /** See RecordStoreOptions.readBytesMax. Default: unlimited. */
+  /** Maximum size of the keys and values that one read may load, in bytes. Default: unlimited. */
   readonly readBytesMax?: number;
-  /** See RecordStoreOptions.partBytesMax. Default: 4 MiB. */
+  /**
+   * Approximate size of the parts in which a very large command is written to the database, in bytes.
+   * Default: 4 MiB.
+   */
   readonly partBytesMax?: number;
   readonly yieldControl: () => Promise<void>;
   /** Called once if a write fails or a read finds corrupt data. */
@@ -107,9 +111,15 @@ export class DiskEngine implements Engine {
   /** Size of the database files after the last rewrite. */
   #rewrittenBytes = 0;
   #rewriting: Promise<void> | undefined;
-  /** Resolves when all reads and writes on replaced generations have finished. */
+  /**
+   * Resolves when all reads and writes have finished on the generations of the data that a snapshot has
+   * replaced.
+   */
   #retired: Promise<unknown> = Promise.resolve();
-  /** Resolves when the replaced generations have been deleted from the database. */
+  /**
+   * Resolves when the generations of the data that a snapshot has replaced have been deleted from the
+   * database.
+   */
   #clearing: Promise<void> = Promise.resolve();
   #hasFailed = false;
   /**
@@ -255,13 +265,13 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Writes the pending records and closes the database. Pass `close` false if a command was only
-   * partly applied; the pending records are then dropped.
+   * Writes the pending records and closes the database. Pass `shouldFlush` false if a command was only partly
+   * applied; the pending records are then dropped.
    */
-  async close(close = true): Promise<void> {
+  async close(shouldFlush = true): Promise<void> {
     this.#isClosing = true;
     try {
-      if (close && !this.#hasFailed) await this.#store.flush(true);
+      if (shouldFlush && !this.#hasFailed) await this.#store.flush(true);
       await this.#store.close();
       await this.#retired;
       await this.#clearing;

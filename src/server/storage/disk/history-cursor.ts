@@ -12,7 +12,7 @@ const PAGE_BYTES = 1_048_576;
 export interface History {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  /** Returns the layers that are not yet in the database, oldest first. */
+  /** Returns the layers (in-memory batches of records) that are not yet in the database, oldest first. */
   layers(): readonly DiskLayer[];
   /** Returns the position of the last record in the database. */
   written(): RecordPosition;

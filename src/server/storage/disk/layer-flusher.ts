@@ -13,12 +13,15 @@ import { type ReadPoint, scanKeys } from "./scan.ts";
 /** Number of records or keys that are encoded per time slice. */
 const ENCODE_RECORDS = 256;
 
-/** The state machine's data that is written atomically with a layer, captured when the layer is closed. */
+/**
+ * The state machine's data that is written atomically with a layer (a batch of records). It is captured when
+ * the layer is closed to further appends.
+ */
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
   /**
-   * Returns the operation that updates the root entry, or undefined if this generation is not the current
-   * one.
+   * Returns the operation that updates the database's root entry, or undefined if the checkpoint belongs to a
+   * generation of the data other than the current one.
    */
   root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }

@@ -12,7 +12,7 @@ import {
   garbageKind,
 } from "./layout.ts";
 
-/** The changes to one key within a layer. */
+/** The changes to one key within a layer (an in-memory batch of records). */
 interface LayerKey {
   /** The key's newest record before this layer, or undefined if the key did not exist then. */
   readonly base: VersionedRecord | undefined;
@@ -97,7 +97,8 @@ export class DiskLayer {
       const record = history[i] as VersionedRecord;
       if (record.modRevision <= revision) return { record };
     }
-    // The base is the key's state just before this layer. Only the database has older states.
+    // `base` is the key's state just before this layer. Older states are in earlier layers or in the
+    // database.
     if (revision >= this.baseRevision || (base !== undefined && base.modRevision <= revision))
       return { record: base };
     return undefined;

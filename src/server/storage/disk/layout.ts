@@ -101,7 +101,7 @@ export class DiskLayout {
     return bytes;
   }
 
-  /** Returns the lower bound of the P entries of `key`. */
+  /** Returns the lower bound of the entries for `key` in the index of old versions (key space P). */
   oldVersionsStart(key: ByteString): Buffer {
     return Buffer.from(this.#prefix + space.oldVersions + escaped(key), "latin1");
   }
@@ -189,8 +189,8 @@ const NEWEST_HEADER_BYTES = 36;
 const RECORD_HEADER_BYTES = 29;
 
 /**
- * Encodes the value of an N entry. Field sizes in bytes: modRevision 8, sub 4, createRevision 8, version 8,
- * lease 8, then the value.
+ * Encodes a key's newest record (key space N). Field sizes in bytes: modRevision 8, sub 4, createRevision 8,
+ * version 8, lease 8, then the value.
  */
 export function encodeNewest(record: VersionedRecord): Buffer {
   const bytes = Buffer.allocUnsafe(NEWEST_HEADER_BYTES + record.value.length);
@@ -202,7 +202,7 @@ export function encodeNewest(record: VersionedRecord): Buffer {
   return bytes;
 }
 
-/** Decodes the value of an N entry. Throws StorageFailure if it is corrupt. */
+/** Decodes a key's newest record (key space N). Throws StorageFailure if it is corrupt. */
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return {
@@ -216,15 +216,15 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   };
 }
 
-/** Decodes only the record's position from the value of an N entry. */
+/** Decodes only the revision and sub-revision of a key's newest record (key space N). */
 export function decodeNewestPosition(bytes: Buffer): RecordPosition {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return readPosition(bytes, 0);
 }
 
 /**
- * Encodes the value of an R entry. Field sizes in bytes: tombstone flag 1, createRevision 8, version 8, lease
- * 8, key length 4, then the key and the value.
+ * Encodes a record of the history (key space R). Field sizes in bytes: tombstone flag 1, createRevision 8,
+ * version 8, lease 8, key length 4, then the key and the value.
  */
 export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
@@ -239,7 +239,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
   return bytes;
 }
 
-/** Decodes the value of an R entry. Throws StorageFailure if it is corrupt. */
+/** Decodes a record of the history (key space R). Throws StorageFailure if it is corrupt. */
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
   const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
   if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
@@ -257,7 +257,10 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
   };
 }
 
-/** Encodes the value of a P entry: one byte that says whether the record is a tombstone. */
+/**
+ * Encodes an entry of the index of old versions (key space P): one byte that says whether the record is a
+ * tombstone.
+ */
 export function encodeOldVersion(isTombstone: boolean): Buffer {
   return isTombstone ? oldTombstone : oldPut;
 }
@@ -270,7 +273,8 @@ export function isOldVersionTombstone(bytes: Buffer): boolean {
 }
 
 /**
- * Encodes the value of a G entry. Field sizes in bytes: modRevision 8, sub 4, value length 4, then the key.
+ * Encodes an entry of the compaction index (key space G). Field sizes in bytes: modRevision 8, sub 4, value
+ * length 4, then the key.
  */
 export function encodeGarbage({ key, modRevision, sub, value }: VersionedRecord): Buffer {
   const bytes = Buffer.allocUnsafe(POSITION_BYTES + 4 + key.length);
@@ -294,7 +298,7 @@ export function decodeGarbage(bytes: Buffer): Garbage {
   };
 }
 
-/** Encodes the value of a C entry. */
+/** Encodes the number of live keys in a bucket (key space C). */
 export function encodeCount(count: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   writeNumber(bytes, 0, count);
@@ -307,8 +311,8 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * Format numbers of the root entry. `inParts` means that an incremental write is in progress, so recovery
- * must undo all records after `last`.
+ * Format numbers of the database's root entry. `inParts` means that a large command has only been partly
+ * written, so recovery must undo all records after `last`.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];

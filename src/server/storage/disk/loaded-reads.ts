@@ -35,15 +35,18 @@ export class LoadedReads implements EngineView {
    * revision.
    */
   readonly #newest = new Map<ByteString, VersionedRecord | undefined>();
-  /** Records at earlier revisions, indexed by keyName(). The maps below are indexed by rangeName(). */
+  /**
+   * Records at earlier revisions, indexed by keyName(). The maps of ranges, counts and pages are indexed by
+   * rangeName().
+   */
   readonly #historical = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
   readonly #keyRanges = new Map<string, RangeRead>();
   readonly #counts = new Map<string, number>();
   readonly #pages = new Map<string, KeyPage>();
   /**
-   * Records appended since the load. They are tracked only if ranges or counts were loaded, because only
-   * those need them.
+   * Records appended since the prefetch. They are tracked only if ranges or counts were prefetched, because
+   * reads of single keys do not need them.
    */
   #changes: SortedMap<Change> | undefined;
 

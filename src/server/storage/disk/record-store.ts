@@ -39,8 +39,9 @@ import { ReadBudget, ViewReader } from "./view-reader.ts";
  */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
- * Maximum size of a layer as a share of `readBytesMax`. Writing a layer takes about ten times its size: each value is stored
- * twice, and is copied into a buffer, into a write batch that grows by doubling, and into the database's write buffer.
+ * Maximum size of a layer of unwritten records, as a fraction of `readBytesMax`. Writing a layer takes about
+ * ten times its size in memory: each value is stored twice, and is copied into a buffer, into a write batch
+ * that grows by doubling, and into the database's write buffer.
  */
 const LAYER_SHARE = 1 / 16;
 /**
@@ -58,10 +59,10 @@ export interface RecordStoreOptions {
   readonly cacheSizeBytes: number;
   /** Maximum size of the keys and values that one read may load, in bytes. A larger read is rejected. */
   readonly readBytesMax: number;
-  /** An incremental write goes to the database in parts of about this size, in bytes. */
+  /** Approximate size of the parts in which a very large command is written to the database, in bytes. */
   readonly partBytesMax: number;
   readonly yieldControl: () => Promise<void>;
-  /** Returns the current checkpoint. Called when a layer is closed. */
+  /** Returns the state machine's current checkpoint. Called when a flush starts. */
   readonly checkpoint: () => Checkpoint;
   /** The checkpoint that the database currently holds. */
   readonly storedCheckpoint: Checkpoint;
@@ -87,13 +88,16 @@ export class RecordStore {
   readonly #options: RecordStoreOptions;
   readonly #cache: RecordCache;
   readonly counts = new KeyCounts();
-  /** The layers, oldest first. Appends go to the last one. */
+  /**
+   * The layers (in-memory batches of records not yet in the database), oldest first. Appends go to the last
+   * one.
+   */
   #layers: DiskLayer[];
   #loaded: LoadedReads | undefined;
   readonly #reader: ViewReader;
-  /** Totals including the layers. */
+  /** Record count and sizes, including the records that are not yet in the database. */
   #totals: StoreTotals;
-  /** Totals of the last complete state in the database. */
+  /** Record count and sizes of the last complete state in the database. */
   #stored: StoreTotals;
   #storedCheckpoint: Checkpoint;
   /**
@@ -150,7 +154,7 @@ export class RecordStore {
     return this.#totals;
   }
 
-  /** Resolves when the root entry in the database first names this generation. */
+  /** Resolves when the database's root entry first names this store's generation as the current one. */
   get rootWritten(): Promise<void> {
     return this.#rootWritten.promise;
   }
@@ -321,7 +325,10 @@ export class RecordStore {
     return { database, layout, layers: [...this.#layers], revision: this.#totals.last.modRevision };
   }
 
-  /** Prefetches `readSet` at the current state. `count` is defined as for EngineLoader.load. */
+  /**
+   * Prefetches `readSet` at the current state. The returned `count` is the number of leading requests that
+   * were loaded.
+   */
   async #read(
     readSet: readonly PrefetchRequest[],
     budget: ReadBudget,

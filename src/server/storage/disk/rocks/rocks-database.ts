@@ -194,8 +194,8 @@ class RocksDatabase implements DiskDatabase {
   }
 
   /**
-   * The caller must not modify the buffers until the promise resolves, because they are copied only after
-   * earlier writes.
+   * Queues an atomic write. The caller must not modify the buffers until the promise resolves, because they
+   * are copied only after earlier writes have finished.
    */
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void> {
     const written = this.#enqueue((batch) => {

@@ -29,7 +29,7 @@ export class RocksIterator implements DiskIterator {
   #lastKey: Buffer | undefined;
   #pagePairs: number;
   #isAtEnd: boolean;
-  /** The read-ahead stream, which reads with a byte limit use after their first page. */
+  /** The read-ahead stream. It is used only for reads with a byte limit, from their second page on. */
   #stream: PairStream | undefined;
   /** Resolves when all discarded native iterators are closed. */
   #discarded: Promise<void> = Promise.resolve();
