@@ -7,7 +7,10 @@ import { hashRecords } from "./hash.ts";
 
 /** Number of records that one batch of a compaction examines in the memory engine. */
 const BATCH_RECORDS = 500;
-/** The batch size for the disk engine. With 1,000 records, the p99 latency of writes was 20 ms higher. */
+/**
+ * Number of records that one batch of a compaction removes in the disk engine. With 1,000, the p99 latency of
+ * writes was 20 ms higher.
+ */
 const DISK_BATCH_RECORDS = 200;
 const REMEMBERED_HASHES_MAX = 10;
 /**
@@ -53,12 +56,12 @@ export interface CompactorOptions {
   /** Yields to the event loop. */
   readonly yieldControl: () => Promise<void>;
   /**
-   * Pauses after a batch that took `batchMs` (0 without `observed`). `isBehind` is true if the backlog for
-   * the next compaction already exceeds half of this one's revisions; long pauses would then let the backlog
-   * grow.
+   * Pauses after a compaction batch that took `batchMs` (0 if `observed` is not set). `isBehind` is true if
+   * the next compaction already spans more than half as many revisions as the running one; long pauses would
+   * then let the backlog grow.
    */
   readonly pause: (batchMs: number, isBehind: boolean) => Promise<void>;
-  /** Lowers the default batch size. */
+  /** Maximum number of records per compaction batch. It can only lower the default. */
   readonly batchRecordsMax?: number | undefined;
   readonly observed?:
     | { readonly clock: Pick<Clock, "nowMs">; readonly observer: CompactionObserver }
@@ -153,7 +156,7 @@ export class Compactor {
     return this.#hashes.find((remembered) => remembered.revision === revision);
   }
 
-  /** The last ten hashes, oldest first. */
+  /** The hashes of the last ten compactions that computed one, oldest first. */
   get hashes(): readonly CompactionHash[] {
     return this.#hashes;
   }

@@ -75,11 +75,17 @@ interface TxnReadSetOptions {
    * it reaches one.
    */
   readonly compactRevision: number;
-  /** False leaves out the data that only the response needs. */
+  /**
+   * If false, no client waits for the transaction's response, so data that only the response needs is left
+   * out.
+   */
   readonly isAwaited?: boolean;
   /** Includes the key counts that KvWriter.isAffordable needs. */
   readonly isCounted?: boolean;
-  /** The revision to treat as current (see readSetOfRange). */
+  /**
+   * The revision to treat as current while a large write is being applied in time slices, otherwise
+   * undefined.
+   */
   readonly now?: number | undefined;
   /** True if the read set is for a view, which may omit values that are not needed. */
   readonly isView?: boolean;

@@ -8,7 +8,7 @@ import type { ContentHash } from "./types.ts";
 export interface StoreHasherOptions {
   readonly engine: Engine;
   readonly compactor: Compactor;
-  /** The store's revisions. They are read again for each attempt. */
+  /** The store's current and compact revisions. They are read again for each attempt to compute a hash. */
   readonly store: RevisionWindow;
   /** Returns a number that changes whenever the store is restored. */
   readonly epochOf: () => number;

@@ -8,9 +8,9 @@ import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 
 /**
- * One change to one key. etcd stores the same under the revision (main, sub), where main is `modRevision`. A
- * tombstone has no value, version, createRevision or lease. Records are immutable, so responses use them as
- * KeyValues without copying.
+ * One change to one key. etcd stores such a record under the revision (main, sub), where main is
+ * `modRevision`. A tombstone has no value, version, createRevision or lease. Records are immutable, so
+ * responses use them as KeyValues without copying.
  */
 export interface VersionedRecord {
   readonly key: ByteString;
@@ -57,7 +57,10 @@ export const keysPerSliceMax = 10_000;
 
 /** Synchronous reads from an engine, or from data that was prefetched from it. */
 export interface EngineView {
-  /** A caller that processes more keys than this yields to the event loop after each such batch. */
+  /**
+   * Maximum number of keys to process in one time slice. A caller yields to the event loop after each such
+   * batch.
+   */
   readonly keysPerSlice: number;
   /** Returns the newest record of `key`, or undefined if the key does not exist. */
   latest(key: ByteString): VersionedRecord | undefined;
@@ -95,12 +98,13 @@ export type PrefetchRequest =
       readonly revision: number | undefined;
       readonly limit: number;
       /**
-       * Allows values to be left empty. Valid only for a view, or if nothing is appended before the range is
-       * read.
+       * Allows the range's values to be left empty. Valid only for EngineLoader.view, or if nothing is
+       * appended before the range is read.
        */
       readonly isKeysOnly?: boolean;
       /**
-       * False if the caller does not need the total number of keys beyond the limit. Valid only for a view.
+       * False if the caller does not need the total number of keys beyond the limit. Valid only for
+       * EngineLoader.view.
        */
       readonly isCounted?: boolean;
     }
@@ -203,7 +207,7 @@ export interface KeptCursor {
  *   programming error.
  */
 export interface Engine extends EngineView {
-  /** Undefined if all data is in memory and nothing needs prefetching. */
+  /** Prefetches data before it is read. Undefined for an engine that keeps all data in memory. */
   readonly loader: EngineLoader | undefined;
   /**
    * Returns how many keys a read of the interval would visit, at a past revision if `isHistorical` is set.

@@ -4,7 +4,7 @@ import type { VersionedRecord } from "./engine.ts";
 import type { KeyHistory } from "./key-history.ts";
 import { costOf } from "./record-cost.ts";
 
-/** Number of histories that are sorted or merged in one time slice, which takes a few milliseconds. */
+/** Number of key histories that are sorted or merged in one time slice, which takes a few milliseconds. */
 const RUN_HISTORIES = 8_192;
 
 /** The histories of live keys and of deleted keys, each in key order. */
@@ -27,7 +27,10 @@ export class KeyOrder {
   readonly #runs: Run[] = [];
   readonly #onJoined: (record: VersionedRecord, history: KeyHistory) => void;
 
-  /** `onJoined` is called when a record is merged into the history of an older record of the same key. */
+  /**
+   * Creates an empty index builder. `onJoined` is called when a record is merged into the history of an older
+   * record of the same key.
+   */
   constructor(onJoined: (record: VersionedRecord, history: KeyHistory) => void) {
     this.#onJoined = onJoined;
   }
@@ -89,7 +92,7 @@ class Run {
   /** Key of the next history. It is cached because it is compared more often than the run advances. */
   key: ByteString;
 
-  /** `histories` must not be empty. */
+  /** Creates a run from sorted key histories, of which there must be at least one. */
   constructor(histories: readonly KeyHistory[], number: number) {
     this.number = number;
     this.#histories = histories;

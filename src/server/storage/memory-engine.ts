@@ -23,8 +23,9 @@ import { costOf } from "./record-cost.ts";
 import { RecordLog } from "./record-log.ts";
 
 /**
- * The first this many keys of a range are each compared with the range's end. For a longer range the keys are
- * counted instead, which halves the time. For a short range, counting would cost more than it saves.
+ * Number of keys at the start of a range that are each compared with the range's end key. A longer range is
+ * counted first and then read without comparisons, which halves the time. For a short range, counting would
+ * cost more than it saves.
  */
 const COMPARED_KEYS_MAX = 64;
 
@@ -55,7 +56,7 @@ export class MemoryEngine implements Engine {
   #dead = new SortedMap<KeyHistory>();
   readonly #log = new RecordLog();
   #sizeInUseBytes = 0;
-  /** Undefined once the hash table contains all keys. */
+  /** Progress of filling the hash table after a restore. Undefined once the table contains all keys. */
   #backfill: TableBackfill | undefined = undefined;
   /** Revision of the running or most recent compaction. */
   #compactTarget = -1;
@@ -362,7 +363,8 @@ export class MemoryEngine implements Engine {
   /** Compacts the key's history at `revision`, and returns whether `record` survives. */
   #survives(record: VersionedRecord, history: KeyHistory, revision: number): boolean {
     if (!history.compact(revision) && this.#find(record.key) === history) {
-      // The check above skips a key that was already removed, and may have been recreated with a new history.
+      // The comparison with #find excludes a key that was already removed, and may have been recreated with a
+      // new history.
       this.#table.delete(record.key);
       this.#dead.delete(record.key);
     }

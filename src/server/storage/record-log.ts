@@ -31,8 +31,8 @@ interface Chunk {
  */
 export class RecordLog {
   /**
-   * The chunks. In each, more than half of the slots hold a record. replaceBy() swaps the array, which is how
-   * cursors detect it.
+   * The chunks of records, in order. In each, more than half of the slots hold a record. replaceBy() swaps
+   * the array, which is how cursors detect a replacement.
    */
   #chunks: Chunk[] = [];
   #count = 0;

@@ -19,7 +19,7 @@ export function lastChangeIn(
   return { revision: record.modRevision, isRemoval: record.tombstone };
 }
 
-/** Like lastChangeIn, for an engine with a loader. */
+/** Returns the last change to `key` in the disk engine, after prefetching the key. */
 export async function lastChangeAsync(
   loader: EngineLoader,
   key: ByteString,

@@ -27,7 +27,7 @@ import {
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES = 1_048_576;
-/** Up to this many keys are read without a byte limit. */
+/** A scan requests a page of up to this many keys from the database without a byte limit. */
 const UNSIZED_KEYS_MAX = 16;
 
 /**
@@ -37,9 +37,9 @@ const UNSIZED_KEYS_MAX = 16;
 export interface ReadPoint {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  /** The layers, oldest first. */
+  /** The layers (in-memory batches of records not yet in the database), oldest first. */
   readonly layers: readonly DiskLayer[];
-  /** The newest revision at that time. */
+  /** The store's newest revision at the read point. */
   readonly revision: number;
 }
 
@@ -171,8 +171,9 @@ function isEmpty({ start, end }: KeyInterval): boolean {
 }
 
 /**
- * Prepares a scan of the current keys. The iterator sees nothing newer than the read point (I1 of
- * RecordStore, D3 of DiskDatabase), so every key that it returns was live unless a layer overrides it.
+ * Prepares a scan of the current keys. The iterator sees nothing newer than the read point (invariant I1 of
+ * RecordStore, guarantee D3 of DiskDatabase), so every key that it returns was live unless an in-memory layer
+ * overrides it.
  */
 function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
   const bounds = boundsOf(point.layout, interval);

@@ -29,8 +29,8 @@ interface Step {
 }
 
 /**
- * Removes all records after `last` and restores the keys that they changed. Safe to repeat after an
- * interruption.
+ * Rolls back a partly written command: removes all records after the position `last` and restores the keys
+ * that they changed. Safe to repeat after an interruption.
  */
 export async function undoAfter(
   database: DiskDatabase,
@@ -119,7 +119,10 @@ async function undo(
   await database.write(operations, { isSynced: false });
 }
 
-/** Returns whether the record at `position` already existed at `last`. */
+/**
+ * Returns whether `position` is defined and not after `last`, that is, whether its record precedes the
+ * command being rolled back.
+ */
 function existedAt<T extends RecordPosition>(position: T | undefined, last: RecordPosition): position is T {
   return position !== undefined && !isBefore(last, position);
 }

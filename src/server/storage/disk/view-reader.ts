@@ -28,7 +28,7 @@ export class ViewReader {
   readonly #counts: KeyCounts;
   readonly #appendCount: () => number;
 
-  /** `appendCount` returns the number of appends to the store so far. */
+  /** Creates the reader. `appendCount` returns the number of appends to the record store so far. */
   constructor(cache: RecordCache, counts: KeyCounts, appendCount: () => number) {
     this.#cache = cache;
     this.#counts = counts;
@@ -36,11 +36,11 @@ export class ViewReader {
   }
 
   /**
-   * Loads `readSet` into `loaded`. Call this before anything is appended after `point`. The result's `count`
-   * is defined as for EngineLoader.load.
+   * Prefetches `readSet` into `loaded`. Call this before anything is appended after `point`. The returned
+   * `count` is the number of leading requests that were loaded (see EngineLoader.load).
    *
    * @param isForCommands - True if commands will change the data before they read it.
-   * @param areKeysBounded - True if single keys count against the budget.
+   * @param areKeysBounded - True if single keys count against the memory budget.
    */
   async read(
     point: ReadPoint,
@@ -128,8 +128,8 @@ export class ViewReader {
   }
 
   /**
-   * Returns the record of a key at the requested revision. `value` is the key's N entry in the database.
-   * `isCurrent` is true if nothing has been appended since the read began.
+   * Returns the record of a key at the requested revision. `value` is the key's newest record as stored in
+   * the database. `isCurrent` is true if nothing has been appended since the read began.
    */
   #recordOf(
     point: ReadPoint,
@@ -143,7 +143,8 @@ export class ViewReader {
       return record;
     }
     if (record === undefined && revision === undefined && isCurrent) return undefined;
-    // The N entry is missing or too new, so the requested record can only be among the old versions.
+    // The key's newest record is missing or too new, so the requested record can only be among the old
+    // versions.
     return newestOldVersion(point, key, revision ?? point.revision);
   }
 

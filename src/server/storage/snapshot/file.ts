@@ -23,7 +23,8 @@ export interface SnapshotTarget {
   /** The file's name until it is complete. It is unique to this write. */
   readonly tempPath: string;
   /**
-   * Set when a later write to the same path has started. This write must then not replace that write's file.
+   * Set when a later write of the same snapshot file has started. The earlier write must then not rename its
+   * file into place.
    */
   isSuperseded: boolean;
 }

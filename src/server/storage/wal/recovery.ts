@@ -30,8 +30,8 @@ export interface LiveSegment {
 }
 
 /**
- * The result of recovery. `segments` is ordered oldest first. `header`, `seed` and `scan` describe the last
- * segment.
+ * The result of reading the write-ahead log at startup. `segments` is ordered oldest first. `header`, `seed`
+ * and `scan` describe the last segment.
  */
 export interface RecoveredLog<Replay = LogReplay> {
   readonly segments: readonly LiveSegment[];

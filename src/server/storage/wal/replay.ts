@@ -16,7 +16,7 @@ export interface LocatedSnapshot {
  * indexes is corruption.
  */
 export class LogReplay implements RecordSink {
-  /** The entries after index `#base`. */
+  /** The Raft entries replayed so far, starting at index `#base + 1`. */
   entries: Entry[] = [];
   state: HardState;
   snapshots: LocatedSnapshot[] = [];
@@ -96,7 +96,10 @@ export class LogReplay implements RecordSink {
     this.#base = metadata.index;
   }
 
-  /** Runs the checks that need the whole log. `path` appears in error messages. */
+  /**
+   * Verifies that the replayed log is missing neither its beginning nor committed entries. `path` appears in
+   * error messages.
+   */
   finish(path: string): void {
     const snapshotIndex = this.newestSnapshot?.index ?? 0;
     if (snapshotIndex < this.#base) {

@@ -26,11 +26,11 @@ export interface SegmentScan {
   readonly frameSequence: number;
   readonly chain: number;
   /**
-   * Offset of the last marker, or of the first frame if there is none. Everything before it is durable. The
-   * marker itself may not be.
+   * Offset of the segment's last sync or end marker, or of its first frame if it has no marker. Everything
+   * before this offset is durable. The marker itself may not be.
    */
   readonly durableOffset: number;
-  /** True if no data frame follows the last marker. */
+  /** True if no data frame follows the segment's last sync or end marker. */
   readonly endsWithMarker: boolean;
   /** True if the segment has an end marker, which means that another segment follows. */
   readonly isEnded: boolean;

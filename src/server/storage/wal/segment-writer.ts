@@ -105,7 +105,7 @@ export class SegmentWriter {
     return this.#active;
   }
 
-  /** True if a marker follows the last data frame, or if there is no space for one. */
+  /** True if a sync marker follows the last data frame, or if the segment has no space for one. */
   get endsWithMarker(): boolean {
     return this.#endsWithMarker || !this.#hasSpace(frameHeaderBytes);
   }

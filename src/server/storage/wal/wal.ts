@@ -33,8 +33,8 @@ export class Wal {
   readonly #segments: LiveSegment[];
   readonly #snapshots: SnapshotLocation[];
   /**
-   * The hard state as last appended. The next two fields track what has been put into a frame and what is
-   * durable.
+   * The Raft hard state as last passed to append(). #framedHardState is the last one that was encoded in a
+   * frame, and #durableHardState the last one that reached the disk.
    */
   #hardState: HardState;
   #framedHardState: HardState;
