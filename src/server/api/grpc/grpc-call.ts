@@ -1,5 +1,5 @@
 /**
- * The part of "gRPC over HTTP2" (doc/PROTOCOL-HTTP2.md in the gRPC repository) that all kinds of call share:
+ * Implements the part of the "gRPC over HTTP2" specification that all kinds of call share:
  * length-prefixed messages, request compression, deadlines, cancellation and the final status.
  */
 

@@ -82,7 +82,7 @@ export class WatchOutput {
   }
 
   /**
-   * True if so many responses are unsent that the watch hub should stop sending events and the call should
+   * True if the unsent responses have reached a limit. The watch hub should then stop sending events and the call should
    * stop reading requests.
    */
   get isFull(): boolean {

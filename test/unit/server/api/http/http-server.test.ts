@@ -224,7 +224,7 @@ describe("HttpServer at the connection limit", () => {
       ...bare(),
       listener: (req, res) => res.end(req.url === "/long" ? Buffer.alloc(bytes) : "ok"),
       address: { host: "127.0.0.1", port: 0 },
-      connectionLimiter: { guard: () => {}, onFull } as unknown as ConnectionLimiter,
+      connectionLimiter: { attach: () => {}, onFull } as unknown as ConnectionLimiter,
     });
     const port = await server.listen();
     const [idle, reader, partial] = [1, 2, 3].map(() => connect(port, "127.0.0.1")) as [
