@@ -94,13 +94,13 @@ function createDirectory(path) {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch {
-    // The directory already exists, or the following write fails.
+    // Either the directory already exists, or writing the cache file into it will fail.
   }
 }
 
 /**
- * Removes a temporary file. Otherwise every start on a full disk would leave one behind and use up any freed
- * space.
+ * Removes a partly written cache file. Otherwise every start on a full disk would leave one behind and use up
+ * any freed space.
  */
 function remove(tempPath) {
   try {

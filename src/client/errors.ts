@@ -114,9 +114,9 @@ export class MetaStoreError extends Error {
 export const closedText = "the client is closed";
 
 /**
- * Ends a watch that needs revisions that have been compacted. Read the range again and start a new watch
- * after the revision of that read. Other calls report a compacted revision as a plain {@link MetaStoreError}
- * with `etcdCode` `"compacted"`.
+ * The error with which a watch fails if it needs revisions that have been compacted. Read the range again and
+ * start a new watch after the revision of that read. Other calls report a compacted revision as a plain
+ * {@link MetaStoreError} with `etcdCode` `"compacted"`.
  */
 export class CompactedError extends MetaStoreError {
   /** Always `"CompactedError"`. */
@@ -171,8 +171,8 @@ export function isMemberUnavailable(grpc: number): boolean {
 }
 
 /**
- * Returns true if the token is missing, expired or unknown to the server, so that authenticating again can
- * help.
+ * Returns true if the error text says that the auth token is missing, expired or unknown to the server, so
+ * that authenticating again can help.
  */
 export function isTokenRejection(message: string): boolean {
   return tokenTexts.has(message);

@@ -94,8 +94,8 @@ export class KvClient {
   }
 
   /**
-   * @internal Returns the store's revision by a linearizable read of `key`, for users that may be allowed to
-   *   read nothing else.
+   * @internal Returns the store's revision by a linearizable read of `key`. The caller chooses the key,
+   *   because the user may not have permission to read any other.
    */
   async revisionAt(key: ByteString): Promise<number> {
     const request = toRangeRequest(new KeyRange(key, EMPTY), { limit: 1, keysOnly: true });

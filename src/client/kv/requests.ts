@@ -135,7 +135,8 @@ export interface DeleteOptions {
 }
 
 /**
- * These tables include the call options, because the KV calls and the operations of a transaction share them.
+ * The valid options of reads, puts and deletes, and their types. The tables include `timeoutMs` and `signal`,
+ * because the same request builders serve both standalone calls and the operations of a transaction.
  */
 const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
   ...callOptionKinds,

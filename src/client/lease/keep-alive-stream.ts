@@ -32,13 +32,13 @@ const grantsRemembered = 1_000;
 interface Lease {
   readonly id: bigint;
   /**
-   * The lease's keep-alives, including stopped ones whose signal is in use, because the lease can still be
-   * renewed or revoked.
+   * The lease's keep-alives. A stopped keep-alive stays here if its AbortSignal is in use, because a later
+   * renewal or revocation still affects that signal.
    */
   readonly keepAlives: Set<LeaseKeepAlive>;
   /**
-   * The TTL. Undefined until the first renewal if another client granted the lease or its known expiry time
-   * has passed.
+   * The lease's TTL, in milliseconds. Undefined until the first renewal if another client granted the lease
+   * or its known expiry time has passed.
    */
   ttlMs: number | undefined;
   /**
@@ -50,11 +50,11 @@ interface Lease {
   isRenewalPending: boolean;
   /** Time at which the latest renewal was sent. */
   sentMs: number;
-  /** Number of renewals sent. */
-  pending: number;
+  /** Number of renewals sent for this lease, which is also the sequence number of the latest renewal. */
+  renewalsSent: number;
   /**
-   * Responses to renewals up to this number are ignored, because a later renewal has completed or the lease
-   * has since been revoked or granted again.
+   * Responses to renewals up to this sequence number are ignored, because a later renewal has completed or
+   * the lease has since been revoked or granted again.
    */
   outdated: number;
   /**
@@ -84,11 +84,14 @@ export class KeepAliveStream {
    * responds in order, and a proxy in order for each lease, so every response can be matched to its request.
    */
   #pending: Renewal[] = [];
-  /** Maximum number of pending renewals. */
+  /**
+   * Maximum number of pending renewals. The limit is lowered to find the lease that made the server reject
+   * the call.
+   */
   #pendingMax = Number.POSITIVE_INFINITY;
   /**
-   * True if a renewal was sent since the last rejection. Otherwise a rejection cannot be about a particular
-   * lease.
+   * True if a renewal was sent since the server last rejected the keep-alive call. Otherwise a rejection
+   * cannot be about a particular lease.
    */
   #hasSentRenewal = false;
   /** Leases whose renewal is delayed because too many renewals are pending. */
@@ -103,7 +106,7 @@ export class KeepAliveStream {
   granted(id: bigint, ttl: number, sentMs: number): void {
     const lease = this.#known(id) ?? unknownLease(id);
     lease.grantedMs = sentMs;
-    lease.outdated = lease.pending;
+    lease.outdated = lease.renewalsSent;
     lease.ttlMs = ttl * 1_000;
     lease.expiresMs = sentMs + lease.ttlMs;
     if (!this.#active.has(id)) this.#remember(lease);
@@ -119,7 +122,7 @@ export class KeepAliveStream {
   revoked(id: bigint): void {
     const lease = this.#known(id);
     if (lease === undefined) return;
-    lease.outdated = lease.pending;
+    lease.outdated = lease.renewalsSent;
     lease.expiresMs = performance.now();
     for (const keepAlive of [...lease.keepAlives]) keepAlive.loseNotFound();
   }
@@ -212,7 +215,7 @@ export class KeepAliveStream {
     this.#hasSentRenewal = true;
     lease.isRenewalPending = true;
     lease.sentMs = performance.now();
-    this.#pending.push({ lease, number: ++lease.pending, sentMs: lease.sentMs });
+    this.#pending.push({ lease, number: ++lease.renewalsSent, sentMs: lease.sentMs });
     this.#stream.send(encodeLeaseKeepAliveRequest({ id: lease.id }));
     const timeoutMs = Math.min((lease.ttlMs ?? firstRenewalMsMax) / 3, renewalTimeoutMsMax);
     lease.timer = setTimeout(() => this.#renewElsewhere(lease), timeoutMs);
@@ -237,7 +240,11 @@ export class KeepAliveStream {
     this.#stream.failOver(failure, (message) => this.#receive(message, pending));
   }
 
-  /** @param pending - The pending renewals of the call on which the message arrived. */
+  /**
+   * Decodes a keep-alive response, matches it to its renewal, and sends any renewals that were delayed.
+   *
+   * @param pending - The pending renewals of the call on which the message arrived.
+   */
   #receive(message: Buffer, pending: Renewal[]): void {
     let response: LeaseKeepAliveResponse;
     try {
@@ -265,7 +272,11 @@ export class KeepAliveStream {
     for (const lease of waiting) this.#renew(lease);
   }
 
-  /** @param ttl - The TTL in seconds. Zero or less means that the lease does not exist. */
+  /**
+   * Updates a lease and its keep-alives with the response to a renewal, and schedules the next renewal.
+   *
+   * @param ttl - The TTL in seconds. Zero or less means that the lease does not exist.
+   */
   #handleResponse({ lease, number, sentMs }: Renewal, ttl: number): void {
     const { id } = lease;
     if (lease !== this.#known(id) || number <= lease.outdated) return;
@@ -281,8 +292,8 @@ export class KeepAliveStream {
     if (this.#active.has(id)) {
       lease.isRenewalPending = false;
       clearTimeout(lease.timer);
-      // The interval is also counted from the latest request. Otherwise slow responses would make renewals
-      // too infrequent.
+      // The renewal interval is counted from the latest request, not from its response. Otherwise slow
+      // responses would make renewals too infrequent.
       const waitMs = lease.sentMs + lease.ttlMs / 3 - performance.now();
       lease.timer = setTimeout(() => this.#renew(lease), Math.min(Math.max(waitMs, 0), TIMER_MS_MAX));
     }
@@ -326,8 +337,8 @@ export class KeepAliveStream {
     this.#granted.delete(id);
     if (lease === undefined) return unknownLease(id);
     const { expiresMs } = lease;
-    // Another client may have renewed a lease that appears to have expired. Try to renew it, but treat it as
-    // expired for signals until a server confirms it.
+    // Another client may have renewed a lease that appears to have expired. Try to renew it, but let the
+    // keep-alive's AbortSignal treat it as expired until a server confirms the renewal.
     const isExpired = expiresMs !== undefined && expiresMs <= performance.now();
     return isExpired ? { ...unknownLease(id), expiresMs } : lease;
   }
@@ -341,7 +352,7 @@ function unknownLease(id: bigint): Lease {
     expiresMs: undefined,
     isRenewalPending: false,
     sentMs: 0,
-    pending: 0,
+    renewalsSent: 0,
     outdated: 0,
     grantedMs: 0,
     timer: undefined,

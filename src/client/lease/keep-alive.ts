@@ -25,8 +25,8 @@ export interface LeaseKeepAliveEvents {
 export interface LeaseKeepAliveFeed {
   stopped(): void;
   /**
-   * Registers that the signal is in use. Returns the earliest `performance.now()` time at which the lease may
-   * expire, or undefined if that is unknown.
+   * Registers that the keep-alive's AbortSignal is in use. Returns the earliest `performance.now()` time at
+   * which the lease may expire, or undefined if that is unknown.
    */
   held(): number | undefined;
   /** Returns true if a renewal has been sent and its response has not arrived. */
@@ -126,7 +126,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     this.#arm();
   }
 
-  /** @internal Called by the stream when its call breaks. */
+  /** @internal Emits `disconnected`. Called when the gRPC call that carries the renewals breaks. */
   interrupted(error: MetaStoreError): void {
     if (this.#isStopped) return;
     this.#lastDisconnect = error;
@@ -161,8 +161,8 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   }
 
   /**
-   * Sets the expiry timer. A TTL can be 285 years but a timer only 25 days, so the timer re-arms itself.
-   * After `stop()`, it no longer keeps the process alive.
+   * Sets the lease's expiry timer. A TTL can be 285 years but a timer only 25 days, so the timer re-arms
+   * itself. After `stop()`, the timer no longer keeps the process alive.
    */
   #arm(): void {
     clearTimeout(this.#expiryTimer);

@@ -214,8 +214,8 @@ export class LeaseClient {
       return await new Promise<number>((resolve, reject) => {
         keepAlive.once("renewed", resolve);
         keepAlive.once("lost", reject);
-        // This has an effect only after `close()`. In all other cases an earlier event has settled the
-        // promise.
+        // "end" rejects the promise only if the client was closed. In all other cases an earlier event has
+        // already settled the promise.
         keepAlive.once("end", () => reject(closed));
         keepAlive.on("disconnected", (error) => {
           disconnects += 1;

@@ -21,7 +21,10 @@ interface Credentials {
   readonly password: string;
 }
 
-/** Writes the fields in reverse order, because the Writer fills its buffer from the end. */
+/**
+ * Encodes an AuthenticateRequest. The fields are written in reverse order, because the Writer fills its
+ * buffer from the end.
+ */
 const encodeAuthenticateRequest = encoder<Credentials>((writer, user) => {
   writer.text(secondTag, user.password);
   writer.text(firstTag, user.name);
@@ -43,7 +46,10 @@ const decodeAuthenticateToken = decoder((reader) => {
  */
 export class Authenticator {
   readonly #user: Credentials | undefined;
-  /** The metadata that calls send. Undefined if a user is configured and there is no token yet. */
+  /**
+   * The gRPC metadata, with the auth token, that calls send. Undefined if a user is configured and there is
+   * no token yet.
+   */
   #metadata: Metadata | undefined;
   /**
    * Authentications in flight, shared by all calls to the same member. They are kept per member so that a

@@ -2,14 +2,14 @@
 
 const firstDelayMs = 50;
 /**
- * The delay stays short, as in etcd's client, because leases last only seconds and must be renewed as soon as
- * a server is back.
+ * Maximum delay between retries, in milliseconds. It is short, as in etcd's client, because leases last only
+ * seconds and must be renewed as soon as a server is back.
  */
 const longestDelayMs = 500;
 
 /**
- * Returns the delay after round number `round` (counted from 1), in milliseconds. It doubles with each round,
- * with jitter so that clients do not all retry together.
+ * Returns the retry delay in milliseconds after `round` failed rounds over all endpoints (at least 1). The
+ * delay doubles with each round up to a limit, with jitter so that clients do not all retry together.
  */
 export function backoffMs(round: number): number {
   const ceilingMs = Math.min(longestDelayMs, firstDelayMs * 2 ** Math.min(round - 1, 10));

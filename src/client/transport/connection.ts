@@ -83,7 +83,11 @@ export class Connection {
   /** The error for new calls after `close()` or `retire()`, or undefined while the connection is in use. */
   #closed: CallFailure | undefined;
 
-  /** @param connectTimeoutMs - Maximum time that a call waits for the connection to be established. */
+  /**
+   * Creates the connection without opening a socket.
+   *
+   * @param connectTimeoutMs - Maximum time that a call waits for the connection to be established.
+   */
   constructor(endpoint: Endpoint, credentials: ChannelCredentials, connectTimeoutMs: number) {
     this.endpoint = endpoint;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);

@@ -29,8 +29,8 @@ const connector = Http2SubchannelConnector.prototype as unknown as Connector;
 const { connect: makeReady, tcpConnect } = connector;
 
 /**
- * Adds a timeout. If the network drops a connection during its setup, grpc-js would wait forever and block
- * all later calls.
+ * Adds a timeout to the connection attempts of grpc-js. If the network drops a connection during its setup,
+ * grpc-js would otherwise wait forever and block all later calls.
  */
 connector.connect = async function (address, secureConnector, options) {
   const settings: DialSettings | undefined = options[dialSettingsOption];

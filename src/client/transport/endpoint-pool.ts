@@ -11,7 +11,10 @@ import { Connection } from "./connection.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { tlsCredentials } from "./tls-credentials.ts";
 
-/** If connecting takes longer than this, the other endpoints are tried in parallel, in milliseconds. */
+/**
+ * Maximum time to wait for a connection to one endpoint before the others are tried in parallel, in
+ * milliseconds.
+ */
 const parallelDialDelayMsMax = 500;
 
 /**

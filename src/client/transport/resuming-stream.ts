@@ -10,11 +10,15 @@ import type { Connection, DuplexCall } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 
 /**
- * Maximum time to connect to a member and obtain a token, regardless of the call timeout, in milliseconds. A
- * partitioned member issues no token, and the stream reports nothing while it waits.
+ * Maximum time for a stream to connect to a member and obtain an auth token, even if the call timeout is
+ * longer, in milliseconds. A partitioned member issues no token, and the stream reports nothing while it
+ * waits.
  */
 const tokenTimeoutMsMax = 4_000;
-/** Maximum number of abandoned calls whose late responses are still delivered. */
+/**
+ * Maximum number of gRPC calls that stay open after a failover, so that their late responses are still
+ * delivered.
+ */
 const abandonedCallsMax = 16;
 
 export interface StreamHandlers {

@@ -111,6 +111,9 @@ export class UnaryCaller {
   }
 
   /**
+   * Makes one attempt of a call: connects, authenticates and sends the request. If the server rejects the
+   * auth token, it obtains a new token and sends the request once more.
+   *
    * @param attemptTimeoutMs - Maximum time to wait for a token. A member that is partitioned from its cluster
    *   never issues one.
    */

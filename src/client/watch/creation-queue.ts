@@ -10,7 +10,10 @@ import type { Subscription } from "./subscription.ts";
  * milliseconds.
  */
 const responseTimeoutMs = 4_000;
-/** If the timer fires more than this many milliseconds late, the event loop was blocked. */
+/**
+ * If the response timer fires more than this many milliseconds late, the event loop is assumed to have been
+ * blocked.
+ */
 const latenessMsMax = 500;
 
 /** The watches whose creation the server has not confirmed yet. The server responds in request order. */
@@ -20,6 +23,8 @@ export class CreationQueue {
   #timer: NodeJS.Timeout | undefined;
 
   /**
+   * Creates an empty queue of pending watch creations.
+   *
    * @param onStuck - Called if the server does not respond to a creation in time, even though its connection
    *   may be alive.
    */

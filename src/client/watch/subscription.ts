@@ -9,7 +9,10 @@ export class Subscription {
   readonly watcher: Watcher;
   /** The server's id for the watch, or undefined if the watch does not exist on the current call. */
   watchId: WatchId | undefined;
-  /** True if the token was already renewed after a rejection. A second rejection ends the watch. */
+  /**
+   * True if the auth token was already renewed after the server rejected this watch. A second rejection ends
+   * the watch.
+   */
   isTokenRenewed = false;
   readonly #request: WatchCreateRequest;
   /**

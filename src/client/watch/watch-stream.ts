@@ -47,6 +47,8 @@ export class WatchStream {
   #stream: ResumingStream | undefined;
 
   /**
+   * Creates the multiplexer for a client's watches, without opening the Watch call.
+   *
    * @param readRevision - Returns the store's current revision by a linearizable read of `key`. Rejects with
    *   a MetaStoreError.
    */
@@ -93,7 +95,8 @@ export class WatchStream {
       },
       onMessage: (message) => this.#receive(message),
       onLost: (error) => {
-        // Fail instead of retrying forever, which would hide a wrong CA from the application.
+        // If no endpoint has a trusted certificate, fail the watches. Retrying forever would hide a wrong CA
+        // from the application.
         if (this.#stream?.isNoneTrusted) {
           this.#failAll(error);
           return;
@@ -150,7 +153,8 @@ export class WatchStream {
       return;
     }
     if (response.watchId === streamWatchId) {
-      // This response does not advance any resume revision, because old etcd versions send it too early.
+      // A progress response for the whole stream does not advance any watch's resume revision, because old
+      // etcd versions send it too early.
       this.#isProgressPending = false;
       const revision = response.header?.revision ?? 0;
       for (const { watcher } of [...this.#byWatchId.values()]) watcher.progressed(revision);
@@ -233,7 +237,7 @@ export class WatchStream {
     } catch (error) {
       if (!(error instanceof MetaStoreError)) throw error;
       if (isRejection(error)) this.#remove(subscription, error);
-      // The check was inconclusive, so it is repeated on the next call.
+      // The store's revision could not be read, so check again when the watch is recreated on a new call.
       else if (this.#subscriptions.has(subscription)) this.#retryLater(subscription, error);
     }
   }

@@ -179,7 +179,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     this.emitSafely("created", revision);
   }
 
-  /** @internal Called by the stream when its call breaks. */
+  /** @internal Emits `disconnected`. Called when the gRPC call that carries the watch breaks. */
   interrupted(error: MetaStoreError): void {
     this.emitSafely("disconnected", error);
   }
