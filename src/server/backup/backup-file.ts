@@ -14,7 +14,7 @@ export class BackupFile {
   readonly #file: Pick<FsFile, "read" | "close">;
   readonly #signal: AbortSignal | undefined;
 
-  /** Reads fail once `signal` is aborted. */
+  /** Wraps an open file. Reads fail once `signal` is aborted. */
   constructor(
     name: string,
     sizeBytes: number,

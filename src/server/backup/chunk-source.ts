@@ -31,7 +31,7 @@ export interface BackupEnd {
   readonly sha256: Buffer;
   /** etcd's storage version of the data. Empty if the backup does not record one. */
   readonly storageVersion: string;
-  /** Undefined if etcd wrote the backup. */
+  /** The metadata that MetaStore adds to its backups. Undefined if etcd wrote the backup. */
   readonly note: BackupMetadata | undefined;
 }
 

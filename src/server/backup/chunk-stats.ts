@@ -21,9 +21,9 @@ export class ChunkStats {
   readonly orphans = new Map<ByteString, OrphanedKey>();
   readonly #meta: StateMeta;
   /**
-   * The live keys at or below the compaction revision, tracked only if that compaction was unfinished, when a
-   * key can have any subset of its old records. After a finished compaction, each such key has exactly one
-   * record there.
+   * The live keys at or below the compact revision. They are tracked only if the backup was taken during a
+   * compaction, when a key can have any subset of its old records. After a finished compaction, each such key
+   * has exactly one record there.
    */
   readonly #compacted: Set<ByteString> | undefined;
   #modRevision = 0;

@@ -99,8 +99,8 @@ function clusterOf(
 }
 
 /**
- * Validates the state and returns its digest. The file itself cannot be hashed: its bytes differ between
- * hosts, and etcdutl overwrites its log index.
+ * Validates the restored state and returns its digest. The database file itself cannot be hashed: its bytes
+ * differ between hosts, and etcdutl overwrites its log index.
  */
 async function digestOf(reader: BackupReader): Promise<{ digest: string; orphans: BackupReport["orphans"] }> {
   const digest = createDigest();

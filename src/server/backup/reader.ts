@@ -75,7 +75,7 @@ export class BackupReader {
     return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
   }
 
-  /** Like open(), for the database in a directory restored by etcdutl, which has no trailing hash. */
+  /** Opens the database in a directory restored by etcdutl. Unlike a backup, it has no trailing hash. */
   static async ofDatabase(file: BackupFile): Promise<BackupReader> {
     return new BackupReader(file.name, await openEtcdDatabase(file));
   }

@@ -20,7 +20,10 @@ import {
 
 const POLL_INTERVAL_MS = 500;
 const LOG_INTERVAL_MS = 5_000;
-/** Interval between checks while there is no leader. The first election normally takes less than this. */
+/**
+ * Interval at which a new member checks its peers for a conflicting cluster while there is no leader. The
+ * first election normally takes less than this.
+ */
 const RECHECK_INTERVAL_MS = 3_000;
 
 const waitingText =
@@ -83,7 +86,10 @@ export class BootstrapCheck {
     }
   }
 
-  /** Repeats the check while the node waits for its first leader, because the others may have started later. */
+  /**
+   * Repeats the check for a conflicting cluster while the node waits for its first leader, because the other
+   * members may have started later.
+   */
   repeatWhileWaiting(node: MemberNode, clock: Clock): Timer {
     const isWaiting = (): boolean => node.isPristine && node.leaderId === 0n;
     return clock.every(RECHECK_INTERVAL_MS, () => {
@@ -100,8 +106,9 @@ export class BootstrapCheck {
     );
     for (const remote of responses) {
       if (remote === undefined) continue;
-      // A cluster with additional members would live on in them. A cluster with an unstarted member is
-      // waiting for this one.
+      // Decide whether the peer belongs to an old cluster that is being re-created. A cluster with additional
+      // members does not qualify, because it would live on in them. Neither does one with an unstarted
+      // member, because it is waiting for this one.
       const isOld =
         remote.clusterId !== identity.clusterId &&
         areSameMembers(initial.members, remote.members) &&

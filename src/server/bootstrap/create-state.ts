@@ -28,15 +28,19 @@ const COMPACTION_PAUSE_FACTOR = 9;
  * time.
  */
 const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
-/** Minimum pause, which is the resolution of a timer. */
+/** Minimum pause between compaction batches, which is the resolution of a timer. */
 const PAUSE_MS_MIN = 1;
 /**
- * Maximum pause. A batch can appear to take hours if it had to wait for a read of an old revision to finish.
+ * Maximum pause between compaction batches. A batch can appear to take hours if it had to wait for a read of
+ * an old revision to finish.
  */
 const PAUSE_MS_MAX = 5_000;
 /** Default share of the heap that a single read from disk may use. A larger read could crash the member. */
 const READ_SHARE = 0.25;
-/** Share of the cache for recently used latest records. The remainder is RocksDB's block cache. */
+/**
+ * Fraction of --cache-size-bytes that caches the newest records of recently used keys. The remainder is meant
+ * for RocksDB's block cache, but the binding fixes that at 32 MiB.
+ */
 const RECORDS_SHARE = 0.5;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /** With less memory for stored data than this, RocksDB's fixed-size buffers do not fit (see config/DESIGN.md). */
@@ -46,9 +50,9 @@ export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
   readonly compactionThrottle?: Config["compactionThrottle"];
-  /** See StoreOptions.deletesPerSliceMax. */
+  /** Maximum number of keys deleted in one time slice. Default: 1,000. */
   readonly deletesPerSliceMax?: number;
-  /** See DiskEngineOptions.onRewriteSkipped. */
+  /** Called if the disk is too full to rewrite RocksDB's files after a compaction. */
   readonly onRewriteSkipped?: (error: Error) => void;
   /** Memory for stored data, which bounds the reads and write buffers of an engine on disk. Defaults to a share of the heap. */
   readonly memoryBytes?: number;

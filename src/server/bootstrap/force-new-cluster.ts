@@ -105,7 +105,8 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
 }
 
 /**
- * Appends the changes as a leader of a new term would, and commits them together with all earlier entries.
+ * Appends the membership changes to the WAL as a leader of a new term would, and commits them together with
+ * all earlier entries.
  */
 async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,

@@ -72,7 +72,10 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
   markVersion(clusterVersion: number): Promise<void>;
   /** Makes close() delete the member's data. */
   discardOnClose(): void;
-  /** Closes everything and releases the lock. `isStateKept` is passed to MemberState.close. */
+  /**
+   * Closes the engine and the WAL and releases the directory lock. If `isStateKept` is false, changes applied
+   * since the last sync are not persisted.
+   */
   close(isStateKept?: boolean): Promise<void>;
 }
 

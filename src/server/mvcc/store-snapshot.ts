@@ -63,8 +63,8 @@ export function openStoreSnapshot(
   const state = { currentRevision, compactRevision };
   const { finishedRevision } = compactor;
   const isInMemory = engine.loader === undefined;
-  // In memory it is cheap to omit compacted records. They then need not be loaded and removed again, and
-  // their removal can continue.
+  // In the memory engine it is cheap to leave compacted records out of the snapshot. They then need not be
+  // loaded and removed again on restore, and the running compaction can continue.
   const omitsCompacted = isInMemory && finishedRevision < compactRevision;
   const kept = omitsCompacted ? engine.kept?.(from, currentRevision, compactRevision) : undefined;
   assert(!omitsCompacted || kept !== undefined, "an engine without a loader must implement kept()");

@@ -74,7 +74,7 @@ export interface StoreOptions {
   readonly txnKeysMax?: number;
   /** Pauses between the batches of a compaction (see CompactorOptions.pause). Default: `yieldControl`. */
   readonly pauseCompaction?: CompactorOptions["pause"];
-  /** Lowers the number of records per compaction batch. */
+  /** Maximum number of records per compaction batch. It can only lower the default. */
   readonly compactionBatchRecordsMax?: number | undefined;
   /**
    * The observer of long-running work and the clock that times it. The clock affects nothing but the length
@@ -106,7 +106,10 @@ export class Store implements KvReader, KvWriter {
   #compactRevision = NEVER_COMPACTED;
   /** True while a write that spans several time slices is in progress. */
   #isWriting = false;
-  /** Incremented by each restore. */
+  /**
+   * Incremented each time the store is restored from a snapshot, so that long reads can detect the
+   * replacement.
+   */
   #epoch = 0;
   #recordsWritten = 0;
   /**
@@ -272,7 +275,7 @@ export class Store implements KvReader, KvWriter {
     return this.#compactor.pin(this.#compactRevision);
   }
 
-  /** Resolves when all records up to the current compact revision have been removed. */
+  /** Resolves when all scheduled compactions have finished removing their records. */
   compactionFinished(): Promise<void> {
     return this.#compactor.finished();
   }
@@ -347,7 +350,7 @@ export class Store implements KvReader, KvWriter {
       this.#compactor.schedule(state.compactRevision);
   }
 
-  /** The revision of the last compaction whose records have all been removed. */
+  /** The revision of the last compaction that has finished removing records. */
   get finishedCompactRevision(): number {
     return this.#compactor.finishedRevision;
   }

@@ -125,8 +125,8 @@ export interface KvWriter {
 }
 
 /**
- * Receives the responses of a watch stream. The hub never waits for a sink; `send` returns false to signal
- * backpressure.
+ * Receives the responses of a watch stream. The watch hub never waits for a sink; `send` returns false to
+ * signal backpressure.
  */
 export interface WatchSink {
   /**
@@ -134,7 +134,10 @@ export interface WatchSink {
    * sink fills in the header's cluster id, member id and term.
    */
   send(delivery: WatchDelivery): boolean;
-  /** True for the single watcher of a Lock or Election call. The limit on streams bounds these, so the hub never rejects one. */
+  /**
+   * True if the sink belongs to the single watcher of a Lock or Election call. The limit on gRPC streams
+   * already bounds such watchers, so the watch hub never rejects one.
+   */
   readonly isInternal?: boolean;
 }
 

@@ -15,11 +15,11 @@ export interface WatchSource {
   /** Returns a cursor over history (see Engine.records). */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * Returns the record of `key` at `revision` (see Engine.at). With a loader, this works only for the keys of
-   * the commit that is being delivered.
+   * Returns the record of `key` at `revision`. With the disk engine, this works only for the keys of the
+   * commit that is being delivered.
    */
   at(key: ByteString, revision: number): VersionedRecord | undefined;
-  /** See Engine.loader. */
+  /** Prefetches records from disk. Undefined for the memory engine. */
   readonly loader?: EngineLoader | undefined;
   /** Keeps later compactions from removing any records until the returned function is called. */
   pin(): () => void;

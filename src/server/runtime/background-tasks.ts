@@ -19,13 +19,13 @@ export async function startBackgroundTasks(
   const { autoCompaction, startDefragBytesMin } = config;
   if (startDefragBytesMin !== undefined) await defragmentAtStart(node, startDefragBytesMin, log);
   const quotaLog = log.forModule("quota");
-  const memory = await QuotaMarker.open(fs, paths.quotaMarker, quotaLog);
+  const quotaMarker = await QuotaMarker.open(fs, paths.quotaMarker, quotaLog);
   const compactor =
     autoCompaction.kind === "off"
       ? undefined
       : new AutoCompactor(node, autoCompaction, clock, log.forModule("compactor"));
   const quota = new QuotaMonitor(node, {
-    ...{ clock, log: quotaLog, memory },
+    ...{ clock, log: quotaLog, memory: quotaMarker },
     isClearing: config.isQuotaAlarmClearing,
   });
   const corruptionCheck = new CorruptionCheck(node, clock, log.forModule("corruption"));
@@ -37,7 +37,7 @@ export async function startBackgroundTasks(
       corruptionCheck.stop();
       compactor?.stop();
       quota.stop();
-      await memory.close();
+      await quotaMarker.close();
     },
   };
 }

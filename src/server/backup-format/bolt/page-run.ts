@@ -47,8 +47,8 @@ export class PageRun {
   readonly #kind: typeof pageKind.leaf | typeof pageKind.branch;
 
   /**
-   * The run is full once it holds `bytesMin` bytes. Elements are never split, so the last one may go beyond
-   * that.
+   * Creates an empty leaf or branch, which is full once it holds `bytesMin` bytes. Elements are never split,
+   * so the last one may go beyond that size.
    */
   constructor(kind: typeof pageKind.leaf | typeof pageKind.branch, bytesMin: number) {
     this.#kind = kind;

@@ -18,8 +18,8 @@ const enabledKey = "authEnabled";
 const revisionKey = "authRevision";
 
 /**
- * Encodes the users and roles as etcd's buckets. The token signing key is omitted because etcd has no such
- * key.
+ * Encodes the users and roles as etcd's buckets. The token signing key is omitted because etcd's database has
+ * no place for it.
  */
 export function authBuckets(encoded: ByteString): AuthBuckets {
   if (encoded === EMPTY) return { auth: [], authRoles: [], authUsers: [] };

@@ -135,8 +135,8 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
 }
 
 /**
- * Decodes the origin. Returns undefined if it is missing, or stale because etcd has written to the restored
- * database since.
+ * Decodes the metadata that MetaStore adds to its backups. Returns undefined if it is missing, or stale
+ * because etcd has written to the restored database since.
  */
 function originOf(bytes: Buffer | undefined, index: number, revision: number): Origin | undefined {
   const origin = bytes === undefined ? undefined : decodeOrigin(bytes);
@@ -152,7 +152,10 @@ async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
   return (await pairsIn(bolt, bucketName.alarm)).map(([key]) => decodeAlarmMember(key));
 }
 
-/** Returns the backup's cluster version: the baseline if it is older, and an unsupported version if it is newer. */
+/**
+ * Returns the backup's cluster version. A version older than all known ones maps to the oldest supported
+ * version, and a newer one to a number that this build rejects.
+ */
 async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   const pairs = await pairsIn(bolt, bucketName.cluster);
   const version = pairs.find(([key]) => textOf(key) === clusterVersionKey)?.[1];

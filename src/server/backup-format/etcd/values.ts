@@ -103,7 +103,7 @@ export const encodeLease = encoder((writer: Writer, { id, ttlSeconds, leftMs }: 
   writer.bigInt64(0x08, id);
 });
 
-/** Protobuf tag of the additional field: number 1000, varint. */
+/** Protobuf tag of the field that MetaStore adds to a lease for its remaining time: number 1000, varint. */
 const leftTag = 8_000;
 /** Maximum size of an encoded lease. */
 export const leaseBytesMax = 34;

@@ -206,8 +206,9 @@ function keyBucket(
 }
 
 /**
- * etcdutl takes the revision of a backup from its last key. If no record has the current revision, as after a restore with a
- * revision bump, an entry without a value is appended. etcdutl's own --bump-revision writes the same entry.
+ * Yields the entries of etcd's key bucket. etcdutl takes the revision of a backup from its last key, so if no
+ * record has the current revision, as after a restore with a revision bump, an entry without a value is
+ * appended. etcdutl's own --bump-revision writes the same entry.
  */
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,

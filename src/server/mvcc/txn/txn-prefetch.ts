@@ -24,7 +24,7 @@ export interface TxnPrefetcherOptions {
   readonly engine: Engine;
   readonly writes: WriteTransaction;
   readonly keysPerPageMax: number;
-  /** Maximum size of the response in memory, in bytes. 0 if no client is waiting for it. */
+  /** Maximum size of the transaction's response in memory, in bytes. 0 if no client is waiting for it. */
   readonly responseBytesMax: number;
 }
 
@@ -61,7 +61,10 @@ export class TxnPrefetcher {
     }
   }
 
-  /** Prefetches the key if assertPuttable needs to read it. */
+  /**
+   * Prefetches a put's key if the put has ignore_value or ignore_lease, because assertPuttable then checks
+   * that the key exists.
+   */
   *beforeChecking({ key, ignoreValue, ignoreLease }: PutRequest): WriteSteps<void> {
     if (ignoreValue || ignoreLease) yield* this.#options.writes.prefetch(readSetOfKeys([key]));
   }

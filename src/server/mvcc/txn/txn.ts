@@ -17,8 +17,8 @@ import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /**
- * A transaction copies little of what it examines, so it may examine this many times more keys per time slice
- * than a range reads.
+ * How many times more keys a transaction may examine per time slice than a range request reads. A transaction
+ * copies little of what it examines.
  */
 const VISITS_PER_READ = 2;
 /** Deleting a key costs as much as examining this many keys. */
@@ -29,7 +29,7 @@ export class TxnTimeSlice {
   readonly #keysMax: number;
   #keys = 0;
 
-  /** `keysPerSlice` is the engine's EngineView.keysPerSlice. */
+  /** Creates the tracker. `keysPerSlice` is the number of keys that a range request reads per time slice. */
   constructor(keysPerSlice: number) {
     this.#keysMax = VISITS_PER_READ * keysPerSlice;
   }
@@ -64,11 +64,11 @@ export interface ChosenTxn {
 type ChosenOperation = Exclude<RequestOp, { case: "txn" | undefined }> | { case: "txn"; chosen: ChosenTxn };
 
 /**
- * Evaluates the compares and chooses the branches. Recursion is safe because validation has limited the
- * nesting depth.
+ * Evaluates a transaction's compares and chooses its branches. Recursion is safe because validation has
+ * limited the nesting depth.
  *
- * @param prefetcher - Given, here and in the functions below, only if the transaction's read set was not
- *   loaded in advance.
+ * @param prefetcher - Loads data step by step. Given only if the transaction's read set was not prefetched in
+ *   advance.
  */
 export function chooseTxn(
   request: TxnRequest,

@@ -50,13 +50,13 @@ export class WriteTransaction {
   readonly #leases: LeaseDirectory;
   readonly #beginRevision: number;
   readonly #deletesPerSliceMax: number;
-  /** Undefined once the records are no longer kept in memory. */
+  /** The records written so far. Undefined once they are no longer kept in memory. */
   #records: VersionedRecord[] | undefined = [];
   #count = 0;
 
   /**
-   * A `deletesPerSliceMax` of 0 means that the whole read set is loaded, and ranges are deleted without
-   * paging.
+   * Begins a write on top of `beginRevision`. A `deletesPerSliceMax` of 0 means that everything the write
+   * reads is already prefetched, so ranges are deleted without paging.
    */
   constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
     this.#engine = engine;

@@ -79,7 +79,7 @@ describe("Snapshot layout", () => {
     );
     await assert.rejects(
       readWithFooter((footer) => footer.fill(0xff, chunkHeaderBytes)),
-      /footer: number above 2\^53/,
+      /footer: number at byte \d+ is not below 2\^53/,
     );
   });
 

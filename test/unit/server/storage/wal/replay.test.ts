@@ -94,7 +94,10 @@ describe("WAL recovery", () => {
       opened({ firstIndex: 2 }),
       /the header \(segment 0, first entry 2\) does not match the file name/,
     );
-    await assert.rejects(opened({ frameSequence: 2 ** 60 }), /segment header: number above 2\^53/);
+    await assert.rejects(
+      opened({ frameSequence: 2 ** 60 }),
+      /segment header: number at byte \d+ is not below 2\^53/,
+    );
     await opened({});
     const second = `${walDirectory}/0000000000000001-0000000000000001.wal`;
     await assert.rejects(opened({ sequence: 1, salt: 2 }, second), /belongs to a different log/);
