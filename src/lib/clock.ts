@@ -80,8 +80,9 @@ export class SystemClock implements Clock {
   }
 
   /**
-   * Node's timers count whole milliseconds, so they can fire early. Such a timer is set again for the remaining time. Call
-   * deadlines depend on this: if DEADLINE_EXCEEDED arrives before the deadline, Go's clientv3 sends the write a second time.
+   * Schedules `fn` and guarantees that it does not run early. Node's timers count whole milliseconds and can
+   * fire early, so such a timer is set again for the remaining time. Call deadlines depend on this: if
+   * DEADLINE_EXCEEDED arrives before the deadline, Go's clientv3 sends the write a second time.
    */
   after(delayMs: number, fn: () => void): Timer {
     const dueMs = performance.now() + delayMs;

@@ -65,7 +65,7 @@ export const errorTable = {
   valueProvided: request(grpcCode.invalidArgument, "etcdserver: value is provided"),
   leaseProvided: request(grpcCode.invalidArgument, "etcdserver: lease is provided"),
   tooManyOps: request(grpcCode.invalidArgument, "etcdserver: too many operations in txn request"),
-  // Specific to MetaStore: etcd does not limit the number of keys that a transaction visits.
+  // This error is specific to MetaStore: etcd does not limit the number of keys that a transaction visits.
   txnKeysTooMany: request(
     grpcCode.invalidArgument,
     "etcdserver: txn request visits too many keys, use smaller ranges",
@@ -102,14 +102,17 @@ export const errorTable = {
     "etcdserver: re-configuration failed due to not enough started members",
   ),
   requestTooLarge: request(grpcCode.invalidArgument, "etcdserver: request is too large"),
-  /** Specific to MetaStore: etcd allocates whatever the response needs, or runs out of memory. */
+  /**
+   * Rejects a read whose response would be too large. This error is specific to MetaStore: etcd allocates
+   * whatever the response needs, or runs out of memory.
+   */
   responseTooLarge: request(
     grpcCode.resourceExhausted,
     "etcdserver: response is too large: request fewer keys at a time (limit), or only the keys",
   ),
   /**
-   * Specific to MetaStore. Only the waiting client sees this error; the transaction has the same effect on
-   * every member.
+   * Reports that a transaction was applied but its response is too large to build. This error is specific to
+   * MetaStore. Only the waiting client sees it; the transaction has the same effect on every member.
    */
   responseLost: request(
     grpcCode.resourceExhausted,

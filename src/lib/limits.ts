@@ -53,18 +53,21 @@ export const limits = {
    */
   leaseRemainingSecondsMin: 5,
   /**
-   * Maximum number of leases that one command makes fixed or floating. Fewer are included if the command
-   * would exceed --max-request-bytes.
+   * Maximum number of leases that one command makes fixed (the deadline is replicated) or floating (only the
+   * leader knows the deadline). Fewer are included if the command would exceed --max-request-bytes.
    */
   leasesPerCommandMax: 5_000,
-  /** Maximum number of leases revoked in one scan of the expiry heap. */
+  /** Maximum number of expired leases that are revoked in one scan of the expiry heap. */
   leaseRevokesPerScanMax: 500,
   /**
    * Maximum total number of users, roles, role grants and permissions. Each change to them visits many of
    * these records.
    */
   authRecordsMax: 100_000,
-  /** Maximum number of cached tokens, and of cached password comparisons. Any other is checked again. */
+  /**
+   * Maximum number of cached auth tokens, and of cached password comparisons. A token or password that is not
+   * cached is verified again.
+   */
   tokensCachedMax: 100_000,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,

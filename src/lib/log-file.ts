@@ -37,6 +37,8 @@ export class LogFile {
   #retry: Timer | undefined;
 
   /**
+   * Opens the log file.
+   *
    * @param output - "stdout", "stderr" or a path.
    * @throws Node's error if the file cannot be opened or made private.
    */
@@ -81,7 +83,7 @@ export class LogFile {
     try {
       closeSync(fd);
     } catch (error) {
-      // A network file system can report a failed write only now.
+      // A network file system may report a failed write only when the file is closed.
       this.#observer.writeFailed(error as Error);
     }
   }

@@ -66,7 +66,7 @@ function reportedIssuers(certificate: DetailedPeerCertificate): X509Certificate[
 
 function isIssuer(issuer: X509Certificate, subject: X509Certificate): boolean {
   if (!subject.checkIssued(issuer)) return false;
-  // OpenSSL reads the system clock too.
+  // Use the system clock for the validity period, as OpenSSL does.
   const nowMs = Date.now();
   const isCurrent = Date.parse(issuer.validFrom) <= nowMs && nowMs <= Date.parse(issuer.validTo);
   return isCurrent && subject.verify(issuer.publicKey);

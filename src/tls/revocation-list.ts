@@ -2,7 +2,10 @@
 
 const PEM_PATTERN = /-----BEGIN X509 CRL-----([\s\S]*?)-----END X509 CRL-----/g;
 
-/** The library's default limits are for untrusted input, and reject a CRL with a few thousand entries. */
+/**
+ * Removes the ASN.1 parser's limit on the number of nodes. The default is meant for untrusted input, and
+ * rejects a CRL with a few thousand entries.
+ */
 const PARSE_OPTIONS = { berOptions: { maxNodes: Number.POSITIVE_INFINITY } };
 
 /**

@@ -27,7 +27,8 @@ export function listeningOptions(source: TlsSource, handshakeMsMax: number): Tls
 function contextOptions({ material, rules }: TlsSource): SecureContextOptions {
   const { cert, key, ca } = material;
   const { secureOptions = 0, ...protocol } = protocolOptions(rules);
-  // A resumed session does not include the client's intermediate certificates, and one of those may be revoked.
+  // Disable session tickets if client certificates are required. A resumed session does not include the
+  // client's intermediate certificates, and one of those may be revoked.
   const noTickets = rules.isClientCertRequired ? constants.SSL_OP_NO_TICKET : 0;
   return { cert, key, ca, ...protocol, secureOptions: secureOptions | noTickets };
 }
@@ -39,7 +40,10 @@ function contextOptions({ material, rules }: TlsSource): SecureContextOptions {
 const CLIENT_DISCONNECTED =
   "remote error: tls: bad certificate, or the client disconnected during the handshake for another reason";
 
-/** For each server, the connections whose handshake has not completed, with the material at the time they were accepted. */
+/**
+ * For each server, the connections whose handshake has not completed, with the CA and CRL that were current
+ * when each was accepted.
+ */
 const handshakesByServer = new WeakMap<NetServer, Map<Socket, Trust>>();
 
 export interface SecureOptions {
@@ -101,7 +105,8 @@ export function secureServer<S extends Server>(server: S, options: SecureOptions
     logRejection(socket, reasonOf(error));
     socket.destroy();
   });
-  // A listener that is added after the queue runs when the connection is accepted, not when its handshake begins.
+  // This listener is added after the handshake queue is installed, so it runs when a connection is accepted,
+  // not when its handshake begins.
   return queueHandshakes(server, clock, options.handshakeMsMax).on("connection", (socket: Socket) => {
     handshakes.set(socket, source.material);
     socket.once("close", () => handshakes.delete(socket));

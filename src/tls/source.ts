@@ -36,10 +36,11 @@ export interface TrustSource {
 export interface TlsRules {
   /** If true, every client must present a certificate signed by a trusted CA. */
   readonly isClientCertRequired: boolean;
-  /** Common names of which the certificate must have one. If empty, any name is allowed. */
+  /** Allowed common names of the other side's certificate. If empty, any name is allowed. */
   readonly allowedNames?: readonly string[];
   /**
-   * Host names or IP addresses for one of which the certificate must be valid. If empty, any host is allowed.
+   * Allowed host names and IP addresses. The other side's certificate must be valid for at least one of them.
+   * If empty, any host is allowed.
    */
   readonly allowedHosts?: readonly string[];
   readonly versionMin?: SecureVersion;
@@ -72,7 +73,8 @@ export function protocolOptions({ versionMin, versionMax, ciphers }: TlsRules): 
     minVersion: versionMin ?? "TLSv1.2",
     maxVersion: versionMax ?? "TLSv1.3",
     ciphers: ciphers ?? CIPHERS,
-    // A second handshake could replace the verified certificate, and Node would still report the socket as authorized.
+    // Disable renegotiation. A second handshake could replace the verified certificate, and Node would still
+    // report the socket as authorized.
     secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
   };
 }

@@ -30,7 +30,10 @@ const verificationErrors = new Map([
   ["CERT_NOT_YET_VALID", "x509: certificate has expired or is not yet valid"],
 ]);
 
-/** The property of a socket that holds its identity. It is a registered symbol because a test runner may load this module twice. */
+/**
+ * The property of a socket that holds its verified certificate. It is a registered symbol because a test
+ * runner may load this module twice.
+ */
 const IDENTITY = Symbol.for("metastore.verifiedCertificate");
 
 /**
@@ -48,7 +51,7 @@ export function admitConnection(
   const certificate = socket.getPeerCertificate(true);
   if (certificate.raw === undefined) return "tls: client didn't provide a certificate";
   if (!socket.authorized) {
-    // Node stores the error code here, although its type declarations say Error.
+    // Node stores the error code in `authorizationError`, although its type declarations say Error.
     const code = String(socket.authorizationError);
     return `tls: failed to verify certificate: ${verificationErrors.get(code) ?? code}`;
   }

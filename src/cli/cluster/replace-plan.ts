@@ -61,8 +61,7 @@ export function assertReplaceable(
       "FAILED_PRECONDITION",
       exitCode.runtime,
       `cannot replace ${memberLabel(old)}: it is the only voting member`,
-      `run metastore member add NAME --peer-urls URL --learner, start and promote the new member, then run metastore member remove ${old.id.toString(16)}` +
-        old.id.toString(16),
+      `run metastore member add NAME --peer-urls URL --learner, start and promote the new member, then run metastore member remove ${old.id.toString(16)}`,
     );
   }
   assertQuorum(voters, isRunning, "now");

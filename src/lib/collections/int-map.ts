@@ -1,9 +1,13 @@
 const CAPACITY_MIN = 8;
 /**
- * A table does not shrink while its capacity is at most this, so that each burst of requests can reuse it.
+ * The hash table does not shrink while it has at most this many slots, so that each burst of requests can
+ * reuse it.
  */
 const SHRINK_CAPACITY_MIN = 1_024;
-/** Multiplier for Fibonacci hashing: 2^32 divided by the golden ratio (Knuth, TAOCP section 6.4). */
+/**
+ * Multiplier for Fibonacci hashing: a prime close to 2^32 divided by the golden ratio (Knuth, TAOCP section
+ * 6.4).
+ */
 const HASH_MULTIPLIER = 0x9e37_79b1;
 /** Marks an empty slot. */
 const FREE = 0;
@@ -27,6 +31,8 @@ export class IntMap<Value> {
   readonly #secret: number;
 
   /**
+   * Creates an empty map.
+   *
    * @param secret - A random hash seed. Required if untrusted input chooses the keys, to prevent deliberate
    *   collisions.
    */

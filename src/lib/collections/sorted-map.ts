@@ -7,7 +7,10 @@ import type { ByteString } from "../bytes.ts";
 
 const LEAF_ENTRIES_MAX = 64;
 const INNER_CHILDREN_MAX = 64;
-/** A node with fewer entries is merged or rebalanced with a sibling, so that no node becomes empty. */
+/**
+ * A B+tree node with fewer entries than this is merged or rebalanced with a sibling, so that no node becomes
+ * empty.
+ */
 const NODE_ENTRIES_MIN = 16;
 /**
  * Two siblings are merged if they have at most this many entries together. The margin keeps the merged node

@@ -9,11 +9,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode } from "../errors.ts";
 
 /**
- * Size of the reserve: one descriptor each for the WAL and for snapshots being written, read and removed,
- * plus one for the directory of each.
+ * Number of file descriptors in reserve: one each for the WAL and for snapshots being written, read and
+ * removed, plus one for the directory of each.
  */
 const RESERVED_MAX = 8;
-/** Delay before the next attempt if the reserve is empty too, in milliseconds. */
+/**
+ * Delay before an operation is retried if no file descriptor is free and the reserve is empty too, in
+ * milliseconds.
+ */
 const WAIT_MS = 50;
 const WAITS_MAX = 200;
 const REFILL_MS = 1_000;
@@ -44,7 +47,7 @@ export async function withDescriptor<T>(runAsync: () => Promise<T>, runSync: () 
     } catch (error) {
       if (!isExhausted(error) || waits >= WAITS_MAX) throw error;
     } finally {
-      // The operation may have closed its descriptor already.
+      // Refill the reserve immediately, because the operation may have closed its descriptor already.
       refill();
     }
     if (reserved.length === 0) await sleep(WAIT_MS);

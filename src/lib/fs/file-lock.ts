@@ -16,9 +16,14 @@ import { secretUint32 } from "../secure-random.ts";
  */
 
 const POLL_INTERVAL_MS = 10;
-/** Maximum number of times that a process waits for competitors that started later to withdraw. */
+/**
+ * Maximum number of polls for which a process waits until competitors for the lock that started later have
+ * withdrawn.
+ */
 const POLLS_MAX = 200;
-/** Name of an entry after the prefix: creation time, random part, process id, process start, directory id. */
+/**
+ * Name of a lock entry after the prefix: creation time, random part, process id, process start, directory id.
+ */
 const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
 const UNKNOWN_START = "0";
 
@@ -35,7 +40,10 @@ export class DirectoryLocked extends Error {
 
 /** A lock that this process has taken. */
 export interface HeldLock {
-  /** Returns false if the entry is gone. A process on another host cannot see that this one is alive, and removes it. */
+  /**
+   * Returns false if this process's lock entry is gone. A process on another host cannot see that this
+   * process is alive, and removes the entry as stale.
+   */
   isHeld(): Promise<boolean>;
   release(): Promise<void>;
 }
@@ -46,7 +54,10 @@ interface LockEntry {
   readonly isLive: boolean;
 }
 
-/** Names of the entries that this process owns. Any other entry with this process id was left by an earlier process. */
+/**
+ * Names of the lock entries that this process owns. Any other entry with this process id was left by an
+ * earlier process.
+ */
 const ownEntries = new Set<string>();
 
 /**
@@ -103,7 +114,8 @@ async function createEntry(path: string, platform: string): Promise<HeldLock> {
   };
   ownEntries.add(basename(path));
   try {
-    // If the cause is not a lack of socket support, creating the file fails too and reports it.
+    // Fall back to an empty file if the socket cannot be created. If the cause is not a lack of socket
+    // support, creating the file fails too and reports the error.
     await withSocketAddress(path, platform, (address) => listen(server, address)).catch(() =>
       writeFile(path, "", { mode: 0o600 }),
     );
@@ -114,7 +126,7 @@ async function createEntry(path: string, platform: string): Promise<HeldLock> {
   return { isHeld: async () => (await statIfPresent(path)) !== undefined, release };
 }
 
-/** Returns the entries, oldest first. */
+/** Returns the lock entries in the directory, oldest first. */
 async function listEntries(prefix: string, platform: string): Promise<LockEntry[]> {
   const directory = dirname(prefix);
   const namePrefix = `${basename(prefix)}.`;
@@ -157,7 +169,7 @@ async function withSocketAddress(
     const directory = await open(dirname(path), "r");
     return await use(`/proc/self/fd/${directory.fd}/${basename(path)}`).finally(() => directory.close());
   }
-  // The per-user temporary directory of macOS is too long for this.
+  // Use /tmp, because the path of the per-user temporary directory on macOS is too long for a socket address.
   const scratch = await mkdtemp("/tmp/metastore-");
   try {
     await symlink(resolve(dirname(path)), join(scratch, "d"));
@@ -169,7 +181,8 @@ async function withSocketAddress(
 
 function listen(server: Server, path: string): Promise<void> {
   return new Promise((resolve, reject) => {
-    // The listener stays, so that a failed accept(2) is ignored. The probing process has its result by then.
+    // The error handler stays registered, so that a failed accept(2) is ignored. The probing process has
+    // already connected by then.
     server.on("error", reject);
     // Every user with access to the directory must be able to probe the socket.
     server.listen({ path, writableAll: true }, resolve);

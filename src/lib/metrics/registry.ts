@@ -135,8 +135,8 @@ export class MetricsRegistry {
    */
   collectProcessMetrics(): void {
     collectDefaultMetrics({ register: this.#registry });
-    // Directly after a scrape these gauges are NaN, in a spelling that the exposition format does not allow.
-    // EventLoopLag replaces them.
+    // Remove prom-client's event-loop lag gauges, which EventLoopLag replaces. Directly after a scrape they
+    // are NaN, in a spelling that the exposition format does not allow.
     for (const name of this.names()) {
       if (name.startsWith("nodejs_eventloop_lag_")) this.#registry.removeSingleMetric(name);
     }
