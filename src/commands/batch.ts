@@ -30,7 +30,7 @@ The batch stops at the first command that fails and exits with that command's ex
     const { flags } = await this.parse(Batch);
     const out = this.outputFor(flags);
     const { runLine } = this.config as PackageConfig;
-    // Every command reads its format from this variable, unless its line has an output flag.
+    // Every command in the batch reads its format from METASTORE_OUTPUT, unless its line has an output flag.
     process.env["METASTORE_OUTPUT"] = out.format;
     let firstFailure = 0;
     let number = 0;

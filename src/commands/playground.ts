@@ -162,7 +162,7 @@ async function printIntroduction(
     );
     return;
   }
-  // The dashboard shows this information.
+  // With --tui, skip the introduction, because the dashboard shows the same information.
   if (isShort) return;
   const seconds = ((performance.now() - startedMs) / 1_000).toFixed(1);
   await out.line(

@@ -17,7 +17,10 @@ export function linesOfStdin(): AsyncIterable<string> {
   return linesOf(reserveStdin("commands"));
 }
 
-/** Returns stdin if it is in use. Otherwise avoids accessing `process.stdin`, which would open it. */
+/**
+ * Returns stdin if it is in use. Otherwise returns undefined without accessing `process.stdin`, which would
+ * open it.
+ */
 export function openedStdin(): Readable | undefined {
   return use === undefined ? undefined : process.stdin;
 }

@@ -18,7 +18,7 @@ export async function watchForReaderGone(isOver: AbortSignal, onGone: () => void
   if (!pipe?.startsWith("pipe:")) return;
   const reader = await findReader(pipe);
   if (reader === undefined) return;
-  // The promise rejects when the command finishes.
+  // The promise rejects when the command finishes before the pipe is closed, which is not an error.
   void waitUntilClosed(reader, pipe, isOver).then(onGone, () => undefined);
 }
 

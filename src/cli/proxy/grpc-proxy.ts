@@ -71,7 +71,9 @@ export class GrpcProxy {
     return this.#listener.listen(host, port);
   }
 
-  /** Uses `tls` for new clients, and disconnects the clients that its CA rejects. */
+  /**
+   * Uses `tls` for new client connections, and disconnects the clients whose certificates the new CA rejects.
+   */
   setTls(tls: ProxyTls): Promise<void> {
     return this.#listener.setTls(tls);
   }

@@ -56,8 +56,8 @@ type StreamEvent = [
 
 const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967_295 };
 /**
- * Limits on cancelled calls (burst, and rate per second) before a connection is closed. Node versions without
- * these options close it after a burst of 1,000, and the client reconnects.
+ * Limits on HTTP/2 stream resets (burst, and rate per second) before a client's connection is closed. Node
+ * versions without these options close it after a burst of 1,000 cancelled calls, and the client reconnects.
  */
 const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
 
@@ -83,7 +83,7 @@ export class ProxyListener {
 
   constructor({ tls, onCall, onRequest, connectionsMax, onLimitReached }: ProxyListenerOptions) {
     this.#http = createHttpServer(onRequest);
-    // Node enforces its header and request timeouts only on a server that has emitted this event.
+    // Node enforces its header and request timeouts only on a server that has emitted "listening".
     this.#http.emit("listening");
     const options = { ...{ settings, maxSessionMemory: SESSION_MEGABYTES_MAX }, ...resets };
     this.#http2 = createHttp2Server(options);
@@ -143,7 +143,10 @@ export class ProxyListener {
     return listenOn(this.#server, host, port);
   }
 
-  /** Uses `tls` for new connections, and closes the open ones that its CA rejects. Does nothing on a plain-text listener. */
+  /**
+   * Uses `tls` for new client connections, and closes the open connections whose certificates the new CA
+   * rejects. Does nothing on a plain-text listener.
+   */
   async setTls(tls: ProxyTls): Promise<void> {
     if (this.#source === undefined) return;
     const previous = this.#source.material;

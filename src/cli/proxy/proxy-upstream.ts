@@ -67,7 +67,10 @@ export class ProxyUpstream {
   /** For each failed endpoint, the `performance.now()` time until which it is tried last. */
   readonly #avoidedMs = new Map<Endpoint, number>();
 
-  /** `tls` applies to all endpoints that do not start with http://. */
+  /**
+   * Creates the connector without opening a connection. `tls` applies to all endpoints that do not start with
+   * http:// or unix://.
+   */
   constructor(endpoints: readonly Endpoint[], tls: TlsOptions | undefined) {
     this.#endpoints = endpoints;
     this.#tls = tls;
@@ -80,7 +83,10 @@ export class ProxyUpstream {
     this.#avoidedMs.clear();
   }
 
-  /** Uses `tls` for new connections, and closes the open ones that its CA rejects. */
+  /**
+   * Uses `tls` for new connections to members, and closes the open connections whose certificates the new CA
+   * rejects.
+   */
   async setTls(tls: TlsOptions | undefined): Promise<void> {
     const previous = this.#trust.material;
     this.#tls = tls;
@@ -139,7 +145,8 @@ export class ProxyUpstream {
     });
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => session.destroy(new Error(`${name} did not respond`)), DIAL_TIMEOUT_MS);
-      // After the handshake this only prevents an unhandled error; each call gets its own error event.
+      // After the handshake, this listener only prevents an unhandled session error; each call gets its own
+      // error event.
       session.on("error", reject);
       // Wait for the server's SETTINGS frame, because the kernel accepts TCP connections even for a frozen
       // process.

@@ -25,7 +25,11 @@ const TLS_HANDSHAKE = 0x16;
 /** The HTTP/2 connection preface, with an empty SETTINGS frame. */
 const HTTP2_GREETING = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");
 
-/** Returns bytes in the client's protocol that contain no request and that a running server responds to immediately, if there are any. */
+/**
+ * Returns the bytes with which to probe other servers: the client's TLS ClientHello or an HTTP/2 preface.
+ * They contain no request, and a running server responds to them immediately. Returns undefined for any other
+ * protocol.
+ */
 function greetingIn(first: Buffer): Buffer | undefined {
   if (first[0] === TLS_HANDSHAKE) return first;
   return first.toString("latin1", 0, 3) === "PRI" ? HTTP2_GREETING : undefined;
@@ -48,7 +52,8 @@ export class TcpGateway {
       this.#track(socket);
       this.#serve(socket, this.#connectionOrder());
     });
-    // A client takes one descriptor, and about one more for each server while they are probed. The process needs some for itself.
+    // Derive the connection limit from the file descriptor limit. A client takes one descriptor, and about
+    // one more for each server while the servers are probed. The process needs some for itself.
     this.#server.maxConnections = Math.max(
       1,
       Math.floor(descriptorsMax() / (options.targets.length + 1)) - 32,

@@ -28,7 +28,7 @@ const addTimeoutMs = 30_000;
 export default class MemberReplace extends ConnectedCommand {
   static override summary = "Replace a failed or retiring member with a new one.";
   static override description =
-    `Removes MEMBER, adds the new member as a learner, and prints the command that starts it. If MEMBER was a voting member, then waits for the new member to catch up and promotes it. Fails without changing anything if the remaining members could not form a quorum.
+    `Removes MEMBER, adds the new member as a learner, and prints the command that starts it. If MEMBER was a voting member, the command then waits for the new member to catch up and promotes it. Fails without changing anything if the remaining members could not form a quorum.
 
 Start the new member with an empty data directory while this command is waiting. If the command is interrupted, run it again to resume.`;
   static override examples = [

@@ -15,7 +15,7 @@ import type { ListedKey } from "../../server/index.ts";
 export default class SnapshotLs extends BaseCommand {
   static override summary = "List the keys in a snapshot file.";
   static override description =
-    `Lists the keys that exist at the snapshot's revision, in byte order. Accepts MetaStore and etcd snapshots, and does not contact a server. The whole file is verified before any key is printed; a corrupt file exits with code 74.
+    `Lists the keys that exist at the snapshot's revision, in byte order. Accepts MetaStore and etcd snapshots, and does not contact a server. The whole file is verified before any key is printed. Exits with code 74 if the file is corrupt.
 
 In a pipe, prints one key per line, escaped as by get. With -o json or -o jsonl, prints the same records as get, without values. A prefix that matches no keys is not an error.`;
   static override examples = [

@@ -5,7 +5,7 @@ import { NodeFs } from "../../lib/fs/fs.ts";
 export default class SnapshotStatus extends BaseCommand {
   static override summary = "Verify a snapshot file and show its summary.";
   static override description =
-    `Reads and verifies the whole file, which can be a MetaStore or etcd snapshot. A corrupt file exits with code 74. Does not contact a server.
+    `Reads and verifies the whole file, which can be a MetaStore or etcd snapshot. Exits with code 74 if the file is corrupt. Does not contact a server.
 
 In a pipe, prints one line of names and values; -o json has more fields. The hash covers the keys and their history. Snapshots at the same revision have the same hash on every member, unless one was taken during a compaction.`;
   static override examples = [
