@@ -228,7 +228,7 @@ async function abortStartup(
   // Stop the node first, because a running node could still vote or acknowledge entries after the check
   // below.
   await node?.stop();
-  const isDisposable = node?.isPristine ?? (begin !== undefined && storage.hasPromisedNothing);
+  const isDisposable = node?.isPristine ?? (begin !== undefined && storage.isPristine);
   // Discard a data directory that the cluster does not depend on, so that the next start can use corrected
   // flags.
   if (error instanceof UsageError && isDisposable) storage.discardOnClose();

@@ -38,7 +38,7 @@ const PAUSE_MS_MAX = 5_000;
 /** Default share of the heap that a single read from disk may use. A larger read could crash the member. */
 const READ_SHARE = 0.25;
 /**
- * Fraction of --cache-size-bytes that caches the newest records of recently used keys. The remainder is meant
+ * Fraction of --storage-cache-bytes that caches the newest records of recently used keys. The remainder is meant
  * for RocksDB's block cache, but the binding fixes that at 32 MiB.
  */
 const RECORDS_SHARE = 0.5;

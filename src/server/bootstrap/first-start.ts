@@ -27,23 +27,22 @@ export async function openByFlags(
     return begin.identity;
   };
   const storage = await open(identify);
-  const { opened, identity, hasPromisedNothing } = storage;
+  const { opened, identity, isPristine } = storage;
   const isEmpty = opened.snapshotRecord === undefined && opened.entries.length === 0;
-  if (begin !== undefined || !(isEmpty || hasPromisedNothing)) return { storage, begin };
+  if (begin !== undefined || !(isEmpty || isPristine)) return { storage, begin };
   try {
     begin = await decide();
   } catch (error) {
     // With a log, the member can restart and wait for the peers listed there. Without one, fail as if there
     // were no directory.
     if (!isEmpty) return { storage, begin: undefined };
-    if (hasPromisedNothing) storage.discardOnClose();
+    if (isPristine) storage.discardOnClose();
     await storage.close();
     throw error;
   }
   // Join instead, because bootstrapping would reset the persisted term and vote.
-  if (!hasPromisedNothing && begin.kind === "bootstrap")
-    begin = { kind: "join", identity, members: begin.members };
-  if (!hasPromisedNothing || isSame(begin.identity, identity)) return { storage, begin };
+  if (!isPristine && begin.kind === "bootstrap") begin = { kind: "join", identity, members: begin.members };
+  if (!isPristine || isSame(begin.identity, identity)) return { storage, begin };
   storage.discardOnClose();
   await storage.close();
   return { storage: await open(identify), begin };

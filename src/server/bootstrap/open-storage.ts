@@ -64,7 +64,7 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
    * Whether the directory, when opened, had no snapshot and had never seen an election. It can then be
    * discarded safely.
    */
-  readonly hasPromisedNothing: boolean;
+  readonly isPristine: boolean;
   /**
    * Records the cluster version, so that releases that do not support it reject the directory. Throws
    * StorageFailure.
@@ -143,7 +143,7 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
     return {
       ...{ identity, opened, snapshots, paths, state, durable, close },
-      hasPromisedNothing: isPristineRaftState(opened.snapshotRecord !== undefined, term),
+      isPristine: isPristineRaftState(opened.snapshotRecord !== undefined, term),
       markVersion: (clusterVersion) => directory.raiseFormat(dataFormatOf(clusterVersion)),
       discardOnClose: () => {
         isDiscarded = true;

@@ -34,7 +34,7 @@ export interface Config extends Topology {
   readonly discovery: Discovery | undefined;
   /** Settings for discovery through DNS. Undefined without --discovery-srv. */
   readonly srvDiscovery: SrvDiscovery | undefined;
-  /** Size of the RocksDB engine's in-memory caches. */
+  /** Memory for the RocksDB engine's caches (--storage-cache-bytes). Half of it caches the newest records. */
   readonly cacheSizeBytes: number;
   /** Whether to remove all other members at startup (--force-new-cluster). */
   readonly forceNewCluster: boolean;
@@ -93,7 +93,7 @@ export interface Config extends Topology {
   readonly log: LogConfig;
   /** Destinations of the audit log: "stderr", "stdout" or file paths. Empty if auditing is disabled. */
   readonly auditOutputs: readonly string[];
-  /** The effective value of each flag, by name. Logged at startup. */
+  /** The effective value of each flag, by name. Logged at startup if the log format is JSON. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** Warnings about settings that are ignored or have no effect. Logged at startup. */
   readonly warnings: readonly string[];

@@ -20,7 +20,7 @@ const HEAP_RESERVE_BYTES = 32 * MIB;
 const HEAP_PER_STORED_BYTE = 3.5;
 /** Memory needed per byte of stored data: the heap, garbage that is not collected yet, and the Raft log. */
 const MEMORY_PER_STORED_BYTE = 6;
-/** Heap needed per byte of stored data for a single copy. */
+/** Heap needed per byte of stored data if the member holds only one copy of the data, as at startup. */
 const HEAP_PER_LOADED_BYTE = 1.4;
 /** Lower bound of every budget, so that a member with very little memory still starts and accepts requests. */
 const BUDGET_BYTES_MIN = 4 * MIB;
@@ -73,7 +73,10 @@ export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string):
     : Math.floor(heapLimitBytes * OLD_GENERATION_SHARE);
 }
 
-/** Divides the available memory. DESIGN.md explains the shares. */
+/**
+ * Derives the size limits of the store, the log and pending proposals from the available memory. DESIGN.md
+ * explains the shares.
+ */
 export function memoryBudgetOf(memory: AvailableMemory): MemoryBudget {
   const spareBytes = memory.totalBytes - PROCESS_RESERVE_BYTES;
   const spareHeapBytes = memory.heapBytes - HEAP_RESERVE_BYTES;

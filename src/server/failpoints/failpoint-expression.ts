@@ -30,8 +30,8 @@ export class FailpointExpression {
   readonly #steps: readonly Step[];
 
   /**
-   * Throws RangeError for invalid syntax, and for gofail's `print` and `break` actions, which are not
-   * supported.
+   * Parses a failpoint expression. Throws RangeError for invalid syntax, and for gofail's `print` and `break`
+   * actions, which are not supported.
    */
   constructor(text: string) {
     this.text = text;

@@ -72,7 +72,7 @@ export class Failpoints {
     if (missing !== undefined) known(missing);
   }
 
-  /** Like setAll(), but returns the unknown names instead of throwing for them. */
+  /** Sets several failpoints like setAll(), but returns the unknown names instead of throwing for them. */
   setKnown(text: string): string[] {
     const missing: string[] = [];
     for (const each of text.split(";").filter((part) => part !== "")) {

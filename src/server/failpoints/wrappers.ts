@@ -29,10 +29,10 @@ export class FailpointHooks {
     return failingSnapshots(snapshots, this.#failpoints);
   }
 
-  /** Implements NodeOptions.beforeReady. */
+  /** Triggers `raftBeforeSave` before each iteration of the Raft loop. */
   readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.trigger("raftBeforeSave");
 
-  /** Implements NodeOptions.beforeApply. */
+  /** Triggers a failpoint before a batch of committed entries is applied. */
   readonly beforeApply = (entries: readonly Entry[]): Promise<void> | undefined => {
     const isChange = entries.some(({ type }) => type !== entryType.normal);
     return this.#failpoints.trigger(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
@@ -52,13 +52,13 @@ export class FailpointHooks {
     this.#failpoints.triggerSync("compactBeforeSetFinishedCompact");
   }
 
-  /** Implements NodeOptions.beforeDefragment. */
+  /** Triggers the three defragmentation failpoints before a defragmentation starts. */
   readonly beforeDefragment = async (): Promise<void> => {
     for (const name of ["defragOpenFileError", "defragBeforeCopy", "defragdbFail"] as const)
       await this.#failpoints.trigger(name);
   };
 
-  /** Implements NodeOptions.beforeRenewal. */
+  /** Triggers `beforeCheckpointInLeaseRenew` before a lease is renewed. */
   readonly beforeRenewal = async (): Promise<void> => {
     await this.#failpoints.trigger("beforeCheckpointInLeaseRenew");
   };

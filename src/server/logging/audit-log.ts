@@ -20,7 +20,11 @@ export class AuditLog {
   readonly #logger: Logger;
   readonly #reportedAtMs = new Map<string, number>();
 
-  /** @throws {@link UsageError} if an output cannot be opened. */
+  /**
+   * Opens the outputs of the audit log.
+   *
+   * @throws {@link UsageError} if an output cannot be opened.
+   */
   constructor(outputs: readonly string[], clock: Clock, logger: Logger) {
     this.#time = new LogTime(clock);
     this.#clock = clock;

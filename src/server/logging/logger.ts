@@ -73,7 +73,8 @@ export function createServerLog(options: ServerLogOptions): ServerLog {
       return linesLost;
     },
     close() {
-      // Writes are synchronous, so only failed ones remain. flushSync() would retry those forever on a full disk.
+      // Writes are synchronous, so only lines that failed can still be buffered. flushSync() is not used,
+      // because it would retry them forever on a full disk.
       for (const stream of opened) stream.end();
     },
   };

@@ -138,12 +138,12 @@ function registerStoreMetrics(registry: MetricsRegistry, node: ServerNode): void
   );
   gauge(
     "etcd_mvcc_db_total_size_in_use_in_bytes",
-    "Size of the records that remain after any running compaction has finished, in bytes.",
+    "Size of the newest version of each existing key, in bytes: what a compaction at the current revision would keep.",
     () => node.kv.stats().sizeInUseBytes,
   );
   gauge(
     "metastore_quota_used_ratio",
-    "Fraction of the storage quota that is in use. The member logs a warning from 0.8.",
+    "Fraction of the storage quota that is in use. The member logs a warning when it reaches 0.8.",
     () => node.quotaUsedRatio,
   );
   gauge("metastore_leases", "Number of active leases.", () => node.leaseCount);

@@ -62,7 +62,10 @@ export class TransportMetrics implements TransportObserver {
   #sentBytes = 0;
   #unknownStarted = 0;
 
-  /** With `isExtensive` (--metrics=extensive), also registers the grpc_server_handling_seconds histogram. */
+  /**
+   * Registers the gRPC metrics. The grpc_server_handling_seconds histogram is included only with
+   * `isExtensive` (--metrics=extensive).
+   */
   constructor(registry: MetricsRegistry, methods: Iterable<ObservedMethod>, isExtensive: boolean) {
     const handling = isExtensive
       ? registry.histogram({

@@ -47,7 +47,7 @@ export interface ServerAddresses {
 
 export interface Listeners {
   readonly addresses: ServerAddresses;
-  /** The ports in use, in the order of Config.clientListeners. */
+  /** The ports that the client listeners are bound to, in the order of Config.clientListeners. */
   readonly clientPorts: readonly number[];
   /**
    * Stops accepting requests and gives those in flight `graceMs` to finish. Pending writes get until
@@ -63,7 +63,7 @@ export interface ListenersOptions {
   readonly tls: TlsSource | undefined;
   readonly tracer: Tracing["tracer"] | undefined;
   readonly earlyPorts?: EarlyPorts;
-  /** Runs once the metrics URLs are served. The other listeners open when it resolves, as in etcd. */
+  /** Runs once the metrics URLs are being served. The client listeners open when it resolves, as in etcd. */
   readonly beforeClients?: () => Promise<void>;
   readonly fs: Fs;
   readonly clock: Clock;
@@ -175,7 +175,7 @@ function addressesInUse(
   };
 }
 
-/** Returns undefined if `--audit-log` is not set. */
+/** Opens the audit log. Returns undefined if `--audit-log` is not set. */
 function openAuditLog({ config, metrics, clock, log }: ListenersOptions): AuditLog | undefined {
   if (config.auditOutputs.length === 0) return undefined;
   const auditLog = new AuditLog(config.auditOutputs, clock, log);

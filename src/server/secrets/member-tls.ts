@@ -10,8 +10,8 @@ import { selfSignedPair } from "./self-signed.ts";
 import { TlsReloader } from "./tls-reloader.ts";
 
 /**
- * The sources of TLS certificates for a member's listeners and outgoing connections. A side without a
- * certificate is undefined.
+ * The sources of TLS certificates for a member's client and peer connections. A source is undefined if no
+ * certificate is configured for it.
  */
 export interface MemberTls {
   readonly client: TlsSource | undefined;
@@ -21,7 +21,7 @@ export interface MemberTls {
   close(): void;
 }
 
-/** Loads the certificates of both sides. Throws UsageError, naming the flag, if a file is unusable. */
+/** Loads the client and peer certificates. Throws UsageError, naming the flag, if a file is unusable. */
 export async function openMemberTls(config: Config, fs: Fs, clock: Clock, log: Logger): Promise<MemberTls> {
   const open = async (
     side: "client" | "peer",

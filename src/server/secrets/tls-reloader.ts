@@ -33,9 +33,9 @@ export interface TlsReloaderOptions {
 export class TlsReloader implements TlsSource {
   readonly #options: TlsReloaderOptions;
   #material: TlsMaterial;
-  /** The contents that were last loaded or rejected. */
+  /** The contents of the TLS files that were last loaded or rejected. */
   #lastProcessed: TlsContents;
-  /** The contents at the previous poll. */
+  /** The contents of the TLS files at the previous poll. */
   #lastPolled: TlsContents;
   #next: Timer | undefined;
   /** Wall-clock time of the next expiry warning. */

@@ -170,7 +170,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "duration",
     default: "2h",
     support: "supported",
-    help: "Maximum interval between checks for idle client connections, which the server then pings.",
+    help: "Interval between checks for idle client connections, which the server then pings. The checks run at least once a minute, even if this is longer.",
   },
   {
     name: "grpc-keepalive-timeout",

@@ -10,7 +10,7 @@ export const loggingFlags: readonly FlagSpec[] = [
     choices: ["debug", "info", "warn", "error", "panic", "fatal"],
     default: "info",
     support: "supported",
-    help: "Minimum severity of the messages to log.",
+    help: "Minimum severity of the messages to log. panic and fatal are treated as error.",
   },
   {
     name: "audit-log",
@@ -19,9 +19,7 @@ export const loggingFlags: readonly FlagSpec[] = [
     type: "list",
     default: "",
     support: "supported",
-    help:
-      "Comma-separated files to write the audit log to. Each request produces a JSON line with the user, " +
-      "address, operation and result, but no values. Files have mode 0600 and are reopened on SIGHUP.",
+    help: "Comma-separated destinations of the audit log: file paths, stdout or stderr. Each request produces a JSON line with the user, address, operation and result, but no values. Files have mode 0600 and are reopened on SIGHUP.",
   },
   {
     name: "log-format",

@@ -67,9 +67,6 @@ export const securityFlags: readonly FlagSpec[] = [
     type: "list",
     default: "*",
     support: "supported",
-    help:
-      "Host names to accept in the Host header of HTTP requests without TLS. The key API on --port and the " +
-      "peer URLs also accept IP addresses and this member's own names. By default, the key API accepts only " +
-      "those.",
+    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The key API on --port and the peer URLs also accept IP addresses and this member's own names. Unless this flag is set, the key API accepts only those.",
   },
 ];

@@ -66,7 +66,7 @@ export const shortFlags: readonly FlagSpec[] = [
     type: "integer",
     default: String(limits.storageCacheBytes),
     support: "supported",
-    help: "Size of the RocksDB engine's record and block caches, in bytes. Capped at what fits in memory.",
+    help: "Memory for the RocksDB engine's caches, in bytes. Half of it caches recently used keys and values; RocksDB's block cache has a fixed size of 32 MiB. Capped at what fits in memory.",
   },
   {
     name: "join",
@@ -75,8 +75,6 @@ export const shortFlags: readonly FlagSpec[] = [
     type: "boolean",
     default: "false",
     support: "supported",
-    help:
-      "Join an existing cluster that this member has been added to. --cluster must list all members, " +
-      "including this one.",
+    help: "Join an existing cluster that this member has been added to. --cluster or --initial-cluster must list all members, including this one.",
   },
 ];

@@ -60,11 +60,11 @@ export class Settings {
       // name.
       ({ name, support }) => (support === "supported" || support === "legacy") && name !== "discovery-user",
     );
-    const toLogFields = loggedFlags.map((spec): [string, unknown] => {
+    const fields = loggedFlags.map((spec): [string, unknown] => {
       const value = spec.support === "legacy" ? { text: spec.default, source: "" } : this.raw(spec.name);
       return [spec.name, value.text === "" ? undefined : typedValue(value, spec)];
     });
-    return Object.fromEntries(toLogFields.filter(([, value]) => value !== undefined));
+    return Object.fromEntries(fields.filter(([, value]) => value !== undefined));
   }
 }
 

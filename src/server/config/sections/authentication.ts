@@ -27,7 +27,7 @@ export interface JwtConfig {
 }
 
 const TOKEN_TTL_SECONDS = 300;
-/** Highest allowed cost. One hash takes about five seconds at this cost. */
+/** Highest allowed bcrypt cost. Hashing one password takes about five seconds at this cost. */
 const BCRYPT_COST_MAX = 16;
 /** bcrypt ignores everything after the first 72 bytes of a password. */
 const PASSWORD_LENGTH_MAX = 72;

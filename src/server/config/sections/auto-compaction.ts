@@ -10,7 +10,7 @@ export type AutoCompaction =
   | { readonly kind: "revision"; readonly retentionRevisions: number };
 
 const hourMs = 3_600_000;
-/** 100 years. A longer retention is assumed to be a typo. */
+/** Maximum retention in hours (100 years). A longer retention is assumed to be a typo. */
 const hoursMax = 876_000;
 
 /**

@@ -39,7 +39,10 @@ export interface PairFiles {
   readonly key: NamedFile;
 }
 
-/** The flag names for each side, listed explicitly because etcd's names do not follow one pattern. */
+/**
+ * The names of the TLS flags for client and for peer connections, listed explicitly because etcd's names do
+ * not follow one pattern.
+ */
 const flagsOf = {
   client: {
     ...{ cert: "cert-file", key: "key-file", auto: "auto-tls" },
@@ -57,8 +60,8 @@ const flagsOf = {
 type Flags = (typeof flagsOf)["client" | "peer"] & Partial<(typeof flagsOf)["peer"]>;
 
 /**
- * Reads the TLS settings for one side. Returns undefined if no certificate is configured or generated. Throws
- * UsageError for conflicting flags.
+ * Reads the TLS settings for client or for peer connections. Returns undefined if no certificate is
+ * configured or generated. Throws UsageError for conflicting flags.
  */
 export function tlsConfigOf(
   settings: Settings,

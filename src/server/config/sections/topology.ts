@@ -86,7 +86,10 @@ function clientListenersOf(settings: Settings): ListenAddress[] {
   return [withClientTls(parseHostPort(settings.raw("grpc-addr"), undefined), settings)];
 }
 
-/** An address without a scheme (--grpc-addr, --port) uses TLS if the member has a certificate for clients. */
+/**
+ * Enables TLS for an address without a scheme (--grpc-addr, --port) if the member has a certificate for
+ * clients.
+ */
 function withClientTls(address: ListenAddress, settings: Settings): ListenAddress {
   const secured = { ...address, isTls: settings.text("cert-file") !== "" || settings.boolean("auto-tls") };
   return { ...secured, url: urlOf(secured) };
