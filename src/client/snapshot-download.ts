@@ -16,7 +16,10 @@ interface SnapshotDownloadOptions {
   readonly pool: EndpointPool;
   readonly authenticator: Authenticator;
   readonly resolved: ResolvedOptions;
-  /** The member to download from. If undefined, the first endpoint that responds is used. */
+  /**
+   * The member to download from. If undefined, the endpoints are tried in the client's failover order until
+   * one responds.
+   */
   readonly connection: Connection | undefined;
   /** Maximum time to wait for the next chunk, in milliseconds. */
   readonly idleTimeoutMs: number;

@@ -34,7 +34,11 @@ export class ClusterObserver {
   #clusterId: string | undefined;
   #leaderId: string | undefined;
 
-  /** @throws UsageError if an endpoint is not a valid address. */
+  /**
+   * Creates a poller for each endpoint, without connecting.
+   *
+   * @throws UsageError if an endpoint is not a valid address.
+   */
   constructor(options: ObserverOptions) {
     this.#options = options;
     this.#requester = new MetricsRequester(options.connect.tls);

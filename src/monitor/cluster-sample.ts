@@ -9,7 +9,7 @@ export interface MemberStatus {
   readonly leaderId: string | undefined;
   readonly term: number;
   readonly revision: number;
-  /** The Raft index that the member reports. */
+  /** The Raft commit index that the member reports. */
   readonly index: number;
   readonly applied: number;
   readonly isLearner: boolean;

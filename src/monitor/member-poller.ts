@@ -54,7 +54,11 @@ export class MemberPoller {
   #metrics: MemberMetrics | undefined;
   #metricsDueMs = Number.NEGATIVE_INFINITY;
 
-  /** @throws UsageError if an address is invalid. */
+  /**
+   * Creates the member's client, without connecting.
+   *
+   * @throws UsageError if an address is invalid.
+   */
   constructor(
     library: Library,
     options: ConnectOptions,

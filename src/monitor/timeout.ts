@@ -8,7 +8,8 @@ const steps = 4;
 export async function withTimeout<T>(promise: Promise<T>, durationMs: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   try {
-    // Wait in several steps. However late a timer fires, it uses up only one step.
+    // Wait in several steps, so that a stall of this process uses up only one step, however late its timer
+    // fires.
     for (let step = 0; step < steps; step++) {
       const pause = new Promise<typeof paused>((resolve) => {
         timer = setTimeout(resolve, durationMs / steps, paused);

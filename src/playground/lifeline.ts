@@ -36,7 +36,8 @@ function removeData(): void {
   if (dataDir === undefined) return;
   rmSync(dataDir, { recursive: true, force: true });
   try {
-    // This succeeds only for the last member; until then the directory is not empty.
+    // Remove the playground's directory. This succeeds only for the last member; until then the directory is
+    // not empty.
     rmdirSync(dirname(dataDir));
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;

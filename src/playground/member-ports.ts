@@ -19,7 +19,7 @@ const portMax = 65_535;
  */
 export async function choosePorts(count: number, first: number): Promise<MemberPorts[]> {
   const chosen: MemberPorts[] = [];
-  // If the sequence runs out, shift it by two and try again.
+  // If the sequence reaches the highest port, shift it by two ports and try again.
   for (let shift = 0; shift < stepPorts; shift += 2) {
     for (let client = first + shift; client < portMax; client += stepPorts) {
       if (chosen.length === count) return chosen;

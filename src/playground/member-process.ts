@@ -32,8 +32,8 @@ const readyText = "serving the etcd API on";
 const stopMs = 5_000;
 const logTailCharacters = 4_096;
 
-// The lifeline is in the playground directory of src/ or dist/. In dist/, this file is bundled into another
-// one.
+// Path of the lifeline module, which stops a member when the playground dies. It is found from the root of
+// src/ or dist/, because in dist/ this file is bundled into another one.
 const lifelinePath = fileURLToPath(import.meta.url).replace(
   /^(.*[\\/](?:src|dist)[\\/]).*\.c?([jt]s)$/,
   (_path, root: string, ending: string) => join(root, "playground", `lifeline.${ending}`),
@@ -48,7 +48,11 @@ export class MemberProcess {
   #isPaused = false;
   #logTail = "";
 
-  /** @param onExit - Called whenever the process exits, expectedly or not. */
+  /**
+   * Creates the handle without starting the process.
+   *
+   * @param onExit - Called whenever the process exits, expectedly or not.
+   */
   constructor(spec: MemberSpec, program: Program, onExit: (end: ExitStatus) => void) {
     this.spec = spec;
     this.#program = program;

@@ -29,10 +29,10 @@ export interface CertificateRequest {
  */
 export async function generateCertificate(request: CertificateRequest): Promise<CertifiedKey> {
   const x509 = await import("./x509.ts");
-  const { issuer: authority } = request;
+  const { issuer: ca } = request;
   const keys = await subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, true, ["sign", "verify"]);
   const subject = new x509.Name([{ CN: [{ utf8String: request.name }] }]);
-  const issuerCertificate = authority === undefined ? undefined : new x509.X509Certificate(authority.cert);
+  const issuerCertificate = ca === undefined ? undefined : new x509.X509Certificate(ca.cert);
   const keyId = await x509.SubjectKeyIdentifierExtension.create(keys.publicKey);
   const issuerKeyId =
     issuerCertificate === undefined
@@ -44,7 +44,7 @@ export async function generateCertificate(request: CertificateRequest): Promise<
     notBefore: new Date(request.startWallMs),
     notAfter: new Date(request.endWallMs),
     publicKey: keys.publicKey,
-    signingKey: authority === undefined ? keys.privateKey : await importSigningKey(authority.key),
+    signingKey: ca === undefined ? keys.privateKey : await importSigningKey(ca.key),
     extensions: [
       ...(await usageExtensions(request)),
       keyId,

@@ -13,8 +13,8 @@ export { isHealthy, statusColumns, statusRecord, statusRow } from "./status-repo
 import type { DashboardExit, DashboardOptions } from "./screen/dashboard.ts";
 
 /**
- * Runs the dashboard. Ink and React take half a second to load, so they are imported only after it has
- * started.
+ * Runs the dashboard. Ink and React take half a second to load, so they are imported only after the header is
+ * on the screen.
  */
 export async function openDashboard(options: DashboardOptions): Promise<DashboardExit> {
   // React's development build is slower and prints warnings over the dashboard.

@@ -37,7 +37,10 @@ function healthOf({ status, isCurrent, state, alarms }: MemberModel): string {
   return status.errors.length > 0 ? status.errors.join(",") : "ok";
 }
 
-/** Returns the fsync p99 since the member's process started, because a single sample has no window. */
+/**
+ * Returns the fsync p99 since the member's process started, in milliseconds. A one-off report has no earlier
+ * sample to compute a recent quantile from.
+ */
 function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefined {
   const histogram = model.histories.get(id)?.metrics?.fsync;
   const seconds = histogram === undefined ? undefined : quantileOf(histogram, 0.99);

@@ -9,7 +9,10 @@ const enterModes = `${esc}[?1049h${esc}[?25l${esc}[?7l`;
 const leaveModes = `${esc}[0m${esc}[?7h${esc}[?25h${esc}[?1049l`;
 const clearScreen = `${esc}[2J`;
 const clearToEnd = `${esc}[K`;
-/** Synchronized output: terminals that support it draw the frame atomically, and others ignore it. */
+/**
+ * Escape sequences for synchronized output. Terminals that support them draw the frame atomically, and others
+ * ignore them.
+ */
 const frameStart = `${esc}[?2026h`;
 const frameEnd = `${esc}[?2026l`;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are control sequences
@@ -91,7 +94,7 @@ export class Terminal {
   #paint(): void {
     // While the terminal applies backpressure, skip frames. The latest frame is drawn on 'drain'.
     if (!this.#isEntered || this.#isWaiting) return;
-    // The terminal would draw any row beyond the last on top of the last row.
+    // Draw no more rows than the terminal has, because it would draw any further row on top of the last one.
     const rows = Math.min(this.size.rows, Math.max(this.#frame.length, this.#drawn.length));
     const lines = Array.from({ length: rows }, (_, row) => this.#frame[row] ?? "");
     const changed = lines

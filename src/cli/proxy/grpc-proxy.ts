@@ -169,8 +169,8 @@ function isUnavailableStatus({
   "grpc-status": status,
   "grpc-message": message,
 }: IncomingHttpHeaders): boolean {
-  const isCutOff = status === String(grpcCode.unavailable) && String(message).startsWith("etcdserver");
-  return isCutOff || message === errorTable.learner.text;
+  const isUnavailable = status === String(grpcCode.unavailable) && String(message).startsWith("etcdserver");
+  return isUnavailable || message === errorTable.learner.text;
 }
 
 /**

@@ -11,7 +11,7 @@ import { UsageError } from "../../lib/errors.ts";
 export default class MemberAdd extends ConnectedCommand {
   static override summary = "Add a member to the cluster.";
   static override description =
-    `Prints how to start the new member, both as etcdctl's environment variables and as a command line. Start it promptly, because a voting member counts toward the quorum as soon as it is added. It is safer to use --learner: a learner receives the data first, and votes only after it is promoted.
+    `Prints how to start the new member, both as the ETCD_ environment variables that etcdctl prints and as a command line. Start it promptly, because a voting member counts toward the quorum as soon as it is added. It is safer to use --learner: a learner receives the data first, and votes only after it is promoted.
 
 If the cluster has a single voting member, the new member always joins as a learner, so that the cluster stays available even if the new member is unreachable. Without --learner, it is promoted automatically.
 

@@ -20,7 +20,7 @@ export default class SnapshotSave extends ConnectedCommand {
   static override description =
     `The member keeps serving reads and writes. The snapshot is its state at one revision: all keys with their history, leases and members. It can be taken even if the cluster has lost its quorum. FILE appears only once the snapshot is complete, verified and synced to disk; an existing file is replaced then, and kept if anything fails. The file is an etcd database, so etcdutl snapshot restore can also restore it.
 
-The snapshot is taken from the first of the --endpoints that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
+The --endpoints are tried in random order, and the snapshot is taken from the first that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
 With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, or in TMPDIR if FILE is -.`;
   static override examples = [

@@ -20,7 +20,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
     "data-dir": Flags.string({
       required: true,
       description: "Data directory of the member.",
-      helpValue: "DIR",
+      helpValue: "<dir>",
     }),
   };
 
@@ -43,7 +43,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
   }
 }
 
-/** Prints the document entry by entry, because a whole log can exceed the maximum length of a string. */
+/** Prints the JSON document entry by entry, because a whole log can exceed the maximum length of a string. */
 async function printDocument(out: Output, { entries, ...header }: WalDump): Promise<void> {
   await out.line(`${JSON.stringify(header).slice(0, -1)},"entries":[`);
   let separator = "";

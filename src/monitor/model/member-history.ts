@@ -55,7 +55,8 @@ export function observe(history: MemberHistory | undefined, sample: MemberSample
     // Discard the old metrics, because they say nothing about the member's current state.
     return { metrics: undefined, metricsAtMs: atMs, rates: noRates, fsyncs: [], peerRoundTrips: [] };
   }
-  // The same object means that metrics were not fetched for this sample.
+  // If the metrics are the same object as in the previous sample, they were not fetched again, so there is
+  // nothing to update.
   if (history !== undefined && history.metrics === metrics) return history;
   return {
     metrics,

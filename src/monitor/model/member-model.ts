@@ -54,11 +54,11 @@ export interface MemberModel {
 /** Number of samples kept for the charts. */
 export const historySamples = 180;
 
-/** The fsync p99 at which a member counts as slow. etcd recommends a p99 below 10 ms. */
+/** The fsync p99 at which a member counts as slow, in milliseconds. etcd recommends a p99 below 10 ms. */
 export const slowFsyncMs = 100;
-/** The fsync p99 at which the dashboard flags the value. */
+/** The fsync p99 at which the dashboard flags the value, in milliseconds. */
 export const highFsyncMs = 25;
-/** The status response time at which a member counts as slow. */
+/** The status response time at which a member counts as slow, in milliseconds. */
 export const slowResponseMs = 500;
 const lagEntriesMin = 1_000;
 /** Number of consecutive samples needed for a member to enter or leave the slow state. */

@@ -10,12 +10,12 @@ export function dialogLines(dialog: MoveDialog, model: ClusterModel | undefined)
   const leader = model?.members.find(({ id }) => id === model.leaderId);
   const from = leader === undefined ? "" : ` from ${leader.name}`;
   if (dialog.phase === "running") return [plain(`moving leadership${from} to ${dialog.targetName} ...`)];
-  const complaint: StyledLine =
+  const errorLine: StyledLine =
     dialog.error === undefined ? [] : [{ text: `   ${dialog.error}`, tone: "warning" }];
   return [
     plain(
       `Move leadership${from} to ${dialog.targetName}? Type ${dialog.targetName} and press Enter; Esc cancels.`,
     ),
-    [{ text: "> ", tone: "accent" }, { text: `${dialog.typed}█` }, ...complaint],
+    [{ text: "> ", tone: "accent" }, { text: `${dialog.typed}█` }, ...errorLine],
   ];
 }

@@ -26,7 +26,10 @@ export function votersText({ voters, votersReady, learners }: ClusterModel): str
 
 interface Part {
   readonly line: StyledLine;
-  /** Priority of the part. Parts with a higher weight are kept first if the line is too narrow. */
+  /**
+   * Priority of this part of the header line. Parts with a higher weight are kept first if the terminal is
+   * too narrow.
+   */
   readonly weight: number;
 }
 

@@ -3,7 +3,10 @@
 import type { MemberModel, MemberRole } from "../../monitor/index.ts";
 import type { Segment } from "../styled-line.ts";
 
-/** Each symbol and colour comes with a word, so neither is needed to understand the role. */
+/**
+ * The label of each member role. Every label includes a word, so the role can be understood without its
+ * symbol or colour.
+ */
 const roles: Record<MemberRole, Segment> = {
   leader: { text: "● leader", tone: "accent" },
   follower: { text: "○ follower" },

@@ -84,7 +84,10 @@ const allColumns: readonly Column[] = [
   { name: "version", head: "VERSION", align: "left", cell: ({ status }) => number(status?.version) },
 ];
 
-/** The order in which columns are dropped on a narrow terminal. "sizes" is replaced by the shorter "size". */
+/**
+ * The order in which the member table's columns are dropped on a narrow terminal. Dropping "sizes" (DB SIZE /
+ * IN USE) shows the shorter "size" instead.
+ */
 const dropOrder: readonly ColumnName[] = [
   "version",
   "applied",

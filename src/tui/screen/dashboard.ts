@@ -100,7 +100,8 @@ class Dashboard {
         .join(""),
     );
     const polling = this.#poll();
-    // Avoid an unhandled rejection during the import. The race below reports the error.
+    // Avoid an unhandled rejection if polling fails while Ink is being imported. `Promise.race` reports the
+    // error afterwards.
     polling.catch(() => undefined);
     const { renderApp } = await import("./render-app.tsx");
     const instance = renderApp(this.#store, (key) => this.#press(key), this.#options.stdin, this.#canvas);
@@ -122,8 +123,8 @@ class Dashboard {
 
   #listen(): void {
     const { stdin, stdout } = this.#options;
-    // Tick half a second out of phase with the samples, so that drawing a frame does not inflate the measured
-    // response times.
+    // Update the on-screen clock half a second out of phase with the samples, so that drawing a frame does
+    // not inflate the measured response times.
     const tick = (delayMs: number): void => {
       const timer = setTimeout(() => {
         this.#store.set({ now: nowOf() });
@@ -237,7 +238,10 @@ class Dashboard {
 
 /** The stream that Ink uses as its stdout. Each write is a complete frame. */
 class Canvas extends EventEmitter {
-  /** If this were true, Ink would write its own control sequences between frames. */
+  /**
+   * Tells Ink that this stream is not a terminal. Ink would otherwise write its own control sequences between
+   * frames.
+   */
   readonly isTTY = false;
   readonly #terminal: Terminal;
 
