@@ -134,7 +134,7 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
 
   it("does not pollute Object.prototype when JSON or a query contains __proto__ or constructor keys (proto-keys)", async () => {
     const before = Object.getOwnPropertyDescriptors(Object.prototype);
-    const injected = '{"planted":1,"key":"YQ=="}';
+    const injected = '{"polluted":1,"key":"YQ=="}';
     for (const fields of [`"__proto__":${injected}`, `"constructor":{"prototype":${injected}}`]) {
       const within = ["create_request", "perm", "options", "leader"].map((name) => `"${name}":{${fields}}`);
       for (const route of Object.values(routes).filter((each) => !/snapshot|lock|campaign/.test(each)))
@@ -151,7 +151,7 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
       );
     }
     for (const at of [address, keysAddress])
-      await statusOf(at, "PUT", "/__proto__?__proto__[planted]=1&constructor[prototype][planted]=1", "1");
+      await statusOf(at, "PUT", "/__proto__?__proto__[polluted]=1&constructor[prototype][polluted]=1", "1");
     assert.deepEqual(Object.getOwnPropertyDescriptors(Object.prototype), before);
   });
 

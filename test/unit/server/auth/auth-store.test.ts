@@ -118,7 +118,7 @@ describe("AuthStore", () => {
     });
   }
 
-  it("increments the revision for every change except enabling authentication and no-ops", () => {
+  it("increments the auth revision for every change except enabling authentication and no-ops", () => {
     const store = storeAfter(...rootUser, ...alice);
     assert.equal(store.revision, 7);
     store.apply(enable);
@@ -150,7 +150,7 @@ describe("AuthStore", () => {
     assert.equal(writable("alice"), writable("bob"));
   });
 
-  it("keeps the token key if enabled again and drops it when disabled", () => {
+  it("keeps the token signing key if authentication is enabled twice, and drops the key when it is disabled", () => {
     const store = storeAfter(...rootUser, enable, authChange("enable", { tokenKey: "other" as ByteString }));
     assert.equal(store.tokenKey, tokenKey);
     store.apply(authChange("disable"));

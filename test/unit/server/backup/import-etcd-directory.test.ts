@@ -30,7 +30,7 @@ const path = "/data";
 const segment = "member/wal/0000000000000000-0000000000000000.wal";
 const database = "member/snap/db";
 
-describe("importEtcdDirectory", function () {
+describe("importEtcdDirectory, on a data directory restored by etcdutl", function () {
   this.timeout(120_000);
   const source = busyState(3, 60);
   let folder: string;
@@ -138,7 +138,7 @@ describe("importEtcdDirectory", function () {
     );
   });
 
-  it("derives ids that differ from those of an empty cluster, another token or another backup", async () => {
+  it("derives a cluster id that differs from that of an empty cluster, another cluster token or another backup", async () => {
     const idOf = async (flags = {}) => (await open(await diskWith(filesOf(restore(flags))))).clusterId;
     const id = await idOf();
     assert.equal(await idOf(), id);

@@ -21,7 +21,7 @@ function check(own: number, named: readonly number[], memberId: bigint, hosts: r
 }
 
 describe("assertRestoredMembers", () => {
-  it("accepts the restore's members in any order and spelling", () => {
+  it("accepts flags that list the restored members in any order, with URLs in any letter case", () => {
     check(2, [3, 2, 1], 2n, [1, 2, 3]);
     const members = [{ name: "n1", peerUrls: ["HTTP://10.0.0.1:2380"] }];
     members.push({ name: "n2", peerUrls: [url(2)] });

@@ -234,7 +234,7 @@ describe("restoreSnapshot", function () {
     assert.equal(await warningsWith("rocksdb"), "");
   });
 
-  it("keeps a bumped revision in later backups as the last key, where etcdutl reads it", async () => {
+  it("records a bumped revision in later backups as the last entry of the key bucket, where etcdutl reads it", async () => {
     const fs = new SimFs({ seed: 1 });
     const { revision } = await restore(fs, backup, { bumpRevision: 1_000 });
     const { state, storage } = await opened(fs);
@@ -420,7 +420,7 @@ describe("restoreSnapshot", function () {
     }
   });
 
-  it("keeps files that another process put into the directory when it fails", async () => {
+  it("does not delete another process's files from the directory when it cleans up after a failure", async () => {
     const fs = new SimFs({ seed: 1 });
     const file = fileOf(backup);
     const read = file.read.bind(file);

@@ -170,7 +170,7 @@ describe("BackupFile.ofPipe", () => {
     await assert.rejects(pipe(blocks(), controller.signal), { name: "AbortError" });
   });
 
-  it("names the full temporary directory and suggests TMPDIR", async () => {
+  it("names the temporary directory and suggests TMPDIR if the disk is full", async () => {
     const fs = new SimFs({ seed: 1, failAt: { operation: 3, code: "ENOSPC" } });
     await fs.createDirectory("/tmp");
     const piped = BackupFile.ofPipe(fs, "/tmp", { name: "stdin", blocks: blocksOf(Buffer.alloc(10)) });

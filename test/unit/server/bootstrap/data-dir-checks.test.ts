@@ -28,7 +28,7 @@ const isWrongDirectoryError = (error: unknown): boolean => {
 };
 
 describe("Data directory checks on restart", () => {
-  it("rejects flags that match another member by name or by peer URL", () => {
+  it("reject flags that match another member by name or by peer URL", () => {
     assert.throws(
       () => start({ name: "m2", peerUrls: [url(2)] }),
       /directory of member m3 .* describe member m2 /,
@@ -39,7 +39,7 @@ describe("Data directory checks on restart", () => {
     assert.throws(() => start({ name: "default", peerUrls: [url(2)] }, unnamed), isWrongDirectoryError);
   });
 
-  it("accepts outdated flags and default flags", () => {
+  it("accept outdated flags and default flags", () => {
     start({ name: "m3", peerUrls: [url(3)] });
     start({ name: "m3", peerUrls: [url(9)] });
     // The member has moved, and another member now has its old address.
@@ -50,15 +50,15 @@ describe("Data directory checks on restart", () => {
     start({ name: "default", peerUrls: ["http://localhost:2380"] }, [local, ...three.slice(1)]);
   });
 
-  it("accepts another member's number as the name if the peer URL is its own", () => {
+  it("accept a numeric name that another member has if the peer URL is this member's own", () => {
     start({ name: "2", peerUrls: [url(3)] }, members(["1", "2", "3"]));
   });
 
-  it("accepts a moved member whose numeric name another member also has", () => {
+  it("accept a member with a new peer URL whose numeric name another member also has", () => {
     start({ name: "3", peerUrls: [url(9)] }, members(["2", "3", "3"]));
   });
 
-  it("names the running member in the error for a copied directory", () => {
+  it("name the running member in the error for a copied directory", () => {
     const { message, hint } = alreadyRunningError("/data", three[2]!, url(3));
     assert.match(message, /member m3 .* is already running at http:\/\/10\.0\.0\.3:2380: \/data is a copy/);
     assert.match(hint ?? "", /metastore member add/);

@@ -6,7 +6,7 @@ import {
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { StoppedMemberFixture, self } from "../backup/stopped-fixture.ts";
 
-describe("Data-loss marker", () => {
+describe("Marker file of a member that has lost its data", () => {
   let fixture: StoppedMemberFixture;
   let storage: MemberStorage;
   beforeEach(async () => {

@@ -77,7 +77,7 @@ describe("openByFlags", () => {
     assert.deepEqual(begin?.identity, before);
   });
 
-  it("restarts from its log if the flags are rejected, and removes the directory if the log is empty", async () => {
+  it("falls back to the stored identity if the flags are rejected, or fails and removes the member's data if the log is empty", async () => {
     const waiting = await leftBehind({ term: 1, vote: 0n, commit: 1 }, [first]);
     assert.equal(await memberIn(waiting, rejected), before.memberId);
     const empty = await leftBehind(untouched, []);

@@ -176,7 +176,7 @@ describe("loadConfig", () => {
     assert.deepEqual(load({ flags: { "host-whitelist": "a, b" } }).hostWhitelist, ["a", "b"]);
   });
 
-  it("allows the key API's host names from the member's own URLs and --host-whitelist", () => {
+  it("derives the key API's allowed Host headers from the member's own URLs and --host-whitelist", () => {
     assert.deepEqual(load().keyApiHosts, ["localhost"]);
     const flags = {
       "listen-client-urls": "http://0.0.0.0:2379",

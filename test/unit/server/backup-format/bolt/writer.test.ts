@@ -28,7 +28,7 @@ const numbered = (count: number, valueBytes: number): Pairs =>
   Array.from({ length: count }, (_, i) => [`key ${String(i).padStart(6, "0")}`, "v".repeat(valueBytes)]);
 
 describe("encodeBolt", () => {
-  it("produces exactly the announced size, however much of it is used", async () => {
+  it("produces a file of exactly the announced size, even if the buckets are smaller than declared", async () => {
     for (const [count, valueBytes, spare] of [
       [0, 0, 0],
       [1, 0, 0],
