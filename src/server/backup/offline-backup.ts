@@ -44,13 +44,7 @@ export async function* readStoppedMember(options: {
   const { state, durable, close } = await openState(paths.database, engine);
   try {
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
-    await recover(
-      state,
-      durable,
-      snapshots,
-      { entries, snapshotRecord: snapshotRecord },
-      { log: silentLogger },
-    );
+    await recover(state, durable, snapshots, { entries, snapshotRecord }, { log: silentLogger });
     await replayLog({ state, entries, clock, log: silentLogger });
     if (state.appliedIndex === 0) throw noMember(path);
     const view = state.openView();

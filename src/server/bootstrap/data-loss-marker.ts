@@ -3,10 +3,10 @@ import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
 
 /**
- * Writes the data-loss marker file. A member of a single-member cluster does this before it exits on learning
- * from a peer that it once had data (see peer/admission/admission.ts). Without the marker, a service manager
- * could restart the member while its peers are down, and it would serve an empty cluster. A directory with
- * the marker starts only with --force-new-cluster.
+ * Writes the data-loss marker file. A member whose log lists only itself does this before it exits on
+ * learning from a peer that it once had data (see peer/admission/admission.ts). Without the marker, a service
+ * manager could restart the member while its peers are down, and it would serve an empty cluster. A directory
+ * with the marker starts only with --force-new-cluster.
  */
 export async function writeDataLossMarker(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
   await (await fs.open(dataLossMarker, { access: "create" })).close();

@@ -455,7 +455,7 @@ export class Store implements KvReader, KvWriter {
           engine: this.#engine,
           writes,
           keysPerPageMax,
-          responseBytesMax: responseBytesMax,
+          responseBytesMax,
         });
     const timeSlice = new TxnTimeSlice(this.#engine.keysPerSlice);
     const chosen = yield* chooseTxn(request, this.#engine, this.#currentRevision, timeSlice, prefetcher);

@@ -216,7 +216,7 @@ function addressesOf(
   earlyPorts: EarlyPorts,
 ): Pick<TransportOptions, keyof TransportAddress | "alsoListen"> {
   const [first, ...alsoListen] = clientListeners.map(({ host, port, path, isTls, acceptsPlaintext }, i) => ({
-    ...{ host, port, path, acceptsPlaintext: acceptsPlaintext },
+    ...{ host, port, path, acceptsPlaintext },
     tls: isTls ? tls : undefined,
     startupListener: earlyPorts[i],
   }));

@@ -95,7 +95,7 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
     segments: [...segments],
     hardState,
     lastIndex,
-    snapshots: snapshots,
+    snapshots,
   });
   return { wal, hardState, entries, snapshotRecord, repaired };
 }
