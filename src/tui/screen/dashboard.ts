@@ -239,7 +239,7 @@ class Dashboard {
 /** The stream that Ink uses as its stdout. Each write is a complete frame. */
 class Canvas extends EventEmitter {
   /**
-   * Tells Ink that this stream is not a terminal. Ink would otherwise write its own control sequences between
+   * False, so that Ink does not treat this stream as a terminal and write its own control sequences between
    * frames.
    */
   readonly isTTY = false;
