@@ -65,11 +65,12 @@ function commandText({ id, summary, description, examples, args, flags }) {
 
 function flagList(flags) {
   return flags
-    .map(({ char, name, type, options, helpValue, description, required }) => {
+    .map(({ char, name, type, options, helpValue, description, required, default: defaultValue }) => {
       const value =
         type === "boolean" ? "" : `=${options ? `<${options.join("|")}>` : (helpValue ?? "<value>")}`;
       const short = char ? `-${char}, ` : "";
-      return `- \`${short}--${name}${value}\`: ${required ? "(required) " : ""}${escaped(description)}`;
+      const defaultText = defaultValue === undefined ? "" : ` Default: \`${defaultValue}\`.`;
+      return `- \`${short}--${name}${value}\`: ${required ? "(required) " : ""}${escaped(description)}${defaultText}`;
     })
     .join("\n");
 }
