@@ -67,7 +67,7 @@ describe("Metrics of a running server", () => {
   });
   afterEach(() => fixture.end());
 
-  it("updates every metric during a typical workload, except those expected to stay at zero", async () => {
+  it("all change during a typical workload, except those expected to stay at zero", async () => {
     const server = await fixture.start({ metrics: "extensive" });
     const client = fixture.connect(server);
     const address = server.addresses.client[0];
@@ -118,7 +118,7 @@ describe("Metrics of a running server", () => {
     held.cancel();
   });
 
-  it("shows that compaction follows --compaction-batch-limit and --compaction-sleep-interval", async () => {
+  it("show that compaction follows --compaction-batch-limit and --compaction-sleep-interval", async () => {
     const server = await fixture.start({
       "compaction-batch-limit": "2",
       "compaction-sleep-interval": "50ms",
@@ -135,7 +135,7 @@ describe("Metrics of a running server", () => {
     assert.ok(Number(totalMs) > 140, `three pauses took only ${totalMs} ms`);
   });
 
-  it("records the prefetch time of commands with the RocksDB engine", async function () {
+  it("include the prefetch time of commands with the RocksDB engine", async function () {
     skipIf(this, rocksSkipReason);
     const server = await fixture.start({ storage: "rocksdb", metrics: "extensive" });
     await fixture.connect(server).kv.put("a", "1");

@@ -38,7 +38,7 @@ describe("loadConfig", () => {
     assert.equal(load().concurrentStreamsMax, 65_536);
   });
 
-  it("accepts the short flags --id, --cluster, --port, --grpc-addr and --storage", () => {
+  it("accepts MetaStore's own flags --id, --cluster, --port, --grpc-addr and --storage", () => {
     const config = load({
       flags: {
         id: 1,

@@ -49,7 +49,7 @@ describe("Memory budget", () => {
     assert.equal(onDisk.quotaBytes, Number.MAX_SAFE_INTEGER);
   });
 
-  it("fits the largest default request even if there is less memory than the reserve", () => {
+  it("leaves enough in every budget for a request of the default maximum size, even with only 64 MiB of memory", () => {
     const { adviceFor: _, ...budget } = memoryBudgetOf(memoryOf(64, 16));
     for (const bytes of Object.values(budget)) assert.ok(bytes > limits.requestSizeBytesMax);
   });

@@ -4,12 +4,12 @@ import { toLeaseTimeMs, toMonotonicMs } from "../../../../src/server/lease/leade
 describe("LeaderClock", () => {
   const clock = { promotedAtMs: 1_000.5, leaseTimeAtPromoteMs: 70_000 };
 
-  it("continues from the lease time at the promotion", () => {
+  it("continues the replicated lease clock from its value when the member became leader", () => {
     assert.equal(toLeaseTimeMs(clock, 1_000.5), 70_000);
     assert.equal(toLeaseTimeMs(clock, 3_000.75), 72_000.25);
   });
 
-  it("never returns a lease time before the promotion", () => {
+  it("never returns a lease time from before the member became leader", () => {
     assert.equal(toLeaseTimeMs(clock, 0), 70_000);
   });
 

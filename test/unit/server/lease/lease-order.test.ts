@@ -20,7 +20,7 @@ describe("idsInOrder", () => {
     );
   });
 
-  it("yields after each batch of 2,000 leases", () => {
+  it("yields after processing at most 2,000 leases", () => {
     const batchSizes: number[] = [0];
     const leases = Array.from({ length: 50_000 }, (_, i) => ({ id: BigInt(i), leftMs: -i }));
     const steps = idsInOrder(leases, (lease) => {

@@ -211,7 +211,7 @@ const step = fc.oneof(
   },
 );
 
-describe("Lessor over a log with crashes", () => {
+describe("Lessor across simulated leader crashes", () => {
   it("expires each lease exactly once, never early and never too late", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
@@ -229,7 +229,7 @@ describe("Lessor over a log with crashes", () => {
     );
   });
 
-  it("adds at most one tick to the remaining TTL per leader change, apart from the guaranteed minimum", () => {
+  it("extends a lease by at most one lease clock tick (1 s) per leader change, apart from the guaranteed minimum", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 30 }),

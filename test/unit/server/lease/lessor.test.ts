@@ -50,7 +50,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(lessor.size, 1);
   });
 
-  it("asserts that the proposer has chosen an id and raised the TTL", () => {
+  it("fails an assertion for a grant with id 0 or TTL 0, which the proposer must have replaced", () => {
     const lessor = new Lessor();
     assert.throws(() => lessor.grant(0n, 5, 0), /must choose/);
     assert.throws(() => lessor.grant(1n, 0, 0), /must raise/);
@@ -113,7 +113,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(follower.isPrimary, false);
   });
 
-  it("makes a lease floating if its proposer did not know the lease time", () => {
+  it("stores no deadline for a lease whose proposer did not know the lease clock, so that the next leader starts its full TTL", () => {
     const follower = new Lessor();
     assert.equal(follower.proposalLeaseTimeMs(5_000), LEASE_TIME_UNKNOWN);
     follower.grant(1n, 10, LEASE_TIME_UNKNOWN);
@@ -189,7 +189,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 13_500, false)?.ttlSeconds, -2);
   });
 
-  it("preserves the remaining time of a fixed lease, as of the last tick, across a leader change", () => {
+  it("preserves the remaining time of a lease with a replicated deadline, as of the last lease clock tick, across a leader change", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.nextTick(5_000), { leaseTimeMs: 4_000, fixed: [] });
     lessor.tick({ leaseTimeMs: 4_000, fixed: [] });
@@ -199,7 +199,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(next.proposalLeaseTimeMs(70_500.7), 4_500);
   });
 
-  it("gives a fixed lease at least leaseRemainingSecondsMin, but no more than its TTL, after a leader change", () => {
+  it("gives a lease with a replicated deadline at least leaseRemainingSecondsMin, but no more than its TTL, after a leader change", () => {
     const lessor = new Lessor();
     const leastMs = limits.leaseRemainingSecondsMin * 1000;
     lessor.grant(1n, 100, 0);
@@ -213,7 +213,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(200_000 + leastMs, 9), [1n]);
   });
 
-  it("takes over leases incrementally; a lease can be renewed, queried and revoked earlier but does not expire", () => {
+  it("takes over leases incrementally after promotion; until its takeover, a lease can be renewed, queried and revoked but does not expire", () => {
     const lessor = new Lessor();
     for (const id of [1n, 2n, 3n, 4n]) lessor.grant(id, 10, LEASE_TIME_UNKNOWN);
     lessor.promote(1_000);
@@ -254,7 +254,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 6_000, false)?.ttlSeconds, 10);
   });
 
-  it("gives a floating lease its full TTL after a leader change", () => {
+  it("gives a floating lease (one without a replicated deadline) its full TTL after a leader change", () => {
     const lessor = createFloating();
     const next = restart(lessor);
     promote(next, 70_000);
@@ -273,7 +273,7 @@ describe("Lessor: expiry on the leader", () => {
 });
 
 describe("Lessor: renewals", () => {
-  it("renews a fixed lease through the log and a floating lease in memory", () => {
+  it("renews a lease through the Raft log if its deadline is replicated, and otherwise in memory", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.renew(1n, 4_000), { kind: "needsFloat" });
     assert.equal(lessor.nextWakeMs(), 14_000, "the lease must not expire while the renewal is in flight");
@@ -302,7 +302,7 @@ describe("Lessor: renewals", () => {
     assert.deepEqual(lessor.renew(1n, 11_000), { kind: "expiring" });
   });
 
-  it("does not fix a lease that is being revoked", () => {
+  it("does not replicate the deadline of a lease that is being revoked", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.dueForRevoke(11_000, 1), [1n]);
     lessor.float([1n]);
@@ -310,8 +310,8 @@ describe("Lessor: renewals", () => {
   });
 });
 
-describe("Lessor: fixing idle leases", () => {
-  it("fixes a floating lease after 40 % of its TTL without renewal", () => {
+describe("Lessor: replicating the deadlines of idle leases in periodic tick commands", () => {
+  it("replicates the deadline after 40 % of the TTL without renewal", () => {
     const lessor = createFloating();
     assert.equal(lessor.nextTick(4_999), undefined);
     const tick = lessor.nextTick(5_000);
@@ -322,7 +322,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.deepEqual(lessor.nextTick(6_000), { leaseTimeMs: 5_000, fixed: [] });
   });
 
-  it("keeps a frequently renewed lease floating", () => {
+  it("does not replicate the deadline of a frequently renewed lease", () => {
     const lessor = createFloating();
     for (let nowMs = 1_000; nowMs < 60_000; nowMs += 3_333) {
       assert.equal(lessor.renew(1n, nowMs).kind, "renewed");
@@ -330,7 +330,7 @@ describe("Lessor: fixing idle leases", () => {
     }
   });
 
-  it("sends a renewal through the log while a tick that fixes the lease is in flight", () => {
+  it("sends a renewal through the Raft log while a tick with the lease's deadline is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     assert.deepEqual(lessor.renew(1n, 5_100), { kind: "needsFloat" });
@@ -343,7 +343,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.equal(next.nextWakeMs(), 10_000);
   });
 
-  it("still renews through the log if an older float is applied while a tick is in flight", () => {
+  it("still renews through the Raft log if an earlier renewal is applied while a tick is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.float([1n]);
@@ -352,7 +352,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.deepEqual(lessor.renew(1n, 5_300), { kind: "needsFloat" });
   });
 
-  it("fixes a lease in a later tick if its tick was rejected", () => {
+  it("replicates a deadline in a later tick if the first tick was rejected", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.tickFailed(tick);
@@ -363,7 +363,7 @@ describe("Lessor: fixing idle leases", () => {
     lessor.tickFailed(tick);
   });
 
-  it("skips the idle check of a lease that a tick has fixed meanwhile", () => {
+  it("skips an idle lease whose deadline another tick has replicated meanwhile", () => {
     const lessor = createFloating();
     lessor.tick({ leaseTimeMs: 100, fixed: [{ id: 1n, deadlineMs: 9_000 }] });
     assert.deepEqual(lessor.nextTick(9_000), { leaseTimeMs: 8_000, fixed: [] });
@@ -379,7 +379,7 @@ describe("Lessor: fixing idle leases", () => {
     assert.equal(lessor.nextTick(5_000)?.fixed.length, 1);
   });
 
-  it("fixes an expired lease with the current lease time as its deadline", () => {
+  it("replicates the current lease time as the deadline of an expired lease", () => {
     const lessor = createFloating();
     assert.deepEqual(lessor.nextTick(30_000), {
       leaseTimeMs: 29_000,

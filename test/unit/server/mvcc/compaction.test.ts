@@ -32,7 +32,7 @@ function countedPauses() {
     pauses.count++;
     return yieldControl();
   };
-  return { rests: pauses, rest: countingPause };
+  return { pauses, pause: countingPause };
 }
 
 /** The `recordsWritten` option for tests that do not write during a compaction. */
@@ -41,7 +41,7 @@ const recordsWritten = (): number => 0;
 describe("Compactor", () => {
   it("removes records in batches with pauses between them, and none synchronously in schedule()", async () => {
     const engine = createEngine(5_000);
-    const { rests: pauses, rest: pause } = countedPauses();
+    const { pauses, pause } = countedPauses();
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
     compactor.schedule(5_001);
     assert.equal(engine.stats().records, 5_000);
@@ -179,7 +179,7 @@ describe("Compactor", () => {
     assert.throws(() => compactor.schedule(5), { name: "AssertionError" });
   });
 
-  it("waits only for pins below the compaction's revision", async () => {
+  it("waits only for readers that have pinned a revision below the compaction's", async () => {
     const engine = createEngine(1_000);
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
     const unpins = [compactor.pin(-1), compactor.pin(499), compactor.pin(500)];
@@ -266,7 +266,7 @@ describe("Compactor", () => {
     }
   });
 
-  it("removes, counts and hashes records with an engine that has a loader", async () => {
+  it("removes, counts and hashes records on an engine with asynchronous reads", async () => {
     const finished: number[] = [];
     const observer = {
       hashed: () => {},
@@ -285,7 +285,7 @@ describe("Compactor", () => {
     assert.equal(store.compactionHashes.length, 1);
   });
 
-  it("cancels a compaction if the store is restored during a batch of an engine with a loader", async () => {
+  it("cancels a compaction if the store is restored while an asynchronous engine is running a batch", async () => {
     for (let iterations = 0; iterations < 10; iterations++) {
       const { engine, close } = createLoadingEngine();
       const driver = new StoreDriver(engine);

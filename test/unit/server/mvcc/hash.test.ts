@@ -139,7 +139,7 @@ describe("hashKv", () => {
     });
   }
 
-  it("is the same with and without a loader, during and after a compaction", async () => {
+  it("is the same on the memory engine and an asynchronous engine, during and after a compaction", async () => {
     const memory = new StoreDriver(new MemoryEngine());
     const loading = new StoreDriver(createLoadingEngine().engine);
     for (const driver of [memory, loading]) {
@@ -162,7 +162,7 @@ describe("hashKv", () => {
       assert.deepEqual(await hashOf(loading, revision), await hashOf(memory, revision));
   });
 
-  it("starts again if the store is restored at any stage, with an engine that has a loader", async () => {
+  it("starts again if the store is restored at any stage, on an engine with asynchronous reads", async () => {
     const other = new StoreDriver(new MemoryEngine());
     await other.put(putOf("other", "content"));
     const expected = await other.store.hashKv(0);
@@ -243,7 +243,7 @@ describe("hashKv", () => {
     assert.deepEqual(await started.store.hashKv(0), await finished.store.hashKv(0));
   });
 
-  it("finds the only surviving record at any position, searching from the end of the history", async () => {
+  it("finds the only record that survives a compaction at any position, searching from the end of the history", async () => {
     const revisions = 2_000;
     const compactRevision = 1_501;
     for (const position of [2, 255, 256, 257, 511, 512, 769, 1_231, 1_232, 1_744, 1_745, 1_998]) {

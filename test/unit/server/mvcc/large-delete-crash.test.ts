@@ -24,7 +24,7 @@ async function openStore(database: SimDiskDatabase): Promise<StoreDriver> {
   });
   const driver = new StoreDriver(engine, { deletesPerSliceMax: 3 });
   // Adopt the revisions of the existing records, as a member does at startup.
-  const { totals } = { totals: engine.stats() };
+  const totals = engine.stats();
   if (totals.records > 0)
     driver.store.recover({ currentRevision: KEYS + 1, compactRevision: -1, finishedCompactRevision: -1 });
   return driver;

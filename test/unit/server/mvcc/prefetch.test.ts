@@ -23,7 +23,7 @@ function nameOf(prefetch: PrefetchRequest): string {
 
 const namesOf = (readSet: readonly PrefetchRequest[]): string[] => readSet.map(nameOf);
 
-describe("The read set", () => {
+describe("The read set (keys to prefetch)", () => {
   it("of a put is its key, and of a delete is its key or the first page of its range", () => {
     assert.deepEqual(namesOf(readSetOfPut(putOf("a"))), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a"), 7)), ["a"]);

@@ -3,7 +3,7 @@ import { decodeRangeResponse, encodeRangeResponse, type KeyValue } from "../../.
 import { putRecord, tombstoneRecord } from "../../../../src/server/mvcc/record.ts";
 import { bytes } from "./store-fixture.ts";
 
-describe("records", () => {
+describe("MVCC records", () => {
   const fields = {
     key: bytes("k"),
     modRevision: 5,

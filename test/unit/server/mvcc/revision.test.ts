@@ -10,7 +10,7 @@ describe("revisions", () => {
     assert.deepEqual(codes, ["compacted", "none", "none", "futureRevision"]);
   });
 
-  it("headerAt() sets only the revision", () => {
+  it("are the only field that headerAt() sets in a response header", () => {
     assert.deepEqual(headerAt(5), { clusterId: 0n, memberId: 0n, revision: 5, raftTerm: 0 });
   });
 });

@@ -16,8 +16,18 @@ storeSuite("MemoryEngine", () => ({ engine: new MemoryEngine() }), numRuns);
 storeSuite("LoadingEngine", createLoadingEngine, Math.ceil(numRuns / 4));
 storeSuite("DiskEngine", () => openDiskEngine(1_000), Math.ceil(numRuns / 10));
 const outOfMemory = { isTxnLoaded: false };
-storeSuite("LoadingEngine, page by page", createLoadingEngine, Math.ceil(numRuns / 4), outOfMemory);
-storeSuite("DiskEngine, page by page", () => openDiskEngine(1), Math.ceil(numRuns / 10), outOfMemory);
+storeSuite(
+  "LoadingEngine, with transactions read page by page",
+  createLoadingEngine,
+  Math.ceil(numRuns / 4),
+  outOfMemory,
+);
+storeSuite(
+  "DiskEngine, with transactions read page by page",
+  () => openDiskEngine(1),
+  Math.ceil(numRuns / 10),
+  outOfMemory,
+);
 
 /** Opens a disk engine that starts a flush after every append. */
 async function openDiskEngine(partBytesMax: number): Promise<EngineUnderTest> {

@@ -13,7 +13,7 @@ describe("serveFlags", () => {
     );
   });
 
-  it("has the short flags and the flags that etcd's own tests always pass", () => {
+  it("includes MetaStore's own flags (--id, --cluster, --port) and the flags that etcd's tests always pass", () => {
     const names = new Set(serveFlags.map(({ name }) => name));
     for (const name of [
       "id",

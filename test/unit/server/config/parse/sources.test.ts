@@ -8,7 +8,7 @@ const noFiles = (): string => {
   throw new Error("no files");
 };
 
-describe("resolveValues", () => {
+describe("resolveValues (sources of server settings)", () => {
   it("reads every flag from METASTORE_*, and etcd's flags also from ETCD_*", () => {
     for (const flag of serveFlags) {
       const suffix = flag.name.toUpperCase().replaceAll("-", "_");

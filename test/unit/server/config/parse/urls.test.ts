@@ -12,7 +12,7 @@ import { usageError } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 
-describe("Listen URLs", () => {
+describe("Parsing of listen URLs", () => {
   it("accepts an IP address or localhost with a port", () => {
     assert.deepEqual(
       parseListenUrls(raw("http://127.0.0.1:0, https://[::1]:2379/,http://localhost:1")).map(
@@ -78,7 +78,7 @@ describe("Listen URLs", () => {
   });
 });
 
-describe("Advertised URLs", () => {
+describe("Parsing of advertised URLs", () => {
   it("accepts any host name but requires a port", () => {
     assert.deepEqual(parseAdvertiseUrls(raw("http://a.example:1,https://[::1]:2/")), [
       "http://a.example:1",
@@ -115,7 +115,7 @@ describe("comparableUrl", () => {
 });
 
 describe("parseHostPort", () => {
-  it("listens on all interfaces for :PORT, and on the default host for a bare port", () => {
+  it("returns the wildcard address for :PORT, and the default host for a bare port", () => {
     const shape = (text: string) => {
       const address = parseHostPort(raw(text), "127.0.0.1");
       return [address.host, address.port, address.url, isWildcard(address)];

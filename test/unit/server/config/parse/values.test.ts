@@ -12,7 +12,7 @@ import { usageError } from "../config-fixture.ts";
 
 const raw = (text: string) => ({ text, source: "--x" });
 
-describe("Flag value parsers", () => {
+describe("Parsing of flag values", () => {
   it("parses Go's spellings of true and false", () => {
     for (const text of ["true", "TRUE", "True", "t", "T", "1"]) assert.equal(parseBoolean(raw(text)), true);
     for (const text of ["false", "FALSE", "f", "F", "0"]) assert.equal(parseBoolean(raw(text)), false);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { load, usageError } from "../config-fixture.ts";
 
-describe("Corruption check flags", () => {
+describe("Corruption check configuration", () => {
   it("disables all checks by default, as etcd does, and enables them by flag and feature gate", () => {
     assert.deepEqual(load().corruptionChecks, { isAtStart: false, contentMs: 0, compactionMs: 0 });
     const flags = {

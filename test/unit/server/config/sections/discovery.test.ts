@@ -3,7 +3,7 @@ import { load, usageError } from "../config-fixture.ts";
 
 const flags = { "discovery-endpoints": "http://a:1,b:2", "discovery-token": "t" };
 
-describe("Discovery flags", () => {
+describe("Discovery configuration", () => {
   it("reads the endpoints, credentials and TLS settings, and uses the discovery token as the cluster token", () => {
     assert.equal(load().discovery, undefined);
     const { discovery, peers } = load({ flags: { ...flags, "discovery-user": "u:p" } });

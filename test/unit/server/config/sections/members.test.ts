@@ -118,7 +118,7 @@ describe("initialMembersOf", () => {
     assert.deepEqual(peers.members, [{ name: "n", peerUrls: ["http://h:1"] }]);
   });
 
-  it("sets the state to existing with --join, and rejects --join without members or with the state new", () => {
+  it('sets the initial cluster state to "existing" with --join, and rejects --join without members or with the state "new"', () => {
     assert.equal(load({ flags: { id: 3, cluster, join: true } }).peers.state, "existing");
     assert.equal(
       load({ flags: { id: 3, cluster, "initial-cluster-state": "existing" } }).peers.state,

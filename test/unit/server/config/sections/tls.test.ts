@@ -46,7 +46,7 @@ describe("tlsConfigOf", () => {
       }
     });
 
-    it(`selects a self-signed certificate with --${names.auto}, and rejects verification flags with it`, () => {
+    it(`selects a self-signed certificate with --${names.auto}, and rejects certificate verification flags with it`, () => {
       const { files, rules } = read({ ...url, [names.auto]: true });
       assert.deepEqual(
         [files.pair, rules.isSelfSigned, rules.isClientCertRequired],

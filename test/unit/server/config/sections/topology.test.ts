@@ -11,7 +11,7 @@ describe("topologyOf", () => {
     }
   });
 
-  it("rejects a short flag together with its etcd equivalent", () => {
+  it("rejects --grpc-addr or --cluster together with the equivalent etcd flag", () => {
     assert.throws(
       () => load({ flags: { "grpc-addr": ":1", "listen-client-urls": "http://127.0.0.1:1" } }),
       usageError(/cannot be used together/),

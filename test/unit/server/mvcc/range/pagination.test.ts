@@ -53,7 +53,7 @@ describe("PageReader", () => {
 });
 
 describe("pagesKept", () => {
-  it("returns non-empty pages, yields to the event loop after empty ones, and calls check before each", async () => {
+  it("returns the non-empty pages of a cursor, yields to the event loop after empty ones, and calls check() before each page", async () => {
     const batches: RecordPage[] = [[], [put("a", 2, 0)], [], [], [put("b", 3, 0)]];
     let [index, yields, checks] = [0, 0, 0];
     const cursor: KeptCursor = {
@@ -87,7 +87,7 @@ describe("pagesOf", () => {
     assert.equal(late.closes, 1);
   });
 
-  it("closes the cursor if the iteration is abandoned or check throws", async () => {
+  it("closes the cursor if the iteration is abandoned or the check() callback throws", async () => {
     for (const isInMemory of [true, false]) {
       const cursor = cursorOver((index) => pages[index] ?? []);
       for await (const _ of pagesOf(new PageReader(cursor), isInMemory, () => {})) break;
