@@ -16,7 +16,7 @@ import {
   yieldControl,
 } from "./store-fixture.ts";
 
-describe("Store", () => {
+describe("MVCC Store", () => {
   it("starts at revision 1 without a compaction, and creates revision 2 with the first write", () => {
     const { store } = createStore();
     assert.deepEqual([store.currentRevision, store.compactRevision], [FIRST_REVISION, NEVER_COMPACTED]);

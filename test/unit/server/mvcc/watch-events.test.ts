@@ -2,7 +2,7 @@ import { strict as assert } from "node:assert";
 import { RecordEvents } from "../../../../src/server/mvcc/watch-events.ts";
 import { bytes, ModelSource } from "../watch/watch-fixture.ts";
 
-describe("RecordEvents", () => {
+describe("RecordEvents (the watch events of one record)", () => {
   it("creates the events with and without prev_kv only once each", () => {
     const source = new ModelSource();
     source.apply([{ kind: "put", key: "a" }]);

@@ -77,7 +77,7 @@ function setUp() {
 }
 
 describe("Applier", () => {
-  it("resolves only the proposals of its own incarnation, but applies all commands", () => {
+  it("resolves only the proposals made by the current process (incarnation), but applies all commands", () => {
     const { results, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
     command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, incarnationId: 8 });
@@ -88,7 +88,7 @@ describe("Applier", () => {
     assert.deepEqual([index, term], [3, 3]);
   });
 
-  it("uses the cached command for its own incarnation's entries and decodes all others", async () => {
+  it("uses the cached command for entries that the current process proposed, and decodes all others", async () => {
     const { cached, command, state } = setUp();
     const valueNow = async (): Promise<string | undefined> =>
       (await state.store.range(rangeRequest("a"))).kvs[0]?.value;
@@ -199,7 +199,7 @@ describe("Applier", () => {
     assert.deepEqual(results[1], [2, "etcdserver: Peer URLs already exists"]);
   });
 
-  it("resolves no proposal for a membership change from another incarnation or member", () => {
+  it("resolves no proposal for a membership change proposed by an earlier process or another member", () => {
     const { results, installed, change } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"], { proposer: 1n, incarnationId: 6 });
     change(confChangeType.addNode, 6n, ["http://b:1"], { proposer: 2n, incarnationId: 7 });
@@ -207,7 +207,7 @@ describe("Applier", () => {
     assert.deepEqual(results, []);
   });
 
-  it("applies a duplicated command once and skips commands of an outdated incarnation", () => {
+  it("applies a duplicated command once, and skips commands from a member's process once a later one has proposed", () => {
     const { results, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
     const again = (sequence: number, incarnationId = incarnation.incarnationId): void => {

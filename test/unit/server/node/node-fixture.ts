@@ -19,7 +19,10 @@ export class SlowClock extends SimClock {
   #gainedMs = 0;
   readonly #bootedAtMs: number;
 
-  /** @param bootedAtMs - Offset of the wall clock, so that it continues after that of earlier clocks. */
+  /**
+   * Creates a clock whose wall time is offset by `bootedAtMs`, so that it continues after that of earlier
+   * clocks.
+   */
   constructor(bootedAtMs = 0) {
     super();
     this.#bootedAtMs = bootedAtMs;
@@ -44,7 +47,7 @@ export class NodeFixture {
   #passedMs = 0;
 
   database: SimDiskDatabase | undefined;
-  /** @param database - If given, the member uses the disk engine with this database. */
+  /** Creates the fixture. If `database` is given, the member uses the disk engine with that database. */
   constructor(fs = new SimFs({ seed: 1 }), database?: SimDiskDatabase) {
     this.fs = fs;
     this.database = database;

@@ -23,8 +23,8 @@ const ID = simIdentity.memberId;
 const OTHER = 2n;
 const THIRD = 3n;
 
-describe("A suspended member", () => {
-  it("rejects writes, linearizable reads and membership changes until the last report has expired", async () => {
+describe("A member that the peer network has suspended", () => {
+  it("rejects writes, linearizable reads and membership changes until the latest suspension has expired", async () => {
     const fixture = new NodeFixture();
     const network = new ScriptedNetwork(() => fixture.clock);
     await fixture.start({ network });
@@ -101,7 +101,7 @@ describe("MemberNode in a cluster of three", () => {
       .map(({ data }) => decodeCommand(data).command);
   }
 
-  it("forwards a lease grant without a lease time after it was deposed", async () => {
+  it("forwards a lease grant without a lease clock timestamp after it was deposed", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     depose();
     await follow(300);
@@ -156,7 +156,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("forwards a renewal whose leaseFloat command was in flight when it was deposed", async () => {
+  it("forwards a lease renewal whose log entry was in flight when it was deposed", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     network.isCooperative = false;
     fixture.node.leaseRenew(1n).catch(() => {});
@@ -166,7 +166,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("omits the lease time from a grant as soon as it hears of another leader", async () => {
+  it("omits the lease clock timestamp from a lease grant as soon as it hears of another leader", async () => {
     network.isCooperative = false;
     depose();
     // The grant is made before the Raft loop has run another cycle.
@@ -175,7 +175,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(forwardedLeaseTimes(), [-1]);
   });
 
-  it("omits the lease time from a grant during a leadership transfer", async () => {
+  it("omits the lease clock timestamp from a lease grant during a leadership transfer", async () => {
     network.isCooperative = false;
     fixture.node.moveLeader(OTHER).catch(() => {});
     fixture.node.leaseGrant(1n, 60).catch(() => {});
@@ -189,7 +189,7 @@ describe("MemberNode in a cluster of three", () => {
     return forwarded().flatMap((command) => (command.kind === "leaseGrant" ? [command.leaseTimeMs] : []));
   }
 
-  it("rejects a forwarded grant that carries the lease time of another member", async () => {
+  it("drops a forwarded lease grant that carries another member's lease clock timestamp", async () => {
     const grant: Command = { kind: "leaseGrant", id: 9n, ttl: 60, leaseTimeMs: 3_600_000 };
     const data = encodeCommand({ proposer: THIRD, incarnationId: 5, sequence: 1 }, grant);
     const entries = [{ term: 0, index: 0, type: entryType.normal, data }];
@@ -259,7 +259,7 @@ describe("MemberNode in a cluster of three", () => {
     );
   });
 
-  it("ignores a ReadIndex response that was meant for an earlier incarnation", async () => {
+  it("ignores a ReadIndex response that was meant for an earlier process of this member", async () => {
     depose();
     await follow(100);
     let isServed = false;
@@ -387,7 +387,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.match(fixture.member.failures[0]?.message ?? "", /permanently removed/);
   });
 
-  it("starts its lease duties at the first entry of its own term, not of the previous term", async () => {
+  it("takes over lease expiry at the first entry of its own term, not at an entry of the previous term", async () => {
     const { term, raftIndex } = fixture.node;
     depose();
     const entry = { term: term + 1, index: raftIndex + 1, type: entryType.normal, data: new Uint8Array(0) };

@@ -89,7 +89,7 @@ describe("MemberNode as a single-member cluster", () => {
     await fixture.settle(fixture.put("a"));
   });
 
-  it("rejects commands while more than applyLagEntriesMax committed entries await applying", async () => {
+  it("rejects commands while more than applyLagEntriesMax committed entries are waiting to be applied", async () => {
     // Every clock read exceeds the cycle's time budget, so each cycle applies only one batch of about a
     // thousand entries.
     const value = "x".repeat(1_000);
@@ -167,7 +167,7 @@ describe("MemberNode as a single-member cluster", () => {
     await fixture.settle(fixture.put("b"));
   });
 
-  it("does not mistake a previous incarnation's command for its own after a crash", async () => {
+  it("does not mistake a command proposed before a crash for one of the new process", async () => {
     const lost = fixture.put("a", "lost");
     lost.catch(() => {});
     await fixture.crash();
@@ -366,7 +366,7 @@ describe("Snapshots of a single MemberNode", () => {
   const files = (fixture: NodeFixture, folder: string): Promise<string[]> =>
     fixture.fs.readDirectory(`/data/member/${folder}`);
 
-  it("are taken after enough log, release WAL segments, and restore the state at a restart", async () => {
+  it("are taken once the log has grown enough, release WAL segments, and restore the state at a restart", async () => {
     const fixture = new NodeFixture();
     await fixture.start();
     const firstSegment = (await files(fixture, "wal"))[0];

@@ -3,7 +3,7 @@ import { noPeers } from "../../../../src/server/node/peer-network.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../../src/server/raft/messages.ts";
 
-describe("noPeers", () => {
+describe("noPeers (the peer network of a member without peers)", () => {
   it("has no connections, rejects calls, and closes a snapshot passed to it", async () => {
     let closed = 0;
     const state = { chunks: [], close: () => closed++ };

@@ -335,7 +335,7 @@ describe("RaftLoop", () => {
     assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
   });
 
-  it("pauses writes, reads and ticks at the beforeReady failpoint, and processes one Ready per release", async () => {
+  it("pauses writes, reads and ticks at the beforeReady failpoint, and processes one Ready each time the pause ends", async () => {
     const fixture = setUp();
     fixture.lead();
     const [first, second] = [createDeferred<void>(), createDeferred<void>()];
@@ -407,7 +407,7 @@ describe("RaftLoop", () => {
     assert.deepEqual(stepped, [toSelf]);
   });
 
-  it("neither announces nor applies a membership change before its commit index is durable", () => {
+  it("neither sends a commit index that covers a membership change nor applies the change before that index is durable", () => {
     const hardState = { term: 1, vote: ID, commit: 3 };
     const entry = (index: number, type: Entry["type"] = entryType.normal): Entry => ({
       term: 1,

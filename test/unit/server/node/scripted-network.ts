@@ -40,7 +40,7 @@ export class ScriptedNetwork implements PeerNetwork {
   readonly calls: { readonly peer: bigint; readonly method: string }[] = [];
   peers: readonly Peer[] = [];
 
-  /** @param clock - Returns the member's current clock, which changes with each restart. */
+  /** Creates the network. `clock` returns the member's current clock, which changes with each restart. */
   constructor(clock: () => Clock) {
     this.#clock = clock;
   }

@@ -50,7 +50,7 @@ function expectedOf(result: string, left: unknown, right: unknown): boolean {
   return result === "greater" ? a > b : a < b;
 }
 
-describe("holds", () => {
+describe("holds (evaluation of a transaction's compare)", () => {
   const check = createKeys();
 
   for (const field of Object.keys(cases) as Field[]) {

@@ -15,7 +15,7 @@ const times = <T>(count: number, item: T): T[] => Array.from({ length: count }, 
 const range = op.range("a", { rangeEnd: "b" });
 const compare = compareOf("a", { rangeEnd: bytes("b") });
 
-describe("The key limit of a transaction", () => {
+describe("The limit on the keys that a transaction examines", () => {
   it("applies txnKeysMax to the sum of compares, ranges and deletes in both branches and nested transactions (etcd PR 22139)", () => {
     assert.equal(fits({ compare: [compare], success: [range], failure: [op.del("a", "b"), range] }), true);
     assert.equal(fits({ compare: times(5, compare) }), false);

@@ -40,8 +40,8 @@ function describeOp(operation: ResponseOp): string {
   return at;
 }
 
-describe("txn", () => {
-  it("runs the branch that the compares select, and reports it in succeeded", () => {
+describe("Store.txn", () => {
+  it("runs the branch that the compares select, and reports which one in the `succeeded` field", () => {
     const fixture = createStore();
     const request = txnOf({
       compare: [isMissing("a")],

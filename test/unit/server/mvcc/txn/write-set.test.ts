@@ -8,7 +8,7 @@ import { bytes, codeOf, op, txnOf } from "../store-fixture.ts";
 const isDuplicate = (success: RequestOp[], failure: RequestOp[] = []): boolean =>
   codeOf(() => assertNoDuplicates(txnOf({ success, failure }))) === "duplicateKey";
 
-describe("assertNoDuplicates", () => {
+describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
   const cases: [name: string, operations: RequestOp[], expected: boolean][] = [
     ["two puts of one key", [op.put("a"), op.put("a")], true],
     ["puts of different keys", [op.put("a"), op.put("b")], false],

@@ -82,7 +82,7 @@ describe("WriteTransaction", () => {
     assert.deepEqual(leases.keysOf(1n), []);
   });
 
-  it("gives all records of a key the same key string", () => {
+  it("stores the key in each of its successive records", () => {
     const { at, engine } = createTransactions();
     at(1).put(putOf("a"));
     at(2).put(putOf("a"));

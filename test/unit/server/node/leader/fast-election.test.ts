@@ -38,7 +38,7 @@ describe("FastElection", () => {
     assert.deepEqual(events, ["forget", "campaign at 0"]);
   });
 
-  it("waits one slot for each remaining voter with a lower id", () => {
+  it("delays its campaign by one time slot for each remaining voter with a lower id", () => {
     const { election, clock, events } = setUp(5n, { voters: [1n, 2n, 3n, 4n, 5n] });
     election.onPeerGone(2n);
     clock.advance(299);

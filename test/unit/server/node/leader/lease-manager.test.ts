@@ -118,7 +118,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("makes all leases renewed in one event-loop iteration floating with one command", async () => {
+  it("proposes one command for the first renewals of all leases that are renewed in one event-loop iteration", async () => {
     const { manager, settle, kinds } = setUp();
     for (const id of [1n, 2n, 3n]) await manager.grant(id, 60);
     const renewals = [1n, 2n, 3n].map((id) => manager.renew(id));
@@ -195,7 +195,7 @@ describe("LeaseManager", () => {
     assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
   });
 
-  it("makes a lease floating again if a timed-out tick that fixes its deadline may still be applied", async () => {
+  it("renews through the Raft log again if a timed-out tick that replicates the lease's deadline may still be applied", async () => {
     const { manager, lessor, proposed, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 10);
     await settle(manager.renew(1n));
@@ -211,7 +211,7 @@ describe("LeaseManager", () => {
     assert.equal([...lessor.openSnapshot().leases][0]!.deadlineMs, undefined);
   });
 
-  it("keeps renewing in memory if the tick that would fix the deadline was definitely rejected", async () => {
+  it("keeps renewing in memory if the tick that would replicate the lease's deadline was definitely rejected", async () => {
     for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
       const { manager, fixture, pass, settle, kinds } = setUp();
       await manager.grant(1n, 10);
@@ -234,7 +234,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 2);
   });
 
-  it("on a follower, expires no leases, rejects renewals and grants floating leases", async () => {
+  it("on a follower, expires no leases, rejects renewals and grants leases without a replicated deadline", async () => {
     const { manager, lessor, pass } = setUp();
     await manager.grant(1n, 2);
     manager.demote();
@@ -272,7 +272,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.has(1n), false);
   });
 
-  it("preserves the full TTL across a leader change if a tick fixed the deadline during the renewal", async () => {
+  it("preserves the full TTL across a leader change if a tick replicated the old deadline during the renewal", async () => {
     const { clock, manager, lessor, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 20);
     await settle(manager.renew(1n));
@@ -289,7 +289,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 20);
   });
 
-  it("resets floating leases to their full TTL only when promoted in a new term", async () => {
+  it("resets leases without a replicated deadline to their full TTL only when it becomes leader in a new term", async () => {
     const { manager, clock, settle, lessor } = setUp();
     await manager.grant(1n, 10);
     await settle(manager.renew(1n));

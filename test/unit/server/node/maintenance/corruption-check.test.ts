@@ -124,7 +124,7 @@ describe("CorruptionCheck", () => {
     await assert.rejects(check.assertMatchesPeers(), { code: "stopped" });
   });
 
-  it("repeats the check of a compaction until every member has been compared", async () => {
+  it("repeats the hash comparison for a compaction until every member has responded", async () => {
     const others: Record<string, HashResponse | undefined> = { 2: same, 3: undefined };
     const { check, requested, fixture, pass } = setUp(others);
     check.start({ contentMs: 0, compactionMs: 60_000 });

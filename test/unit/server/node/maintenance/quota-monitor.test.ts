@@ -59,7 +59,7 @@ function setUp(isClearing = true, wasSet = false) {
   return { fixture, warnings, check, checkFiveTimes, monitor, remembered };
 }
 
-describe("QuotaMonitor", () => {
+describe("QuotaMonitor (NOSPACE alarm)", () => {
   it("raises the alarm once if writes through other members fill this member's quota", async () => {
     const { fixture, checkFiveTimes } = setUp();
     for (const usedBytes of [999, 1_000, 1_100]) {

@@ -38,7 +38,7 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
 }
 
 describe("IdentityChecks", () => {
-  it("derives fingerprintOnDisk from the first command in the log, even if it is uncommitted", () => {
+  it("derives the cluster fingerprint on disk from the first command in the log, even if it is uncommitted", () => {
     const { checks, log } = setUp();
     assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
@@ -48,14 +48,14 @@ describe("IdentityChecks", () => {
     assert.equal(checks.clusterFingerprint, "");
   });
 
-  it("has no fingerprint after a restore until a command enters the log", () => {
+  it("has no cluster fingerprint after a restore until a command enters the log", () => {
     const { checks, log } = setUp({ snapshotIndex: 9 });
     assert.ok(checks.isRestored && checks.fingerprintOnDisk === undefined);
     log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
     assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
   });
 
-  it("uses the state machine's fingerprint once a command has been applied", () => {
+  it("uses the state machine's cluster fingerprint once a command has been applied", () => {
     const { checks, state } = setUp({ snapshotIndex: 9 });
     state.recordCommandId(id);
     assert.ok(

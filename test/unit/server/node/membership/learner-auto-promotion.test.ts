@@ -54,7 +54,7 @@ function setUp() {
 }
 
 describe("LearnerAutoPromotion", () => {
-  it("promotes a pending voter that has caught up", async () => {
+  it("promotes a learner that was added as a voter once it has caught up", async () => {
     const { runChecks, membership } = setUp();
     assert.equal(await runChecks(), 1);
     assert.equal(membership.get(2n)?.isLearner, false);

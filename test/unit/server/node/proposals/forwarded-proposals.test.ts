@@ -113,7 +113,7 @@ describe("ForwardedProposals", () => {
     assert.equal(log.lines[0]?.fields["peer"], "2");
   });
 
-  it("accepts only a command id with a current member and a plausible incarnation, whichever peer forwards it", () => {
+  it("accepts a command only if its id names a current member and a plausible process (incarnation id), whichever peer forwards it", () => {
     const clock = new SimClock();
     const ahead = clock.wallMs() + 2 ** 42;
     const forwarded = createForwarded({

@@ -10,7 +10,7 @@ const entryOf = (proposer: bigint, incarnationId: number) => ({
   data: encodeCommand({ proposer, incarnationId, sequence: 7 }, { kind: "leaseRevoke", request: { id: 1n } }),
 });
 
-describe("incarnationIdAt", () => {
+describe("incarnationIdAt (id of one process lifetime of a member)", () => {
   it("returns the start time if this member has not used it before", () => {
     const entries = [entryOf(1n, 499), entryOf(2n, 500)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 600, entries }), 500);

@@ -62,7 +62,7 @@ function setUp() {
 const rejection = (code: string) => (error: unknown) => error instanceof RequestError && error.code === code;
 
 describe("Proposer", () => {
-  it("proposes a command with this incarnation's id, wakes the Raft loop, and returns the apply result", async () => {
+  it("proposes a command with this process's incarnation id, wakes the Raft loop, and returns the apply result", async () => {
     const { taken, proposals, proposer, state } = setUp();
     const result = proposer.propose(revoke, false);
     const { id, command } = decodeCommand(taken[0]!);
@@ -118,7 +118,7 @@ describe("Proposer", () => {
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
-  it("re-proposes a lease grant under the same id without its lease time, but no other leader-only command", () => {
+  it("re-proposes a lease grant to a new leader under the same id without its lease clock timestamp, but no other leader-only command", () => {
     const { raw, taken, proposals, proposer } = setUp();
     const grant = { kind: "leaseGrant", id: 5n, ttl: 10 } as const;
     void proposer.propose({ ...grant, leaseTimeMs: 70_000 }, true);
@@ -142,7 +142,7 @@ describe("Proposer", () => {
     assert.equal(taken.length, 1);
   });
 
-  it("proposes a membership change with this incarnation's id, and rejects with noLeader if Raft drops it", async () => {
+  it("proposes a membership change with this process's incarnation id, and rejects with noLeader if Raft drops it", async () => {
     const { raw, changes, proposals, proposer } = setUp();
     const members = [{ id: 9n }];
     const result = proposer.proposeChange(confChangeType.addNode, 9n, promotion);

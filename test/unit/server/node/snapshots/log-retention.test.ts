@@ -51,13 +51,13 @@ describe("LogRetention", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("replaces a peer's hold when another snapshot is sent to it", () => {
+  it("retains entries only from the newer snapshot when a second one is sent to the same peer", () => {
     holds.begin(2n, 100);
     holds.begin(2n, 300);
     assert.equal(holds.droppable(500), 300);
   });
 
-  it("releases holds, oldest first, if the log exceeds bytesMax", () => {
+  it("stops retaining entries, starting with the oldest snapshot, if the log exceeds bytesMax", () => {
     holds.begin(2n, 100);
     holds.begin(3n, 200);
     log.sizeBytes = bytesMax / 2;
@@ -69,7 +69,7 @@ describe("LogRetention", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("releases a hold after LOG_RETENTION_MS_MAX", () => {
+  it("stops retaining a snapshot's subsequent entries after LOG_RETENTION_MS_MAX", () => {
     holds.begin(2n, 100);
     nowMs = LOG_RETENTION_MS_MAX;
     assert.equal(holds.droppable(500), 100);
@@ -77,7 +77,7 @@ describe("LogRetention", () => {
     assert.equal(holds.droppable(500), 500);
   });
 
-  it("avoids a second snapshot if more than catchUpEntries are written during the first", async () => {
+  it("avoids sending a second snapshot if more than catchUpEntries entries are written while the first is in transit", async () => {
     const [self, other, late] = [simIdentity.memberId, 2n, 3n];
     const fixture = new NodeFixture();
     const network = new ScriptedNetwork(() => fixture.clock);

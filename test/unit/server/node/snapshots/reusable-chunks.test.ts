@@ -18,7 +18,7 @@ async function continued(later: string, headChunks: number, earlier: string, ear
 }
 
 describe("ReusableChunks", () => {
-  it("inserts the previous snapshot's record chunks after the new snapshot's head chunks", async () => {
+  it("inserts the previous snapshot's record chunks between the new snapshot's leading (non-record) chunks and its own records", async () => {
     assert.equal(await continued("abxy", 2, "HIJKLM", 3), "abKLMxy");
     assert.equal(await continued("abxy", 1, "H", 1), "abxy");
   });
