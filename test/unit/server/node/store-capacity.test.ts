@@ -59,7 +59,7 @@ describe("A member with limited memory", () => {
     assert.ok(peakBytes > storeBytes && peakBytes < 4 * storeBytes, `${peakBytes} bytes at the peak`);
   });
 
-  it("stops with advice if the live keys in its log do not fit", async () => {
+  it("stops with a hint to add memory if its live keys do not fit", async () => {
     const failures: Error[] = [];
     const fixture = await started({ memory, onFatal: (error) => failures.push(error) });
     await putKeys(fixture, 4, "x".repeat(100_000));
@@ -84,7 +84,7 @@ describe("A member with limited memory", () => {
     assert.throws(check, /snapshot is at least \d+ bytes, and this member has memory for 100000. Add memory/);
   });
 
-  it("reports growth, so that the alarm can be raised for writes that it did not admit", async () => {
+  it("reports when its store grows, so that the NOSPACE alarm can also be raised for writes made through other members", async () => {
     const fixture = await started({});
     let reports = 0;
     fixture.node.onGrown = () => reports++;

@@ -16,7 +16,7 @@ import {
 
 const NOWHERE = "http://127.0.0.1:1";
 
-describe("Two processes running on copies of one data directory", () => {
+describe("A peer of two processes that run on copies of one data directory", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 

@@ -18,7 +18,7 @@ const withoutData = { ...identityWith(""), fingerprintOnDisk: undefined };
 const hasSeenOtherCluster = ({ log }: TestMember): boolean =>
   log.lines.some(({ fields }) => /the data of another cluster/.test(String(fields["reason"])));
 
-describe("Identity checks in the peer handshake", () => {
+describe("The identity check in the peer handshake", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -45,7 +45,7 @@ describe("Identity checks in the peer handshake", () => {
     });
   }
 
-  it("rejects a pre-restore peer's connection to a restored member, without stopping the restored member", async () => {
+  it("rejects a connection from a peer of the old cluster to a member restored from a backup, without stopping that member", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n, 2n]);
     members[1].identityInfo = { ...withoutData, isRestored: true };
@@ -55,7 +55,7 @@ describe("Identity checks in the peer handshake", () => {
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("rejects a member that has served with another fingerprint, even if its first command is not known to be committed", async () => {
+  it("rejects a member that has served with another cluster fingerprint, even if its first command is not known to be committed", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n, 2n]);
     members[1].identityInfo = identityWith("", [], "y");
@@ -64,7 +64,7 @@ describe("Identity checks in the peer handshake", () => {
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("admits a member that has not served yet, even if its uncommitted first command has another fingerprint", async () => {
+  it("admits a member that has not served yet, even if its uncommitted first command has another cluster fingerprint", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n]);
     members[1].identityInfo = identityWith("", [], "y");
@@ -101,7 +101,7 @@ describe("Identity checks in the peer handshake", () => {
     }
   });
 
-  it("stops a member only if a majority responds with another fingerprint at the URLs in the membership", async () => {
+  it("stops a member only if a majority responds with another cluster fingerprint at the URLs in the membership", async () => {
     const self = await fixture.member(1n);
     const others = [await fixture.member(2n), await fixture.member(3n)];
     self.members.push(...others.flatMap(({ members }) => members));
@@ -125,7 +125,7 @@ describe("Identity checks in the peer handshake", () => {
     await until(() => self.handler.stops[0]?.kind === "otherCluster", "stopped");
   });
 
-  it("connects members if one has no fingerprint, as after an upgrade", async () => {
+  it("connects members if one has no cluster fingerprint, as after an upgrade", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x");
     for (const member of members) startWithPeers(member, members);

@@ -3,7 +3,7 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { peerLimits } from "../../../../src/server/peer/index.ts";
 
 describe("peerLimits", () => {
-  it("allow the largest entry that any member's flags permit", () => {
+  it("allow frames large enough for the largest log entry that any member's flags permit", () => {
     assert.ok(peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2);
     assert.ok(peerLimits.bulkQueueBytesMax > peerLimits.frameBytesTarget);
   });
@@ -14,7 +14,7 @@ describe("peerLimits", () => {
     assert.ok(processSilenceMs + 2 * redialMsMax < duplicateReportMsMin);
   });
 
-  it("keep a superseded member suspended between two connection attempts by a peer", () => {
+  it("keep a member with outdated data suspended for longer than the interval between a peer's connection attempts", () => {
     const { suspensionMs, redialMsMax, dialStaggerMs, announcedUrlsMax } = peerLimits;
     assert.ok(suspensionMs > redialMsMax + announcedUrlsMax * dialStaggerMs);
   });

@@ -51,13 +51,13 @@ describe("A member whose membership is out of date", () => {
     await until(() => joiner.handler.messages.length === 1, "the append arrives");
   });
 
-  it("dials a provisional peer once the log adds it", async () => {
+  it("starts dialling a peer that was admitted provisionally once the log adds it as a member", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.network.setPeers(peersOf([leader], 1n));
     await until(() => behind.observer.count("roundTrip", 3n) > 0, "dialled");
   });
 
-  it("disconnects a provisional peer once the log removes it", async () => {
+  it("disconnects a peer that was admitted provisionally once the log removes it", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.removedIds.add(3n);
     behind.network.setPeers([]);

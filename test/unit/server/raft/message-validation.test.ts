@@ -127,7 +127,7 @@ describe("Raft message validation", () => {
     assert.equal(membersOf([1n, 2n], [3n]), "");
   });
 
-  it("stops a member if a heartbeat commits an index beyond the end of its log", () => {
+  it("stops a member if a heartbeat's commit index is beyond the end of its log", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const follower = cluster.member(leader.id === 1n ? 2 : 1);

@@ -166,7 +166,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("takes a snapshot after logBytesMax of log however large the state is", async () => {
+  it("takes a snapshot once the log has grown by logBytesMax, however large the state is", async () => {
     const { snapshotter, events, settle } = setUp({ logBytesMax: 20_000 });
     for (const count of [10, 10, 10]) {
       snapshotter.applied(entries(count, 500));
@@ -175,7 +175,7 @@ describe("Snapshotter", () => {
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("waits for twice the last snapshot's size in log before taking the next", async () => {
+  it("takes the next snapshot only once the log has grown by twice the size of the previous snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.applied(entries(10, 500));
     await settle();
@@ -252,7 +252,7 @@ describe("Snapshotter", () => {
     assert.equal(events.at(-1), "pause");
   });
 
-  it("pauses for three times each chunk's duration, except while stopping", async () => {
+  it("sleeps after each chunk for three times as long as the chunk took to write, except while stopping", async () => {
     const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
     const { clock, snapshotter, events, settle } = setUp({ chunkWritten });
     snapshotter.applied(entries(10, 500));
@@ -304,7 +304,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, []);
   });
 
-  it("stop() waits for the work of a pause, whether it succeeds or fails", async () => {
+  it("stop() waits for the callback of pauseFor(), whether it succeeds or fails", async () => {
     for (const end of ["resolve", "reject"] as const) {
       const { snapshotter, events, settle } = setUp();
       const work = createDeferred<void>();

@@ -76,7 +76,7 @@ function outcome(verdict: Verdict | undefined): string | undefined {
   return verdict.stop === undefined ? verdict.rule : `${verdict.rule}: ${verdict.stop.kind}`;
 }
 
-describe("Admission", () => {
+describe("Admission of peer connections", () => {
   it("has the rules and status codes of the table in DESIGN.md, in the same order", () => {
     const design = readFileSync(new URL("../../../../../src/server/peer/DESIGN.md", import.meta.url), "utf8");
     const rows = [...design.matchAll(/^\| `([a-z-]+)` \| (\d{3}) \|/gm)].map(([, name, status]) => [
@@ -124,7 +124,7 @@ describe("Admission", () => {
   });
 
   describe("on a member whose log is behind", () => {
-    it("keeps its leader while it replays memberships that do not contain the leader", () => {
+    it("keeps admitting the leader while the member replays memberships that do not contain the leader", () => {
       const { admission, request, status } = fixture();
       status.hasLeaderContact = true;
       admission.setPeers([2n, 4n]);
@@ -132,7 +132,7 @@ describe("Admission", () => {
       assert.equal(outcome(request({ from: 4n })), "admitted");
     });
 
-    it("accepts an unknown sender only without leader contact, but keeps accepting it once it is connected", () => {
+    it("accepts an unknown sender only while the member has no leader, but keeps accepting that sender once it is connected", () => {
       const { request, status, silenceMs } = fixture();
       status.hasLeaderContact = true;
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "unknown-member");
@@ -143,7 +143,7 @@ describe("Admission", () => {
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
     });
 
-    it("accepts a known member with a certificate for a new host only without leader contact", () => {
+    it("accepts a known member with a certificate for a new host only while this member has no leader", () => {
       const { request, status } = fixture();
       assert.equal(outcome(request({}, "host")), "admitted");
       status.hasLeaderContact = true;
@@ -164,7 +164,7 @@ describe("Admission", () => {
   });
 
   describe("with a sender that is not a verified member", () => {
-    it("never admits a client certificate or stops because of it", () => {
+    it("never admits a sender with a client's certificate, and never stops the member because of its claims", () => {
       for (const identity of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
         for (const from of [2n, UNKNOWN]) {
           for (const fingerprint of ["x", "y"]) {
@@ -187,14 +187,14 @@ describe("Admission", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
-    it("stops a wiped member whose original peers were all replaced, but only if its listener trusts every sender", () => {
+    it("stops a member with a wiped data directory whose original peers were all replaced, but only if the peer listener trusts every sender", () => {
       const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");
       assert.equal(outcome(request(successor, "host")), "data-lost");
     });
 
-    it("follows announced URLs only for verified members, and with peer TLS only those that use TLS", () => {
+    it("dials the URLs that a sender announces only if it is a verified member, and with peer TLS only https URLs", () => {
       const peerUrls = ["http://a:1", "https://b:1"];
       const announced = (verdict: Verdict) => verdict.isAdmitted && verdict.announcedUrls;
       const { request } = fixture({}, { hasPeerTls: true });
@@ -212,13 +212,13 @@ describe("Admission", () => {
       return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));
     };
 
-    it("is suspended after a rollback, when a member connects that its log does not contain", () => {
+    it("suspends a member whose data was rolled back, when a peer connects that its log does not contain", () => {
       assert.equal(alone()({}), "superseded: suspended");
       assert.equal(alone()({ hasReceiverStarted: false }), "unknown-member");
       assert.equal(alone()({ fingerprint: "" }), "unknown-member");
     });
 
-    it("exits on an unknown sender's report only if it is empty and does not require certificates", () => {
+    it("stops the member on an unknown sender's report only if the member is empty and requires no certificates, and otherwise suspends it", () => {
       for (const fingerprint of ["x", "junk"]) {
         for (const [isEmpty, credential, expected] of [
           [false, "member", "suspended"],
@@ -237,13 +237,13 @@ describe("Admission", () => {
       }
     });
 
-    it("continues after --force-new-cluster unless the other members have a leader", () => {
+    it("lets the member continue after --force-new-cluster unless its former peers have a leader", () => {
       const forced = alone({ hasRemovedMembers: true });
       assert.equal(forced({ lastIndex: 99 }), "unknown-member");
       assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
     });
 
-    it("is suspended after losing its disk if the old cluster has a leader or a longer log, unless it was restored", () => {
+    it("suspends a member that lost its disk if the old cluster has a leader or a longer log, unless the member was restored from a backup", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
       assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
       assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
@@ -254,7 +254,7 @@ describe("Admission", () => {
   describe("with peers that have a different cluster fingerprint", () => {
     const [second, third] = [2n, 3n].map((from) => ({ from, fingerprint: "y" }));
 
-    it("stops only for a majority of the voters that responded at their member URLs", () => {
+    it("stops the member only if a majority of the voters report that fingerprint in responses from their member URLs", () => {
       const { request, response } = fixture();
       assert.equal(outcome(response(second)), "fingerprint");
       assert.equal(outcome(response(second)), "fingerprint");
@@ -263,7 +263,7 @@ describe("Admission", () => {
       assert.equal(outcome(response(third)), "fingerprint: otherCluster");
     });
 
-    it("does not count a peer that is connected, or a response older than foreignReportMsMax", () => {
+    it("does not count a connected peer, or a response older than foreignReportMsMax, towards the majority that stops the member", () => {
       const { response, clock, silenceMs } = fixture();
       response(second);
       clock.advance(peerLimits.foreignReportMsMax);
@@ -272,7 +272,7 @@ describe("Admission", () => {
       assert.equal(outcome(response(second)), "fingerprint");
     });
 
-    it("does not stop before the log is replayed, or as a learner of a single voter", () => {
+    it("does not stop a member that is still replaying its log, or that is a learner in a cluster with one voter", () => {
       const replaying = fixture({ isReplayed: false });
       for (const fields of [second, third]) assert.equal(outcome(replaying.response(fields)), "fingerprint");
       const { response, members } = fixture();
@@ -302,7 +302,7 @@ describe("Admission", () => {
       assert.ok(verdict.isAdmitted && verdict.replacesProcess);
     });
 
-    it("does not stop for reports of a duplicate from an unverified sender", () => {
+    it("does not stop the member if an unverified sender reports a duplicate of it", () => {
       const { request, clock } = fixture();
       for (let elapsedMs = 0; elapsedMs <= 2 * peerLimits.duplicateReportMsMin; elapsedMs += 1_000) {
         assert.equal(outcome(request({ connectedProcess: "other", from: UNKNOWN })), "duplicate-self");
@@ -311,7 +311,7 @@ describe("Admission", () => {
       }
     });
 
-    it("stops after reports for duplicateReportMsMin with no gap longer than duplicateReportGapMsMax", () => {
+    it("stops the member once a peer has reported a duplicate of it for duplicateReportMsMin, with no gap longer than duplicateReportGapMsMax", () => {
       const { response, clock } = fixture();
       const report = () => outcome(response({ connectedProcess: "other" }, 412));
       report();

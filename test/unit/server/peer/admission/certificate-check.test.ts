@@ -8,7 +8,7 @@ import type { CertifiedKey, TlsSource } from "../../../../../src/tls/index.ts";
 import { certificate, createCa } from "../../../tls/tls-fixture.ts";
 import { PeerFixture, startWithPeers, streamRequest, type TestMember, until } from "../peer-fixture.ts";
 
-describe("Peer certificate checks", () => {
+describe("The check of peer certificates", () => {
   const issueFor = async (name: string, ...hosts: readonly string[]): Promise<PeerCertificate> =>
     new X509Certificate((await certificate(name, { hosts })).cert).toLegacyObject();
 

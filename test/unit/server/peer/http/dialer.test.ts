@@ -26,7 +26,7 @@ const withoutCa: TlsSource = { rules: { isClientCertRequired: true }, material: 
 const mutual: TlsSource = { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } };
 const listen = [{ host: "127.0.0.1", port: 0, isTls: true }];
 
-describe("Dialer", () => {
+describe("The Dialer of peer connections", () => {
   it("rejects invalid URLs, which MemberUpdate does not validate", () => {
     const dialer = new Dialer(undefined);
     for (const url of [

@@ -16,7 +16,7 @@ function roundTrip(sent: Handshake): Handshake {
   return decodeHandshake(Object.fromEntries(entries.map(([name, value]) => [name.toLowerCase(), value])));
 }
 
-describe("Handshake headers", () => {
+describe("Encoding of the peer handshake in HTTP headers", () => {
   it("round-trips every field", () => {
     assert.deepEqual(roundTrip(handshake), handshake);
   });

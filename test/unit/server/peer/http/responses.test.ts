@@ -6,7 +6,7 @@ import { SystemClock } from "../../../../../src/lib/clock.ts";
 import { jsonResponse, send, sendRaw, textResponse } from "../../../../../src/server/peer/http/responses.ts";
 import { rawConnection, rawRequest, until } from "../peer-fixture.ts";
 
-describe("HTTP responses on the peer port", () => {
+describe("The HTTP response writer of the peer port", () => {
   let server: Server | undefined;
   afterEach(() => {
     server?.closeAllConnections();

@@ -14,7 +14,7 @@ const endless = function* (): Generator<Buffer> {
   for (;;) yield Buffer.alloc(10_000);
 };
 
-describe("SendScheduler", () => {
+describe("SendScheduler (outgoing snapshot transfers)", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -42,7 +42,7 @@ describe("SendScheduler", () => {
     assert.deepEqual([first.closes(), second.closes()], [0, 1]);
   });
 
-  it("aborts a transfer for a snapshot from a later term, which succeeds on retry", async () => {
+  it("aborts a transfer when a snapshot from a later term is sent, and delivers that snapshot on retry", async () => {
     const [a, b] = await fixture.cluster(2);
     const held = stallSnapshots(b!);
     const [first, second, third] = [stateOf(endless()), stateOf(endless()), stateOf([Buffer.from("x")])];
@@ -59,7 +59,7 @@ describe("SendScheduler", () => {
     assert.equal(a!.handler.snapshotsSent[2]!.succeeded, true);
   });
 
-  it("runs at most snapshotSendsMax transfers in total", async () => {
+  it("runs at most snapshotSendsMax transfers concurrently across all peers", async () => {
     const [a, ...others] = await fixture.cluster(4);
     const held = others.map(stallSnapshots);
     const states = others.map(() => stateOf(endless()));

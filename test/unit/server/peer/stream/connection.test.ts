@@ -9,7 +9,7 @@ import { message, PeerFixture, rawStream, type TestMember, until } from "../peer
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
 const frameOf = (...messages: Message[]): Buffer => encodeFrame({ messages, ping: 0, pong: 0 });
 
-describe("Connection (dialled by the peer)", () => {
+describe("A Connection that the peer has dialled", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -89,7 +89,7 @@ describe("Connection (dialled by the peer)", () => {
     await until(() => member.handler.messages.length === 3, "all three");
   });
 
-  it("replaces an older stream of the same channel from the same peer", async () => {
+  it("replaces an older stream of the same channel (urgent or bulk) from the same peer", async () => {
     const member = await listener();
     const older = await rawStream(member, 2n);
     const bulk = await rawStream(member, 2n, "bulk");

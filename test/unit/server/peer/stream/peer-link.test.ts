@@ -193,7 +193,7 @@ describe("PeerLink", () => {
     assert.ok(!a.log.lines.some(({ fields }) => fields["url"] === ownUrls[1]));
   });
 
-  it("is connected only while both channels have a connection", async () => {
+  it("is connected only while both the urgent and the bulk channel have a connection", async () => {
     const a = await fixture.member(1n, { limits: { linkHeartbeatMs: 60_000 } });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     a.network.start(a.handler);

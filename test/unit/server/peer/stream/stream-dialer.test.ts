@@ -18,7 +18,7 @@ import {
 
 const NOWHERE = "http://127.0.0.1:1";
 
-/** Returns the URL and the reason of each log line with the given message. */
+/** Returns the URL and the reason of each log line whose message starts with `text`. */
 function logged({ log }: TestMember, text: string): string[] {
   const lines = log.lines.filter((line) => line.message.startsWith(text));
   return lines.map(({ fields }) => `${fields["url"]} ${fields["reason"]}`);
@@ -166,7 +166,7 @@ describe("StreamDialer", () => {
     assert.equal(member.observer.count("receiveFailed", 2n), forbidden.length);
   });
 
-  it("reconnects at the last working URL after the membership has changed it", async () => {
+  it("reconnects at the last working URL even if the membership no longer lists that URL", async () => {
     const streams: Socket[] = [];
     const url = await peer((socket) => {
       acceptAndRespond(socket);

@@ -138,7 +138,7 @@ describe("RaftLog", () => {
     assert.deepEqual(indexes(log.nextCommitted(false)), [3]);
   });
 
-  it("returns no more entries for applying while the apply budget is used up", () => {
+  it("returns no more entries for applying while applyBytesMax bytes are being applied", () => {
     const each = 10 + ENTRY_OVERHEAD_BYTES;
     const { log } = setUp(10, 0, 3 * each);
     log.commitTo(10);
@@ -229,7 +229,7 @@ describe("RaftLog", () => {
     );
   });
 
-  it("restarts after a restored snapshot, and applies nothing until the snapshot is installed", () => {
+  it("continues from the index of a restored snapshot, and applies nothing until the snapshot is installed", () => {
     const { log, stable } = setUp(2, 2);
     const metadata = { index: 20, term: 5, confState: emptyConfState };
     log.restore({ metadata, data: new Uint8Array(0) });
