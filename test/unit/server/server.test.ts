@@ -155,7 +155,7 @@ describe("startServer", () => {
     assert.equal((await fixture.connect(again).cluster.memberList()).members.length, 2);
   });
 
-  it("fails and removes its new directory when it has lost its data and a peer that starts later knows it", async () => {
+  it("fails and removes the newly created member directory if the member has lost its data and a peer that starts later knows it", async () => {
     const [first, second] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
       string,
       string,
@@ -184,7 +184,7 @@ describe("startServer", () => {
     }
   });
 
-  it("adopts corrected flags after a first start that hit a used peer port or waited for a mistyped peer", async () => {
+  it("adopts corrected flags after a first start that failed on a peer port in use or waited for a mistyped peer URL", async () => {
     const [taken, free, unreachable] = (await freePorts(3)).map(
       (port) => `http://127.0.0.1:${port}`,
     ) as string[];

@@ -6,7 +6,7 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 const path = "/quota-full";
 
 describe("QuotaMarker", () => {
-  it("preserves the last state across a restart", async () => {
+  it("remembers across a restart whether the storage quota was full", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await QuotaMarker.open(fs, path, silentLogger);
     assert.equal(first.wasSet, false);

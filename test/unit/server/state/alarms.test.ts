@@ -5,7 +5,7 @@ import { Alarms } from "../../../../src/server/state/alarms.ts";
 const raise = { action: alarmAction.activate, memberId: 1n, alarm: alarmType.noSpace };
 
 describe("Alarms", () => {
-  it("stores a repeated alarm once, and reports it only the first time it is cleared", () => {
+  it("stores a repeatedly raised alarm once, and returns it only from the first request that clears it", () => {
     const alarms = new Alarms();
     assert.equal(alarms.isActive(alarmType.noSpace), false);
     assert.equal(alarms.apply(raise).length, 1);

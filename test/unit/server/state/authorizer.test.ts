@@ -243,7 +243,7 @@ describe("Authorizer", () => {
     { kind: "leaseRevoke", request: { id: 1n } },
   ];
 
-  it("rejects commands without credentials, allows all for root and members, and reserves admin commands for root", () => {
+  it("rejects commands without credentials, allows every command from root or the member itself, and denies admin commands to other users", () => {
     const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(

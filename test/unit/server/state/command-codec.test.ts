@@ -168,7 +168,7 @@ describe("command codec", () => {
     assert.deepEqual(command, { kind: "leaseFloat", ids: [1n, 2n] });
   });
 
-  it("sequenceReader returns the sequence number only for one incarnation's commands", () => {
+  it("sequenceReader returns the sequence number only for commands proposed by the given process (incarnation)", () => {
     const incarnations = fc.record(
       { proposer: uint64, incarnationId: fc.nat(0xffff_ffff) },
       { noNullPrototype: true },

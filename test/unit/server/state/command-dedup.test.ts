@@ -21,7 +21,7 @@ describe("CommandDedup", () => {
     }
   });
 
-  it("reports an earlier incarnation's commands as outdated and tracks members separately", () => {
+  it("reports commands from an earlier process (incarnation) of a member as outdated, and tracks members separately", () => {
     const dedup = new CommandDedup();
     assert.equal(dedup.record(5n, 9, 1), "first");
     assert.equal(dedup.record(6n, 9, 1), "first");
@@ -33,7 +33,7 @@ describe("CommandDedup", () => {
     assert.equal(dedup.incarnationOf(5n), 0);
   });
 
-  it("tracks a bounded number of gaps and treats commands in older gaps as duplicates", () => {
+  it("tracks a bounded number of gaps in the sequence numbers, and treats commands in older gaps as duplicates", () => {
     const dedup = new CommandDedup();
     for (let sequence = 2; sequence <= 4_000; sequence += 2) dedup.record(5n, 1, sequence);
     assert.ok((dedup.list()[0]?.missing.length ?? 0) <= 2_000);

@@ -25,7 +25,7 @@ function createFilled(keys: number): StateMachine {
 }
 
 describe("A delete with prevKv", () => {
-  it("is rejected and deletes nothing beyond limits.previousBytesMax, but succeeds without prevKv", async () => {
+  it("is rejected and deletes nothing if the previous values exceed limits.previousBytesMax, but succeeds without prevKv", async () => {
     const state = createFilled(KEYS + 1);
     const before = await digestOf(state);
     assert.throws(() => state.apply(deleteAll(true)), { code: "responseTooLarge" });

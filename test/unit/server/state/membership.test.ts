@@ -96,7 +96,7 @@ describe("Membership", () => {
     assert.equal(members.list().length, 3);
   });
 
-  it("tracks pending voters until they are promoted or removed, and excludes them from the learner limit", () => {
+  it("tracks learners awaiting automatic promotion until they are promoted or removed, and excludes them from the learner limit", () => {
     const members = membership();
     const add = (id: bigint) =>
       change(addLearnerNode, id, { peerUrls: [`http://m${id}:2380`], isPendingVoter: true });
@@ -113,7 +113,7 @@ describe("Membership", () => {
     assert.deepEqual(members.pendingVoters, []);
   });
 
-  it("restores its members, removed ids and pending voters", () => {
+  it("restores its members, removed ids and learners awaiting automatic promotion", () => {
     const members = membership();
     members.applyConfChange(change(removeNode, 3n));
     members.applyConfChange(change(addLearnerNode, 4n, { isPendingVoter: true }));

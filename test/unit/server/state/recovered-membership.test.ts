@@ -62,11 +62,11 @@ describe("recoverMembership", () => {
     assert.deepEqual([namesUpTo(5), namesUpTo(6)], [["m1", "m2"], ["m1"]]);
   });
 
-  it("returns no fingerprint if the first command is not known to be committed", () => {
+  it("returns no cluster fingerprint if the first command is not known to be committed", () => {
     assert.equal(recoverMembership(createState(), entries, 3).clusterFingerprint, "");
   });
 
-  it("returns no members and no fingerprint for an empty state and log", () => {
+  it("returns no members and no cluster fingerprint for an empty state and log", () => {
     assert.deepEqual(recoverMembership(createState(), [], 0), { members: [], clusterFingerprint: "" });
   });
 });

@@ -121,7 +121,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
   };
 }
 
-describe("State chunk wire format", () => {
+describe("Wire format of snapshot state chunks", () => {
   it("matches proto/metastore.proto and round-trips", () => {
     fc.assert(
       fc.property(chunks, (chunk) => {

@@ -65,7 +65,7 @@ const chunks: fc.Arbitrary<StateChunk> = fc.record({
 /** Copies a chunk into ordinary objects, because fast-check creates objects without a prototype. */
 const plain = (chunk: StateChunk): StateChunk => structuredClone(chunk);
 
-describe("State chunk codec", () => {
+describe("Codec of snapshot state chunks", () => {
   it("round-trips every chunk", () => {
     fc.assert(
       fc.property(chunks, (chunk) => {
@@ -74,7 +74,7 @@ describe("State chunk codec", () => {
     );
   });
 
-  it("distinguishes a floating lease from one whose deadline is 0", () => {
+  it("distinguishes a lease without a deadline from one whose deadline is 0", () => {
     const leases = [
       { id: 1n, ttlSeconds: 5, deadlineMs: 0 },
       { id: 2n, ttlSeconds: 5, deadlineMs: undefined },

@@ -233,7 +233,7 @@ describe("StateMachine", () => {
     assert.equal(state.recordCommandId({ proposer: 6n, incarnationId: 9, sequence: 1 }), "first");
   });
 
-  it("is marked as torn after an unexpected error, but not after a RequestError", () => {
+  it("is marked as partially applied (isTorn) after an unexpected error, but not after a RequestError", () => {
     const state = createState();
     state.store.onCommit(() => {
       throw new Error("a bug");
@@ -265,7 +265,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("produces a complete snapshot from an earlier one's records, and a full one after a compaction", async () => {
+  it("produces an incremental snapshot that is complete together with an earlier snapshot's records, and a full one after a compaction", async () => {
     const counts = { continued: 0, whole: 0 };
     for (let seed = 1; seed <= 60; seed++) {
       const state = createState();
@@ -319,7 +319,7 @@ describe("StateMachine", () => {
     assert.ok(state.store.stats().records < 10);
   });
 
-  it("snapshots the leases as of the opening, even if they change while it is read", async () => {
+  it("writes the leases as they were when the snapshot was opened, even if they change while it is read", async () => {
     const state = createState();
     for (let id = 1n; id <= 12_000n; id++) state.apply(grant(id, 10 + Number(id % 7n)));
     state.apply(put("k", "v", 9_000n));
@@ -423,7 +423,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("revokes keys that earlier commands of the same prefetch batch have attached to the lease", async () => {
+  it("deletes, on revoking a lease, the keys that earlier commands of the same prefetch batch have attached to it", async () => {
     const { state, apply, close } = createLoadingState();
     const revoke: Command = { kind: "leaseRevoke", request: { id: 7n } };
     await apply([grant(7n), put("a", "v", 7n)], true);

@@ -50,7 +50,7 @@ describe("DataDir", () => {
     });
   });
 
-  it("removes temporary snapshot files to take the lock on a full disk, unless a server holds the lock", async () => {
+  it("removes temporary snapshot files to free space for the lock file on a full disk, unless a server holds the lock", async () => {
     const fs = await initialized();
     const temporary = `${path}/member/snap/0000000000000009-f000000000000000.snap.tmp`;
     const whole = `${path}/member/snap/0000000000000007-0000000000000001.snap`;
@@ -96,7 +96,7 @@ describe("DataDir", () => {
     assert.equal(await DataDir.isUnused(fs, "/file"), false);
   });
 
-  it("rejects a server after an interrupted restore, but lets the restore start again", async () => {
+  it("cannot be opened by a server after an interrupted restore, but lets the restore start again", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member.restore/wal`);
     await assert.rejects(
@@ -146,7 +146,7 @@ describe("DataDir", () => {
     assert.ok(await DataDir.holdsMember(fs, path));
   });
 
-  it("empty() deletes nothing if the member directory contains foreign files", async () => {
+  it("empty() does not delete files in the member directory that MetaStore did not create", async () => {
     for (const name of ["notes.txt", "snap/backup.snap", "wal/mine"]) {
       const fs = await initialized();
       fs.place(`${path}/member/${name}`, Buffer.from("x"));

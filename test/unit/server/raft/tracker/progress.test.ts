@@ -9,7 +9,7 @@ function progress(fields: Partial<Progress> = {}, inflightMax = 3): Progress {
   });
 }
 
-describe("Progress", () => {
+describe("Progress (the leader's replication state for one follower)", () => {
   it("starts probing after the match index, or after the pending snapshot", () => {
     const behind = progress({ state: progressState.replicate, sentCommit: 5 });
     behind.becomeProbe();
@@ -59,7 +59,7 @@ describe("Progress", () => {
     assert.deepEqual([peer.match, peer.next], [9, 10]);
   });
 
-  it("lowers next on a rejection, and ignores stale rejections", () => {
+  it("lowers the next index on a rejection, and ignores stale rejections", () => {
     const replicating = progress({ state: progressState.replicate, next: 9, sentCommit: 8 });
     assert.equal(replicating.maybeDecreaseTo(3, 3), false, "index 3 is already known to match");
     assert.equal(replicating.maybeDecreaseTo(5, 0), true);

@@ -20,7 +20,7 @@ function slowIndex(ids: readonly bigint[], indexOf: (id: bigint) => number): num
   return 0;
 }
 
-describe("Quorum calculations", () => {
+describe("Quorum calculation", () => {
   it("returns the highest index that a majority of each voter set has reached", () => {
     fc.assert(
       fc.property(voters, voters, acked, (incoming, outgoing, known) => {

@@ -31,7 +31,7 @@ describe("DiskEngine compaction", () => {
     assert.deepEqual(failures, []);
   });
 
-  it("never loses compacted records in a crash unless the checkpoint records the compaction", async () => {
+  it("has the compaction in its recovered checkpoint whenever compacted records are missing after a crash", async () => {
     let removed = 0;
     for (let seed = 1; seed <= 60; seed++) {
       const database = new SimDiskDatabase({ seed });

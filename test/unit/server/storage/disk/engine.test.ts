@@ -64,7 +64,7 @@ engineSuite("DiskEngine with frequent flushes", () => flushingEngine(7));
 engineSuite("DiskEngine without flushes", unflushedEngine);
 
 describe("DiskEngine", () => {
-  it("recovers synced records, counts, checkpoint, side data and lease attachments after a restart", async () => {
+  it("recovers synced records, counts, the checkpoint with its named entries, and lease attachments after a restart", async () => {
     const database = new PlainDiskDatabase();
     const first = await open(database);
     assert.equal(first.recovered.meta, undefined);
@@ -116,7 +116,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("stores the root entry as format 1 JSON", async () => {
+  it("stores the database's root metadata entry as JSON with format 1", async () => {
     const database = new PlainDiskDatabase();
     const engine = await openWith(database, put("k", 5, 1, "v"));
     const [bytes] = await database.getMany([rootKey]);
@@ -128,7 +128,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("fails to open if a field of the root entry is missing or has the wrong type", async () => {
+  it("fails to open if a field of the database's root metadata entry is missing or has the wrong type", async () => {
     const database = new PlainDiskDatabase();
     await (await openWith(database, put("k", 5, 1, "v"))).close();
     const [bytes] = await database.getMany([rootKey]);
@@ -150,7 +150,7 @@ describe("DiskEngine", () => {
     await (await open(database)).close();
   });
 
-  it("returns the correct keys and total count for limited ranges that span the database and the layers", async () => {
+  it("returns the correct keys and total count for limited ranges that span the database and unflushed writes", async () => {
     const prng = createPrng(5);
     const total = 3_000;
     const { keyAt, alive, engine } = await manyKeys(total);
@@ -220,7 +220,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("skips no record in a history cursor while records move from layers to the database", async () => {
+  it("skips no record in a history cursor while records are flushed from memory to the database", async () => {
     const last = 40;
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
@@ -396,7 +396,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("limits a page of an incremental write to about a megabyte, even if it has few records", async () => {
+  it("limits a page read for a large write to about a megabyte, even if the page has few records", async () => {
     const engine = await open(new PlainDiskDatabase());
     const value = "x".repeat(400_000) as ByteString;
     const records = Array.from({ length: 8 }, (_, i) => ({ ...put(`k${i}`, 2 + i, 0), value }));

@@ -43,7 +43,7 @@ class StoredCounts {
   }
 }
 
-describe("KeyCounts", () => {
+describe("KeyCounts (live key counts in buckets of the key space)", () => {
   it("counts any interval as whole buckets plus at most two partial ranges, after any creations and deletions", () => {
     fc.assert(
       fc.property(
@@ -86,7 +86,7 @@ describe("KeyCounts", () => {
     );
   });
 
-  it("accounts for keys that are created or deleted during a split", () => {
+  it("accounts for keys that are created or deleted while a bucket is split", () => {
     const counts = new KeyCounts();
     const keys = Array.from({ length: 3_000 }, (_, i) => keyOf(2 * i));
     for (const key of keys) counts.change(key, 1);

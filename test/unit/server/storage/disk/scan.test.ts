@@ -32,8 +32,8 @@ async function listOf(point: ReadPoint, limit: number): Promise<string[]> {
   return found;
 }
 
-describe("scan", () => {
-  it("examines only as many keys of the layers as the limit requires", async () => {
+describe("scan (key range scan of the disk engine)", () => {
+  it("examines only as many keys of the unflushed in-memory layers as the limit requires", async () => {
     const layers = [new CountingLayer(1), new CountingLayer(5_001)];
     for (let i = 0; i < 10_000; i++)
       layers[i < 5_000 ? 0 : 1]!.append(put(`k${100_000 + i}`, i + 2, 0), undefined);
@@ -44,7 +44,7 @@ describe("scan", () => {
     assert.equal((await listOf(point, 0)).length, 10_000);
   });
 
-  it("returns a prefix of the unlimited result for any limit, with random puts and deletes in the database and layers", async () => {
+  it("returns a prefix of the unlimited result for any limit, with random puts and deletes in the database and the in-memory layers", async () => {
     const layout = new DiskLayout(1);
     for (let seed = 1; seed <= 100; seed++) {
       const prng = createPrng(seed);

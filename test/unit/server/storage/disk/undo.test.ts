@@ -90,8 +90,8 @@ async function changeInParts(engine: DiskEngine): Promise<void> {
   }
 }
 
-describe("undoAfter", () => {
-  it("restores the database byte for byte after a crash during an incremental write", async () => {
+describe("undoAfter (rollback of a partly written revision)", () => {
+  it("restores the database byte for byte after a crash while a large revision is written in parts", async () => {
     let inParts = 0;
     for (let seed = 1; seed <= 6; seed++) {
       const { database, engine } = await openFilled(seed);

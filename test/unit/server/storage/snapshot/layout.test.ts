@@ -39,7 +39,7 @@ async function readWithFooter(change: (footer: Buffer) => void): Promise<void> {
   for await (const _ of (await openSnapshotFile(fs, "/snapshot")).chunks);
 }
 
-describe("Snapshot layout", () => {
+describe("Snapshot file layout", () => {
   it("round-trips a header", () => {
     assert.equal(snapshotHeaderBytes(header, "file"), header.length);
     assert.deepEqual(decodeSnapshotHeader(header, "file"), { ...identity, metadata: metadata(3) });

@@ -70,7 +70,7 @@ async function checkRecovery(
   assert.ok(
     isLegal,
     `${what}: ${acknowledged} steps were acknowledged; found term ${hardState.term} commit ${hardState.commit} ` +
-      `mark ${snapshotRecord?.index} repaired ${repaired} entries ${plain(found.entries).join(" ").slice(0, 400)}`,
+      `snapshot ${snapshotRecord?.index} repaired ${repaired} entries ${plain(found.entries).join(" ").slice(0, 400)}`,
   );
   await snapshots.removeOthers(snapshotRecord);
   if (snapshotRecord !== undefined) {

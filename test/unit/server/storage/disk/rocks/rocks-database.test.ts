@@ -52,7 +52,7 @@ describe("RocksDatabase", () => {
       assert.deepEqual(await readdir(path), []);
     });
 
-    it("uses the version that package.json pins as an optional peer dependency", async () => {
+    it("names the module version that package.json pins as an optional peer dependency", async () => {
       const manifest = JSON.parse(
         await readFile(new URL("../../../../../../package.json", import.meta.url), "utf8"),
       ) as {
@@ -117,7 +117,7 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
-    it("does not start a rewrite that would leave the WAL without space, and still accepts writes", async () => {
+    it("does not start a file compaction that would leave the WAL without disk space, and still accepts writes", async () => {
       const binding = new FakeBinding();
       binding.filesSizeBytes = 1_000_000;
       const fs = new NodeFs();
@@ -133,7 +133,7 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
-    it("still accepts writes after the disk has filled up during a rewrite, but not after another error", async () => {
+    it("still accepts writes after the disk has filled up during a file compaction, but not after another error", async () => {
       const binding = new FakeBinding();
       const database = await openRocksDatabase({ path, ...sizes }, binding.load);
       binding.compactionError = new Error(
