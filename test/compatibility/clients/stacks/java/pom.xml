@@ -61,7 +61,7 @@
         <artifactId>protobuf-maven-plugin</artifactId>
         <version>0.6.1</version>
         <configuration>
-          <protoSourceRoot>${project.basedir}/../../../../proto</protoSourceRoot>
+          <protoSourceRoot>${project.basedir}/../../../../../proto</protoSourceRoot>
           <includes>
             <include>rpc.proto</include>
             <include>kv.proto</include>
