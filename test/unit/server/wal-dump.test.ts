@@ -44,7 +44,7 @@ function append(wal: Wal, first: number, term: number, commit: number, contents:
   );
 }
 
-function markSnapshot(wal: Wal, index: number, term: number): Promise<void> {
+function recordSnapshot(wal: Wal, index: number, term: number): Promise<void> {
   const confState = { voters: [0xan], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
   return wal.appendSnapshotRecord({ index, term, confState });
 }
@@ -106,7 +106,7 @@ describe("dumpWal", () => {
     });
   });
 
-  it("marks repeated commands, and commands of earlier incarnations and removed members, as skipped", async () => {
+  it("marks as skipped the repeated commands, and those from a member's earlier process (incarnation) or from a removed member", async () => {
     const contents = [
       change(confChangeType.addNode, 0xan),
       change(confChangeType.addNode, 0xbn),
@@ -133,7 +133,7 @@ describe("dumpWal", () => {
   it("includes the entries that the member's own snapshot covers", async () => {
     const dump = await dumpOf(async (wal) => {
       await append(wal, 1, 1, 3, [put(1), put(2), put(3)]);
-      await markSnapshot(wal, 2, 1);
+      await recordSnapshot(wal, 2, 1);
     });
     assert.deepEqual(
       dump.entries.map(({ index }) => index),
@@ -145,7 +145,7 @@ describe("dumpWal", () => {
   it("omits uncommitted entries that a received snapshot replaced, and reports the gap", async () => {
     const dump = await dumpOf(async (wal) => {
       await append(wal, 1, 1, 1, [put(1), put(2), put(3)]);
-      await markSnapshot(wal, 3, 2);
+      await recordSnapshot(wal, 3, 2);
       await append(wal, 4, 2, 4, [put(4)]);
     });
     assert.deepEqual(

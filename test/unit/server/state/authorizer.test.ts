@@ -54,17 +54,22 @@ function randomRange(prng: Prng): { key: ByteString; rangeEnd: ByteString } {
  * One access in the reference model. The model samples every key, a point between each two keys, and one
  * after the last.
  */
-type Touch = readonly [kind: "read" | "write", at: string];
+type Access = readonly [kind: "read" | "write", at: string];
 const places = [...keys.flatMap((key) => [key, `${key}x`]), "zz"];
-const touched = (kind: Touch[0], { key, rangeEnd }: { key: ByteString; rangeEnd: ByteString }): Touch[] =>
-  places.filter((at) => inRange(at as ByteString, key, rangeEnd)).map((at) => [kind, at]);
+const accessesOf = (
+  kind: Access[0],
+  { key, rangeEnd }: { key: ByteString; rangeEnd: ByteString },
+): Access[] => places.filter((at) => inRange(at as ByteString, key, rangeEnd)).map((at) => [kind, at]);
 
-function randomOperation(prng: Prng, depth: number): { operation: RequestOp; touches: Touch[] } {
+function randomOperation(prng: Prng, depth: number): { operation: RequestOp; accesses: Access[] } {
   const range = randomRange(prng);
   const prevKv = prng.below(3) === 0;
   switch (prng.below(depth < 3 ? 4 : 3)) {
     case 0:
-      return { operation: { case: "range", request: rangeRequest(range) }, touches: touched("read", range) };
+      return {
+        operation: { case: "range", request: rangeRequest(range) },
+        accesses: accessesOf("read", range),
+      };
     case 1: {
       const one = { key: range.key, rangeEnd: EMPTY };
       const request = {
@@ -75,16 +80,16 @@ function randomOperation(prng: Prng, depth: number): { operation: RequestOp; tou
         ignoreValue: false,
         ignoreLease: false,
       };
-      const touches = [...touched("write", one), ...(prevKv ? touched("read", one) : [])];
-      return { operation: { case: "put", request }, touches };
+      const accesses = [...accessesOf("write", one), ...(prevKv ? accessesOf("read", one) : [])];
+      return { operation: { case: "put", request }, accesses };
     }
     case 2: {
-      const touches = [...touched("write", range), ...(prevKv ? touched("read", range) : [])];
-      return { operation: { case: "deleteRange", request: { ...range, prevKv } }, touches };
+      const accesses = [...accessesOf("write", range), ...(prevKv ? accessesOf("read", range) : [])];
+      return { operation: { case: "deleteRange", request: { ...range, prevKv } }, accesses };
     }
     default: {
-      const { request, touches } = randomTxn(prng, depth + 1);
-      return { operation: { case: "txn", request }, touches };
+      const { request, accesses } = randomTxn(prng, depth + 1);
+      return { operation: { case: "txn", request }, accesses };
     }
   }
 }
@@ -97,7 +102,7 @@ function rangeRequest(range: { key: ByteString; rangeEnd: ByteString }) {
   };
 }
 
-function randomTxn(prng: Prng, depth: number): { request: TxnRequest; touches: Touch[] } {
+function randomTxn(prng: Prng, depth: number): { request: TxnRequest; accesses: Access[] } {
   const conditions = Array.from({ length: prng.below(2) }, () => randomRange(prng));
   const [success, failure] = [0, 1].map(() =>
     Array.from({ length: prng.below(3) }, () => randomOperation(prng, depth)),
@@ -111,9 +116,9 @@ function randomTxn(prng: Prng, depth: number): { request: TxnRequest; touches: T
       success: success.map(({ operation }) => operation),
       failure: failure.map(({ operation }) => operation),
     },
-    touches: [
-      ...conditions.flatMap((range) => touched("read", range)),
-      ...[...success, ...failure].flatMap(({ touches }) => touches),
+    accesses: [
+      ...conditions.flatMap((range) => accessesOf("read", range)),
+      ...[...success, ...failure].flatMap(({ accesses }) => accesses),
     ],
   };
 }
@@ -128,7 +133,7 @@ function attachKeys(state: StateMachine, prng: Prng): void {
   }
 }
 
-const touchedByLease = (kind: Touch[0], state: StateMachine, id: bigint): Touch[] =>
+const leaseAccesses = (kind: Access[0], state: StateMachine, id: bigint): Access[] =>
   [...(state.lessor.keysOf(id) ?? [])].map((key) => [kind, key]);
 
 /**
@@ -138,43 +143,43 @@ const touchedByLease = (kind: Touch[0], state: StateMachine, id: bigint): Touch[
 function randomCheck(
   prng: Prng,
   state: StateMachine,
-): { request: unknown; touches: Touch[]; check(): unknown } {
+): { request: unknown; accesses: Access[]; check(): unknown } {
   const { authorizer } = state;
   const id = BigInt(1 + prng.below(3));
-  const ofCommand = (request: Command, touches: Touch[]) => ({
-    ...{ request, touches, check: () => authorizer.assertCommand(request, alice) },
+  const ofCommand = (request: Command, accesses: Access[]) => ({
+    ...{ request, touches: accesses, check: () => authorizer.assertCommand(request, alice) },
   });
   const kind = prng.below(10);
   if (kind === 0)
-    return ofCommand({ kind: "leaseRevoke", request: { id } }, touchedByLease("write", state, id));
+    return ofCommand({ kind: "leaseRevoke", request: { id } }, leaseAccesses("write", state, id));
   if (kind === 1)
     return {
       request: { keepAlive: id },
-      touches: touchedByLease("write", state, id),
+      accesses: leaseAccesses("write", state, id),
       check: () => authorizer.assertLease(id, alice),
     };
   if (kind === 2)
     return {
       request: { keysOf: id },
-      touches: touchedByLease("read", state, id),
+      accesses: leaseAccesses("read", state, id),
       check: () => [...authorizer.assertReadLeases([id], alice)],
     };
   if (kind < 6) {
-    const { request, touches } = randomTxn(prng, 1);
-    return ofCommand({ kind: "txn", request }, touches);
+    const { request, accesses } = randomTxn(prng, 1);
+    return ofCommand({ kind: "txn", request }, accesses);
   }
-  const { operation, touches } = randomOperation(prng, 3);
+  const { operation, accesses } = randomOperation(prng, 3);
   if (operation.case === "range")
-    return { request: operation, touches, check: () => authorizer.assertRead(operation.request, alice) };
+    return { request: operation, accesses, check: () => authorizer.assertRead(operation.request, alice) };
   if (operation.case === "deleteRange")
-    return ofCommand({ kind: "deleteRange", request: operation.request }, touches);
+    return ofCommand({ kind: "deleteRange", request: operation.request }, accesses);
   assert.ok(operation.case === "put");
   const lease = prng.below(2) === 0 ? id : 0n;
   const request = { ...operation.request, lease };
-  return ofCommand({ kind: "put", request }, [...touches, ...touchedByLease("write", state, lease)]);
+  return ofCommand({ kind: "put", request }, [...accesses, ...leaseAccesses("write", state, lease)]);
 }
 
-function isGranted([kind, at]: Touch, grants: readonly Grant[]): boolean {
+function isGranted([kind, at]: Access, grants: readonly Grant[]): boolean {
   const type = kind === "read" ? permissionType.read : permissionType.write;
   return grants.some(
     ({ permType, key, rangeEnd }) =>
@@ -207,12 +212,12 @@ describe("Authorizer", () => {
       const state = stateWith(grants);
       attachKeys(state, prng);
       for (let each = 0; each < 50; each++, pair++) {
-        const { request, touches, check } = randomCheck(prng, state);
-        const isAllowed = touches.every((touch) => isGranted(touch, grants));
+        const { request, accesses, check } = randomCheck(prng, state);
+        const isAllowed = accesses.every((access) => isGranted(access, grants));
         const rejection = rejectionOf(check);
         if (rejection !== (isAllowed ? undefined : "permissionDenied"))
-          assert.fail(inspect({ rejection, grants, request, touches }, { depth: 9 }));
-        if (isAllowed && touches.length > 0) permitted++;
+          assert.fail(inspect({ rejection, grants, request, touches: accesses }, { depth: 9 }));
+        if (isAllowed && accesses.length > 0) permitted++;
       }
     }
     assert.ok(permitted > PAIRS / 100, "too few requests were permitted for the test to be meaningful");

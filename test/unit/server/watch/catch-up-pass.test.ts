@@ -12,7 +12,7 @@ function revisionsOf(
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
-describe("CatchUpPass", () => {
+describe("CatchUpPass (one scan of history for lagging watchers)", () => {
   it("puts at most 1,000 revisions in one response, with the current revision in the header", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 2_100; i++) fixture.put("a");
@@ -157,7 +157,7 @@ describe("CatchUpPass", () => {
     }
   });
 
-  it("stops when the sink is full and continues from the same position after it resumes", () => {
+  it("stops when a stream's sink is full and continues from the same position after the stream resumes", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -173,7 +173,7 @@ describe("CatchUpPass", () => {
     assert.deepEqual(revisionsOf(sink.take()), [[4, 5]]);
   });
 
-  it("parks the remaining watchers if their stream fills up while batches are being sent", () => {
+  it("suspends delivery to the remaining watchers if their stream fills up while batches are being sent", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 3; i++) fixture.put("a");
     const { stream, sink } = fixture.open();

@@ -5,7 +5,7 @@ import { bytes, createRequest, SlowDiskSource, WatchFixture } from "./watch-fixt
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
-describe("CatchUp", () => {
+describe("CatchUp of lagging watchers", () => {
   it("reads history only once for many watchers with different start revisions", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 300; i++) fixture.put("a");
@@ -31,7 +31,7 @@ describe("CatchUp", () => {
     );
   });
 
-  it("starts a pass immediately if it is idle, but no sooner than 100 ms after the previous pass", () => {
+  it("starts a history scan immediately if it is idle, but no sooner than 100 ms after the previous scan", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -46,7 +46,7 @@ describe("CatchUp", () => {
     assert.equal(sink.take().length, 2);
   });
 
-  it("puts at most 512 watchers in one pass and serves the rest in later passes", () => {
+  it("serves at most 512 watchers per history scan, and the rest in later scans", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 10; i++) fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -95,7 +95,7 @@ describe("CatchUp", () => {
     );
   });
 
-  it("parks the watchers of a full stream without reading history for them", () => {
+  it("reads no history for the watchers of a stream that is full", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -133,7 +133,7 @@ describe("CatchUp", () => {
   });
 });
 
-describe("CatchUp with pages that load asynchronously", () => {
+describe("CatchUp of lagging watchers, with history pages that load asynchronously", () => {
   const fromTheStart = createRequest({ ...everything, startRevision: 1 });
 
   function createSlowFixture(commits: number, limits: ConstructorParameters<typeof WatchFixture>[0] = {}) {
@@ -282,7 +282,7 @@ describe("CatchUp with pages that load asynchronously", () => {
     }
   });
 
-  it("abandons a pass that is waiting for a page once all its watchers are gone", async () => {
+  it("abandons a history scan that is waiting for a page once all its watchers are gone", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { source, clock, stream } = slow;

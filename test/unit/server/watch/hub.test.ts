@@ -263,7 +263,7 @@ describe("WatchHub: slow streams", () => {
     assert.equal(fixture.hub.metrics().slow, 0);
   });
 
-  it("does not park a watcher that has no events while its sink is full", () => {
+  it("does not count a watcher as slow if it has no events while its sink is full", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     sink.capacity = 1;
@@ -291,7 +291,7 @@ describe("WatchHub: slow streams", () => {
   });
 });
 
-describe("WatchHub: after a snapshot", () => {
+describe("WatchHub: after a Raft snapshot has replaced the store", () => {
   it("delivers the revisions of a snapshot to a synced watcher exactly once", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
@@ -354,7 +354,7 @@ describe("WatchHub", () => {
     assert.throws(() => fixture.hub.notify(2, []), /W2/);
   });
 
-  it("closes all streams and timers", () => {
+  it("closes all streams and cancels their timers on close()", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();

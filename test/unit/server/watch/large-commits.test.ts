@@ -37,8 +37,8 @@ function createFixtureWithDeferredEvents() {
   return { fixture, eventsInTheEnd };
 }
 
-describe("LargeCommits", () => {
-  it("releases its pins when the hub is closed during matching", () => {
+describe("LargeCommits (matching of large revisions against watchers in time slices)", () => {
+  it("releases the history that it has pinned if the hub is closed during matching", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream } = fixture.open();
     stream.create(createRequest({ key: bytes("c") }));

@@ -27,7 +27,7 @@ function deliveryOf(fields: Partial<WatchDelivery>): WatchDelivery {
   };
 }
 
-describe("HubStream: create", () => {
+describe("HubStream: creating a watcher", () => {
   it("responds with the current revision and assigns the ids 0, 1, 2", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
@@ -205,7 +205,7 @@ describe("HubStream: create", () => {
   });
 });
 
-describe("HubStream: cancel and close", () => {
+describe("HubStream: cancelling a watcher and closing the stream", () => {
   it("confirms a cancellation and sends no further events for that id", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
@@ -276,7 +276,7 @@ describe("HubStream: cancel and close", () => {
   });
 });
 
-describe("HubStream: progress", () => {
+describe("HubStream: watch progress notifications", () => {
   it("responds to a progress request once for the whole stream", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();

@@ -21,7 +21,7 @@ function replay(firstIndex = 1, isContinuation = false): LogReplay {
   return new LogReplay(firstIndex, emptyHardState, isContinuation);
 }
 
-describe("LogReplay", () => {
+describe("LogReplay (reconstruction of the Raft log from WAL records)", () => {
   it("rejects a gap, and an entry that a snapshot already covers (CVE-2020-15112, GHSA-m332-53r6-2w93)", () => {
     const log = replay();
     log.enter("segment", 0);

@@ -14,7 +14,7 @@ async function setUp(options: { failAtOperation?: number; log?: Logger } = {}) {
   return { fs, preparer: new SegmentPreparer(fs, options.log ?? silentLogger, "/wal", SIZE_BYTES) };
 }
 
-describe("SegmentPreparer", () => {
+describe("SegmentPreparer (preallocation of WAL segments)", () => {
   it("preallocates one zero-filled file, however often begin() is called", async () => {
     const { fs, preparer } = await setUp();
     preparer.begin();

@@ -264,7 +264,7 @@ describe("Wal", () => {
     await assert.rejects(wal.close(), /already closed/);
   });
 
-  it("writes one sync marker after the idle time", async () => {
+  it("writes one sync marker, which proves that the earlier frames are durable, once it has been idle", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 1) });
     const { operations } = fs;
@@ -279,7 +279,7 @@ describe("Wal", () => {
     assert.equal(fs.operations, operations + 1);
   });
 
-  it("postpones the sync marker while writes continue", async () => {
+  it("postpones the idle-time sync marker while writes continue", async () => {
     const { wal, fs, clock } = await newLog();
     for (let i = 1; i <= 5; i++) {
       await appended(wal, { entries: [entry(i, 1)] });
@@ -339,7 +339,7 @@ describe("Wal", () => {
     assert.deepEqual(acknowledged, []);
   });
 
-  it("rejects close() if the final sync marker cannot be written", async () => {
+  it("rejects close() if the final marker, which proves that the earlier frames are durable, cannot be written", async () => {
     const first = await newLog();
     await appended(first.wal, { entries: entries(1, 1) });
     const fs = new SimFs({ seed: 3, failAt: { operation: first.fs.operations + 1, code: "EIO" } });

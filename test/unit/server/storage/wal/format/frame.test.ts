@@ -148,7 +148,7 @@ describe("WAL frame", () => {
     );
   });
 
-  it("has at least two bits set in every inner sector, so that one bit flip cannot make it look torn", () => {
+  it("has at least two bits set in every inner sector, so that one bit flip cannot make the frame look like a torn write", () => {
     fc.assert(
       fc.property(run, fc.nat(20), (from, markers) => {
         const builder = new FrameBuilder(undefined);
@@ -193,7 +193,7 @@ describe("WAL frame", () => {
     );
   });
 
-  it("has a header that is valid only with its own segment's seed", () => {
+  it("has a header that is valid only with the checksum seed of its own segment", () => {
     const bytes = encodeMarker(frameType.marker, 7, 1234);
     assert.equal(decodeFrameHeader(bytes, 0, 1234)?.sequence, 7);
     assert.equal(decodeFrameHeader(bytes, 0, 1235), undefined);
