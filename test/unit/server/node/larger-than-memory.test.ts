@@ -86,9 +86,9 @@ async function setUp() {
 function watchLoads({ loader }: DiskEngine): (readonly [loaded: number, wanted: number])[] {
   const loads: (readonly [number, number])[] = [];
   const { load } = loader;
-  loader.load = async (wants) => {
-    const loaded = await load(wants);
-    loads.push([loaded, wants.length]);
+  loader.load = async (readSet) => {
+    const loaded = await load(readSet);
+    loads.push([loaded, readSet.length]);
     return loaded;
   };
   return loads;

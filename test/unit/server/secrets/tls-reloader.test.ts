@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { setImmediate as turnEnd } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { TlsReloader } from "../../../../src/server/secrets/tls-reloader.ts";
 import type { CertifiedKey } from "../../../../src/tls/index.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
@@ -26,7 +26,7 @@ describe("TlsReloader", () => {
     for (let i = 0; i < count; i++) {
       clock.advance(1_000);
       for (let iteration = 0; iteration < 50; iteration++) {
-        await turnEnd();
+        await nextIteration();
         clock.runDeferred();
       }
     }

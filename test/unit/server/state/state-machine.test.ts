@@ -78,14 +78,14 @@ function createLoadingState() {
      */
     async apply(commands: readonly Command[], isTogether: boolean): Promise<void> {
       for (let next = 0; next < commands.length; ) {
-        const wants: PrefetchRequest[] = [];
+        const readSet: PrefetchRequest[] = [];
         let end = next;
         for (; end < commands.length; end++) {
           const more = state.prefetchRequests(commands[end]!);
-          if (end > next && !(isTogether && hasOnlyCurrentKeys(wants) && hasOnlyCurrentKeys(more))) break;
-          wants.push(...more);
+          if (end > next && !(isTogether && hasOnlyCurrentKeys(readSet) && hasOnlyCurrentKeys(more))) break;
+          readSet.push(...more);
         }
-        await state.loader?.load(wants);
+        await state.loader?.load(readSet);
         for (; next < end; next++) applyTo(state, commands[next]!);
       }
     },

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { EMPTY, OPEN_END } from "../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import type { VersionedRecord } from "../../../../src/server/storage/engine.ts";
@@ -114,7 +114,7 @@ describe("MemoryEngine", () => {
     const replacement = engine.beginReplacement();
     for (let i = 0; i < records.length; i += 500) await replacement.append(records.slice(i, i + 500));
     assert.throws(() => replacement.commit(), /prepare\(\) must complete before commit/);
-    await replacement.prepare(turn);
+    await replacement.prepare(nextIteration);
     replacement.commit();
     const whole = { start: EMPTY, end: OPEN_END };
     for (const revision of [0, 7, 15_000, 30_001]) {
@@ -142,7 +142,7 @@ describe("MemoryEngine", () => {
       appended.append(first);
       const replacement = replaced.beginReplacement();
       replacement.append(first);
-      await replacement.prepare(turn);
+      await replacement.prepare(nextIteration);
       replacement.commit();
       const engines = [appended, replaced];
       let compacted = 0;

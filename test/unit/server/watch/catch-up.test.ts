@@ -247,7 +247,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
         await slow.source.deliver();
       }
       slow.clock.advance(100);
-      assert.equal(slow.source.previousWanted, prevKv ? 3 : 0);
+      assert.equal(slow.source.previousRequested, prevKv ? 3 : 0);
       const previous = slow.sink.deliveries.flatMap(({ events }) =>
         events.map(({ event }) => event.prevKv?.modRevision),
       );

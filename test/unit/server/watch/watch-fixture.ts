@@ -219,7 +219,7 @@ export class ModelSource implements WatchSource {
 /** A model whose pages arrive only when the test delivers them, like pages from a slow disk. */
 export class SlowDiskSource extends ModelSource {
   readonly loader: EngineLoader = {
-    load: async (wants) => wants.length,
+    load: async (readSet) => readSet.length,
     beginIncrementalWrite: () => {
       throw new Error("the watch hub must not write");
     },
@@ -227,12 +227,12 @@ export class SlowDiskSource extends ModelSource {
     view: () => {
       throw new Error("the watch hub must not open a request view");
     },
-    viewKeys: async (wants) => {
-      this.previousWanted += wants.length;
-      return { view: this as unknown as EngineView, count: wants.length };
+    viewKeys: async (readSet) => {
+      this.previousRequested += readSet.length;
+      return { view: this as unknown as EngineView, count: readSet.length };
     },
   };
-  previousWanted = 0;
+  previousRequested = 0;
   readonly #waiting: { readonly deliver: () => void; readonly fail: (error: Error) => void }[] = [];
 
   get pagesAwaited(): number {
@@ -276,10 +276,10 @@ export class EngineSource extends ModelSource {
 
   /** Prefetches the keys of `operations`. Call this before `apply`. */
   async load(operations: readonly Operation[]): Promise<void> {
-    const wants = operations.map(
+    const readSet = operations.map(
       ({ key }) => ({ kind: "key", key: bytes(key), revision: undefined }) as const,
     );
-    await this.loader?.load(wants);
+    await this.loader?.load(readSet);
   }
 
   override apply(operations: readonly Operation[]): VersionedRecord[] {

@@ -70,7 +70,10 @@ describe("Parsing of listen URLs", () => {
       ["http://localhost:2", false, undefined],
     ]);
     assert.throws(() => shape("http://localhost:1,http://localhost:1"), usageError(/listed more than once/));
-    assert.throws(() => parseListenUrls(raw("http://h:1,https://h:1")), usageError(/./));
+    assert.throws(
+      () => parseListenUrls(raw("http://localhost:1,https://localhost:1")),
+      usageError(/listed more than once/),
+    );
   });
 
   it("allows port 0 more than once", () => {

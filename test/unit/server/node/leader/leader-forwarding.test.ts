@@ -46,7 +46,7 @@ describe("LeaderForwarding", () => {
       const { raw, forwarding, requested, here, there, pass } = setUp();
       const done = forwarding.run(here, async (leader) => {
         if (leader === 7n) {
-          requested.push("member 7 refuses");
+          requested.push("member 7 rejects");
           raw.leader = 8n;
           throw new RequestError(code);
         }
@@ -57,7 +57,7 @@ describe("LeaderForwarding", () => {
       raw.leader = 7n;
       await pass(20);
       assert.equal(await done, "done there");
-      assert.deepEqual(requested, ["member 7 refuses", "member 8"]);
+      assert.deepEqual(requested, ["member 7 rejects", "member 8"]);
     });
   }
 

@@ -15,66 +15,66 @@ describe("LogRetention", () => {
   let lastIndex = 0;
   const matchIndexes = new Map<bigint, number>();
   const log = { sizeBytes: 0, firstIndex: () => 1, lastIndex: () => lastIndex };
-  let holds: LogRetention;
+  let retention: LogRetention;
 
   beforeEach(() => {
     matchIndexes.set(2n, 0).set(3n, 0);
     [nowMs, lastIndex, log.sizeBytes] = [0, 500, 0];
     const clock = { nowMs: () => nowMs };
-    holds = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
+    retention = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
   });
 
   it("retains the entries after a snapshot until its receiver has them", () => {
-    assert.equal(holds.droppable(500), 500);
-    holds.begin(2n, 100);
-    holds.begin(3n, 200);
-    assert.equal(holds.droppable(50), 50);
-    assert.equal(holds.droppable(500), 100);
+    assert.equal(retention.droppable(500), 500);
+    retention.begin(2n, 100);
+    retention.begin(3n, 200);
+    assert.equal(retention.droppable(50), 50);
+    assert.equal(retention.droppable(500), 100);
     matchIndexes.set(2n, 150);
-    assert.equal(holds.droppable(500), 150);
+    assert.equal(retention.droppable(500), 150);
     matchIndexes.set(2n, 500);
-    assert.equal(holds.droppable(500), 200);
+    assert.equal(retention.droppable(500), 200);
     matchIndexes.set(3n, 500);
-    assert.equal(holds.droppable(500), 500);
+    assert.equal(retention.droppable(500), 500);
   });
 
   it("does not retain entries again if a member that has caught up falls behind", () => {
-    holds.begin(2n, 100);
+    retention.begin(2n, 100);
     matchIndexes.set(2n, 500);
-    holds.droppable(500);
-    assert.equal(holds.droppable(900), 900);
+    retention.droppable(500);
+    assert.equal(retention.droppable(900), 900);
   });
 
   it("releases the entries if this member is no longer the receiver's leader", () => {
-    holds.begin(2n, 100);
+    retention.begin(2n, 100);
     matchIndexes.delete(2n);
-    assert.equal(holds.droppable(500), 500);
+    assert.equal(retention.droppable(500), 500);
   });
 
   it("retains entries only from the newer snapshot when a second one is sent to the same peer", () => {
-    holds.begin(2n, 100);
-    holds.begin(2n, 300);
-    assert.equal(holds.droppable(500), 300);
+    retention.begin(2n, 100);
+    retention.begin(2n, 300);
+    assert.equal(retention.droppable(500), 300);
   });
 
   it("stops retaining entries, starting with the oldest snapshot, if the log exceeds bytesMax", () => {
-    holds.begin(2n, 100);
-    holds.begin(3n, 200);
+    retention.begin(2n, 100);
+    retention.begin(3n, 200);
     log.sizeBytes = bytesMax / 2;
-    assert.equal(holds.droppable(500), 100);
+    assert.equal(retention.droppable(500), 100);
     log.sizeBytes = bytesMax;
-    assert.equal(holds.droppable(500), 200);
+    assert.equal(retention.droppable(500), 200);
     // Empty entries take memory too.
     [lastIndex, log.sizeBytes] = [bytesMax / 100, 0];
-    assert.equal(holds.droppable(500), 500);
+    assert.equal(retention.droppable(500), 500);
   });
 
   it("stops retaining a snapshot's subsequent entries after LOG_RETENTION_MS_MAX", () => {
-    holds.begin(2n, 100);
+    retention.begin(2n, 100);
     nowMs = LOG_RETENTION_MS_MAX;
-    assert.equal(holds.droppable(500), 100);
+    assert.equal(retention.droppable(500), 100);
     nowMs++;
-    assert.equal(holds.droppable(500), 500);
+    assert.equal(retention.droppable(500), 500);
   });
 
   it("avoids sending a second snapshot if more than catchUpEntries entries are written while the first is in transit", async () => {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextIteration } from "node:timers/promises";
 import { DiskEngine } from "../../../../../src/server/storage/disk/engine.ts";
 import {
   DiskLayout,
@@ -25,7 +25,7 @@ async function open(database: SimDiskDatabase): Promise<DiskEngine> {
     database,
     cacheSizeBytes: 10_000,
     partBytesMax: 1,
-    yieldControl: turn,
+    yieldControl: nextIteration,
     onFailure: (error) => assert.fail(error),
   });
 }
