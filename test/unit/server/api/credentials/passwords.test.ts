@@ -66,7 +66,7 @@ describe("Passwords", () => {
       });
     }
 
-    it("confirms a cached password only after bcrypt has run for each earlier guess (etcd issue 13768)", async () => {
+    it("confirms a cached password only after bcrypt has run for each earlier guess on the same connection (etcd issue 13768)", async () => {
       await passwords.isRight("alice", "secret", hash, from("b:1"));
       const guesses = guess(30, () => from("a:1"));
       const last = passwords.isRight("alice", "secret", hash, from("a:1")).then(bcryptRuns);

@@ -103,7 +103,7 @@ describe("Simple tokens", () => {
     await assert.rejects(tokens.issue(caller), { code: "authNotEnabled" });
   });
 
-  describe("signed with a copy of the data directory", () => {
+  describe("forged with the signing key from a copy of the data directory", () => {
     const tokensOf = (passwordHash: string) =>
       new SimpleTokens(usersWith(passwordHash), new SystemClock(), TTL_MS);
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describeRequest } from "../../../../../src/server/api/dispatch/audit-fields.ts";
 
-describe("describeRequest", () => {
+describe("describeRequest (audit log)", () => {
   const show = (request: object, isNameKey = false): unknown => describeRequest(request, isNameKey).json;
 
   it("uses snake_case field names and omits default fields and stored values", () => {

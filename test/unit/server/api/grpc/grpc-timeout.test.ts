@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { timeoutMsOf } from "../../../../../src/server/api/grpc/grpc-timeout.ts";
 
-describe("timeoutMsOf", () => {
+describe("timeoutMsOf (grpc-timeout header)", () => {
   it("parses all six units", () => {
     assert.equal(timeoutMsOf("2H"), 7_200_000);
     assert.equal(timeoutMsOf("3M"), 180_000);

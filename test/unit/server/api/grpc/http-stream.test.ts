@@ -22,7 +22,7 @@ async function responseOf(stream: ClientHttp2Stream): Promise<{ headers: Headers
   return { headers, body: await bodyOf(stream) };
 }
 
-describe("HttpStream", () => {
+describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
   let transport: GrpcServer;
   let http: Server;
   let session: ClientHttp2Session;

@@ -6,7 +6,7 @@ const find = (cache: BlockCache<string>, text: string) => cache.find(block(`..${
 const add = (cache: BlockCache<string>, text: string) =>
   cache.add(block(`.${text}..`), 1, 1 + text.length, `result of ${text}`);
 
-describe("BlockCache", () => {
+describe("HPACK BlockCache", () => {
   it("finds a block by its content, at any offset in the buffer", () => {
     const cache = new BlockCache<string>();
     assert.equal(find(cache, "abc"), undefined);

@@ -16,7 +16,7 @@ function entriesOf(table: DynamicTable): Entry[] {
   });
 }
 
-describe("DynamicTable", () => {
+describe("HPACK DynamicTable", () => {
   it("matches a plain list model after any sequence of insertions and resizes", () => {
     const text = fc.nat(60).map((length) => "x".repeat(length));
     const step = fc.oneof(

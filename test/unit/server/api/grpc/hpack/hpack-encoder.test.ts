@@ -57,7 +57,7 @@ describe("ResponseHeaderEncoder", () => {
     }
   });
 
-  it("indexes those fields correctly if trailers are written before headers", () => {
+  it("indexes the fields of a successful response correctly if trailers are written before headers", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
     for (let i = 0; i < 2; i++) {
@@ -68,7 +68,7 @@ describe("ResponseHeaderEncoder", () => {
     assert.deepEqual([hex(trailersOf(encoder)), hex(headersOf(encoder))], ["c0bf", "88be"]);
   });
 
-  it("writes any other list without adding to the dynamic table", () => {
+  it("writes arbitrary header lists without adding to the dynamic table", () => {
     const encoder = new ResponseHeaderEncoder();
     assert.equal(hex(fieldsOf(encoder, [":status", "404"])), "8d");
     assert.equal(hex(fieldsOf(encoder, [":status", "415"])), "0803343135");
@@ -141,7 +141,7 @@ describe("ResponseHeaderEncoder", () => {
       assert.equal(hex(trailersOf(encoder)), "bfbe");
     });
 
-    it("stops using the table permanently once it is too small for all three fields", () => {
+    it("stops using the dynamic table permanently once it is too small for the three fields of a successful response", () => {
       for (const sizes of [[147], [0], [100, 4_096], [1_000, 0, 200]]) {
         const encoder = warm();
         const decoder = createDecoder(4_096);
