@@ -65,7 +65,7 @@ describe("StreamLimit", () => {
     assert.equal(connection("a2", 32).acquire(1), false);
   });
 
-  it("grows with the memory from streamsMin, and counts large headers as several streams", () => {
+  it("scales with the store's memory but is at least streamsMin, and counts a stream with large headers several times", () => {
     assert.deepEqual([streamsMaxOf(0), streamsMaxOf(2 ** 30)], [limits.streamsMin, 131_072]);
     assert.deepEqual([streamWeightOf(1_500), streamWeightOf(limits.headerBytesMax)], [1, 33]);
   });

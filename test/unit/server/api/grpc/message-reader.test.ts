@@ -64,7 +64,7 @@ function* chunksOf(messages: readonly Buffer[], chunkLengths: readonly number[])
   }
 }
 
-describe("MessageReader", () => {
+describe("gRPC MessageReader", () => {
   it("yields the same messages for arbitrary chunks, never overwrites them, and releases its buffer", () => {
     fc.assert(
       fc.property(lengths, chunkLengths, (lengths, chunkLengths) => {

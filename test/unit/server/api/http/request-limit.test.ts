@@ -8,7 +8,7 @@ import { HttpServer } from "../../../../../src/server/api/http/http-server.ts";
 import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
 import { until } from "../fake-call.ts";
 
-describe("HTTP requests under a stream limit that admits two", () => {
+describe("HTTP requests under a stream limit that admits two at a time", () => {
   let endpoint: HttpServer;
   let port: number;
   let waiting: ServerResponse[];
@@ -36,7 +36,7 @@ describe("HTTP requests under a stream limit that admits two", () => {
     return socket;
   }
 
-  it("do not count once they are finished", async () => {
+  it("do not count toward the limit once they are finished", async () => {
     const socket = send();
     for (let i = 0; i < 5; i++) {
       socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");

@@ -25,7 +25,7 @@ describe("The start page", () => {
     }
   });
 
-  it("is served only for GET / from a browser and hides no key", async () => {
+  it("is served only for GET / from a browser, and not for other methods or paths", async () => {
     fixture = await HttpFixture.start({ surface: "keys" });
     assert.equal((await fixture.call("GET", "/")).status, 400);
     assert.equal((await fixture.call("PUT", "/", { headers: browser, body: "v" })).status, 400);

@@ -115,12 +115,12 @@ describe("ConnectionLimiter", () => {
     await transport.close(0);
   });
 
-  it("lowers the limit of the metrics URLs if the process has few descriptors", () => {
+  it("lowers the connection limit of the metrics listeners if the process has few file descriptors", () => {
     assert.equal(metricsConnectionsMax(Number.POSITIVE_INFINITY), limits.metricsConnectionsMax);
     assert.equal(metricsConnectionsMax(256), 32);
   });
 
-  it("reserves descriptorsReserved for the member, but at most half of the descriptors", () => {
+  it("keeps descriptorsReserved file descriptors free of client connections, but at most half of all descriptors", () => {
     assert.equal(clientConnectionsMax(20_000), 20_000 - limits.descriptorsReserved);
     assert.equal(clientConnectionsMax(256), 128);
     assert.equal(clientConnectionsMax(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);

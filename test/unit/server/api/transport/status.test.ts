@@ -20,7 +20,7 @@ describe("toStatus", () => {
     }
   });
 
-  it("marks only alarm errors as not applied", () => {
+  it("marks only the NOSPACE and CORRUPT errors as certainly not applied", () => {
     const unapplied = (Object.keys(errorTable) as ErrorName[]).filter(
       (name) => toStatus(new RequestError(name), silentLogger).isUnapplied,
     );

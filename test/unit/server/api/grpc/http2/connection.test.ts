@@ -31,7 +31,7 @@ import {
   unknownFrame,
 } from "./connection-fixture.ts";
 
-describe("Connection", () => {
+describe("HTTP/2 Connection", () => {
   describe("connection preface", () => {
     it("sends SETTINGS and WINDOW_UPDATE without waiting for the client", () => {
       const peer = new FramePeer();
@@ -461,7 +461,7 @@ describe("Connection", () => {
     });
   });
 
-  it("is flushed before connections that only carry stream messages if it has a complete response", () => {
+  it("is flushed first if it has a complete response and other connections have only stream messages", () => {
     const watching = opened();
     assert.deepEqual(watching.send(callOf(1, "Chat", nothing, 0)), ["HEADERS 1", "DATA 1 5"]);
     const calling = new PeerSocket();

@@ -4,7 +4,7 @@ import { ConnectionError, http2Error, setting } from "../../../../../../src/serv
 import { callOf, contentOf, pingFrame, settingsFrame, uint32, windowUpdate } from "../frame-peer.ts";
 import { assertServes, echoed, initialWindowSize, nothing, opened, timesOf } from "./connection-fixture.ts";
 
-describe("ControlFrames", () => {
+describe("HTTP/2 ControlFrames", () => {
   describe("SETTINGS", () => {
     it("is acknowledged before any DATA that it allows is sent", () => {
       const peer = opened({}, [[initialWindowSize, 0]]);
@@ -53,7 +53,7 @@ describe("ControlFrames", () => {
       assert.deepEqual(peer.read(), ["PING ACK"]);
     });
 
-    it("is sent once, together with a response that is ready earlier", () => {
+    it("is sent early, and only once, if a response is written before its delay has passed", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["PING ACK", ...echoed(1)]);

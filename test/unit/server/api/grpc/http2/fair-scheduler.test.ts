@@ -21,7 +21,7 @@ function framesOf(share: ConnectionShare, clock: SimClock, frameMs: number): num
   return Number.POSITIVE_INFINITY;
 }
 
-describe("ConnectionShare", () => {
+describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
   it("is used up shortly after limits.http2TimeSliceMsMax, and not before", () => {
     for (const frameMs of [0.002, 0.01, 0.05]) {
       const clock = new SimClock();

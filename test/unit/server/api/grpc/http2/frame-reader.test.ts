@@ -33,7 +33,7 @@ const encoded = (frames: readonly Frame[]): Buffer =>
 
 const isError = (code: number) => (error: unknown) => error instanceof ConnectionError && error.code === code;
 
-describe("FrameReader", () => {
+describe("HTTP/2 FrameReader", () => {
   it("yields the same frames for every split of the input into three chunks", () => {
     const sent: Frame[] = [
       { type: 4, flags: 0, stream: 0, payload: Buffer.alloc(0) },

@@ -5,7 +5,7 @@ import { HeaderBlock } from "../../../../../../src/server/api/grpc/http2/header-
 const isTooMuch = (error: unknown) =>
   error instanceof ConnectionError && error.code === http2Error.enhanceYourCalm;
 
-describe("HeaderBlock", () => {
+describe("HTTP/2 HeaderBlock", () => {
   it("concatenates copies of its fragments", () => {
     const block = new HeaderBlock(3, true, false);
     const source = Buffer.from("..abc..de.");

@@ -14,7 +14,7 @@ import {
 } from "../frame-peer.ts";
 import { assertServes, echoed, nothing, opened } from "./connection-fixture.ts";
 
-describe("HeaderFrames", () => {
+describe("HTTP/2 HeaderFrames", () => {
   describe("rejects", () => {
     it("streams beyond concurrentStreamsMax until another stream closes", () => {
       const peer = opened({ concurrentStreamsMax: 3 });

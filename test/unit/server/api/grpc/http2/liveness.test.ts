@@ -13,8 +13,8 @@ function liveness(): { clock: SimClock; liveness: PeerLiveness; isGone: () => bo
   return { clock, liveness: made, isGone: () => isGone };
 }
 
-describe("PeerLiveness", () => {
-  it("pings a client once after a silent sweep interval, and reports it if the PING times out", () => {
+describe("PeerLiveness (HTTP/2 keepalive)", () => {
+  it("pings a client once after a whole check interval of silence, and reports the client as gone if the PING times out", () => {
     const { clock, liveness: peer, isGone } = liveness();
     assert.equal(peer.needsPing(), false);
     assert.equal(peer.needsPing(), true);

@@ -4,7 +4,7 @@ import { PingPolicy } from "../../../../../../src/server/api/grpc/http2/ping-pol
 const MIN_MS = 5_000;
 const TWO_HOURS_MS = 7_200_000;
 
-describe("PingPolicy", () => {
+describe("PingPolicy (limits on a gRPC client's keepalive pings)", () => {
   it("accepts any number of pings at the minimum interval", () => {
     const pings = new PingPolicy(MIN_MS);
     for (let i = 0; i < 100; i++) assert.equal(pings.recordPing(i * MIN_MS, true, 0), true);
@@ -16,14 +16,14 @@ describe("PingPolicy", () => {
     assert.deepEqual(results, [true, true, true, false]);
   });
 
-  it("does not reset the strikes when a ping arrives on time", () => {
+  it("does not reset the count of early pings when a ping arrives on time", () => {
     const pings = new PingPolicy(MIN_MS);
     const moments = [0, 1, 1 + MIN_MS, 2 + MIN_MS, 2 + 2 * MIN_MS, 3 + 2 * MIN_MS];
     const results = moments.map((nowMs) => pings.recordPing(nowMs, true, 0));
     assert.deepEqual(results, [true, true, true, true, true, false]);
   });
 
-  it("resets the strikes when the server has sent headers or data", () => {
+  it("resets the count of early pings when the server has sent headers or data", () => {
     const pings = new PingPolicy(MIN_MS);
     for (let round = 0; round < 50; round++) {
       for (let i = 0; i < 3; i++) assert.equal(pings.recordPing(round, true, round), true);

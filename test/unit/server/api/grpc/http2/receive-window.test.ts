@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { ReceiveWindow } from "../../../../../../src/server/api/grpc/http2/receive-window.ts";
 
-describe("ReceiveWindow", () => {
+describe("HTTP/2 ReceiveWindow", () => {
   it("accepts exactly as many bytes as its size", () => {
     const window = new ReceiveWindow(100);
     assert.equal(window.receive(60), true);

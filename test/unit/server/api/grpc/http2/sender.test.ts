@@ -40,7 +40,7 @@ function createSender() {
   return { sender, socket, output, written };
 }
 
-describe("Sender", () => {
+describe("HTTP/2 Sender", () => {
   it("splits a header block that is larger than a frame into CONTINUATION frames", () => {
     const { sender, written } = createSender();
     const state = new State(1, 65_535);

@@ -15,7 +15,7 @@ import {
 } from "../frame-peer.ts";
 import { assertServes, echoed, nothing, opened } from "./connection-fixture.ts";
 
-describe("Closing connections and streams", () => {
+describe("An HTTP/2 connection", () => {
   it("lingers for one second after a connection error, and reads only 64 KiB more", () => {
     const peer = opened();
     assert.deepEqual(peer.send(windowUpdate(0, 2_147_483_647)), ["GOAWAY 0 FLOW_CONTROL_ERROR"]);
@@ -130,7 +130,7 @@ describe("Closing connections and streams", () => {
     assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["GOAWAY 601 PROTOCOL_ERROR"]);
   });
 
-  it("does not reset a stream whose END_STREAM arrives in the same iteration as its request", () => {
+  it("does not reset a stream whose END_STREAM arrives in the same event-loop iteration as its request", () => {
     const peer = opened();
     assert.deepEqual(
       peer.send(callOf(1, "Echo", nothing, 0), dataFrame(1, nothing, frameFlag.endStream)),

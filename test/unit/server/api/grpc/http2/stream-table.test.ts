@@ -12,7 +12,7 @@ import {
 } from "../frame-peer.ts";
 import { assertServes, nothing, opened } from "./connection-fixture.ts";
 
-describe("StreamTable", () => {
+describe("HTTP/2 StreamTable", () => {
   describe("a frame on a stream that is not open", () => {
     it("is a STREAM_CLOSED stream error after the client's RST_STREAM", () => {
       const peer = opened();

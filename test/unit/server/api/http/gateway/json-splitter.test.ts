@@ -36,7 +36,7 @@ describe("JsonSplitter", () => {
     });
   });
 
-  it("rejects pathological input quickly", () => {
+  it("rejects huge malformed runs of quotes or digits in under two seconds", () => {
     const startMs = performance.now();
     for (const rest of [
       '""'.repeat(200_000),

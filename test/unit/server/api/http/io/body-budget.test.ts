@@ -6,7 +6,7 @@ import { limits } from "../../../../../../src/lib/limits.ts";
 import { BodyBudget } from "../../../../../../src/server/api/http/io/body-budget.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
-describe("BodyBudget", () => {
+describe("BodyBudget (memory limit for HTTP bodies)", () => {
   it("evicts the oldest large body when exceeded, but never a small body or the only one", () => {
     const bodies = new BodyBudget(1_000);
     const evicted: string[] = [];

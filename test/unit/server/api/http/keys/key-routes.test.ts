@@ -258,7 +258,7 @@ describe("The HTTP key API", () => {
       ]);
     });
 
-    it("can be paginated with limit and after", async () => {
+    it("can be paginated with ?limit and ?after", async () => {
       const seen: unknown[] = [];
       let after = "";
       for (;;) {
@@ -272,7 +272,7 @@ describe("The HTTP key API", () => {
       assert.deepEqual(seen, ["dir/a", "dir/b", "ZGlyL/8=", "other"]);
     });
 
-    it("start at the prefix if after precedes it, and are empty if after follows it", async () => {
+    it("start at the prefix if ?after sorts before it, and are empty if ?after sorts behind all its keys", async () => {
       assert.equal(keysOf((await fixture.call("GET", "/dir/?prefix&after=a")).text).length, 3);
       assert.equal(keysOf((await fixture.call("GET", "/dir/?prefix&after=z")).text).length, 0);
     });
@@ -395,7 +395,7 @@ describe("The HTTP key API", () => {
       assert.match((await put("/k", "v")).text, /may or may not have been applied/);
     });
 
-    it("suggest compaction when the quota is exceeded, and the NOSPACE alarm is raised", async () => {
+    it("are 429 with a hint to compact if a write exceeds the quota, which also raises the NOSPACE alarm", async () => {
       fixture.node.quotaBytes = 10;
       const response = await put("/k", "a value that does not fit");
       assert.equal(response.status, 429);

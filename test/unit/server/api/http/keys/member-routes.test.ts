@@ -52,7 +52,7 @@ describe("Membership changes over plain HTTP", () => {
       });
     });
 
-    it("rejects a number that is in use, invalid URLs, unknown options and an oversized body", async () => {
+    it("rejects a member number that is in use, invalid URLs, unknown options and an oversized body", async () => {
       assert.equal((await post("/2", "http://10.0.0.4:2380")).status, 409);
       for (const body of ["", "10.0.0.4:2380", "http://10.0.0.4:2380/x", "http://a:1,,http://b:1"]) {
         assert.equal((await post("/4", body)).status, 400, body);
@@ -97,7 +97,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.ok(fixture.node.barriers >= 3, "the check for a key of that name must be linearizable");
     });
 
-    it("deletes a key of that name first, and rejects a repeated DELETE as ambiguous", async () => {
+    it("deletes the key named N instead of the member if both exist, and rejects a repeated DELETE as ambiguous", async () => {
       await fixture.call("PUT", "/2", { body: "v" });
       assert.equal((await fixture.call("DELETE", "/2")).status, 204);
       assert.equal((await fixture.call("GET", "/2")).status, 404);

@@ -15,7 +15,7 @@ const shape = (headers: Parameters<typeof conditionsOf>[1]): [number, number | u
     union.case === "modRevision" ? union.value : undefined,
   ]);
 
-describe("Preconditions", () => {
+describe("Preconditions from If-Match and If-None-Match", () => {
   it("are empty without conditional headers", () => {
     assert.deepEqual(conditionsOf(key, {}), []);
   });

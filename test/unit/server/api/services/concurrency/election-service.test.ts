@@ -145,7 +145,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("reports leaders that have resigned again before the observer reads them", async () => {
+  it("reports leaders that had already resigned by the time the observer read the history", async () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
@@ -162,7 +162,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("continues with the current leader if the history has been compacted", async () => {
+  it("lets an observer continue with the current leader if the history has been compacted", async () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);

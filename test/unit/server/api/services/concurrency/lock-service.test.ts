@@ -82,7 +82,7 @@ describe("Lock service", () => {
     assert.equal((await third).key, "db/c3");
   });
 
-  it("keeps the key when an earlier call fails after a retry with the same lease has found it", async () => {
+  it("keeps a waiter's key if the call that created it is cancelled after a retry with the same lease has joined the wait", async () => {
     await lock(0xa1n);
     const context = new FakeContext();
     const earlier = lock(0xb2n, context);
@@ -107,7 +107,7 @@ describe("Lock service", () => {
     return { retry, late, context };
   }
 
-  it("keeps the key when the delete of a failed call arrives after a retry has acquired the lock", async () => {
+  it("keeps the holder's key if the cleanup of a cancelled call with the same lease is applied after the lock was acquired", async () => {
     const { retry, late, context } = await startLateCall();
     const propose = node.propose.bind(node);
     node.propose = (async (...args: Parameters<typeof propose>) => {
@@ -120,7 +120,7 @@ describe("Lock service", () => {
     assert.equal(holds("db/b2"), true);
   });
 
-  it("deletes a waiting key that a failed call found, so that it does not block the queue", async () => {
+  it("deletes a waiter's key when a later call with the same lease is cancelled, so that the key cannot block the queue", async () => {
     const { retry, late, context } = await startLateCall();
     context.cancel();
     await assert.rejects(late, StatusError);

@@ -120,7 +120,7 @@ describe("Lease service", () => {
       assert.equal(stream.ended, "ok");
     });
 
-    it("keeps responses in order when renewals finish out of order, and takes each header before the renewal", async () => {
+    it("keeps responses in order when renewals finish out of order, each with the revision from before its renewal", async () => {
       const renewals: ((ttl: number) => void)[] = [];
       node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);

@@ -90,7 +90,7 @@ describe("A watch response with very many events", () => {
     );
   });
 
-  it("bounds the queue behind it, and all later events still arrive", async () => {
+  it("limits how many responses queue up behind it, and all later events still arrive", async () => {
     const stream = api.open(PATH);
     stream.receive(create("k", whole));
     stream.receive(create("o"));
@@ -109,7 +109,7 @@ describe("A watch response with very many events", () => {
     );
   });
 
-  it("is abandoned if its call is cancelled, and the next one is still sent", async () => {
+  it("is abandoned if its call is cancelled, while that of another call is still sent", async () => {
     const [gone, stays] = [api.open(PATH), api.open(PATH)];
     gone.receive(create("k", whole));
     stays.receive(create("k", whole));

@@ -6,7 +6,7 @@ import { AuthStore, authChange } from "../../../../../../src/server/auth/index.t
 import { until } from "../../fake-call.ts";
 
 describe("WatchPermissions", () => {
-  it("reviews all calls within a second of an auth change, even if many reviews are slow", async () => {
+  it("rechecks the permissions of all watch streams within a second of an auth change, even if many checks are slow", async () => {
     const users = new AuthStore();
     const permissions = new WatchPermissions(users, new SystemClock());
     // The delay stands for the read barrier that an unknown token requires.
