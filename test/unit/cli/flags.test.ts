@@ -18,7 +18,7 @@ import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts
 const noFlags = { "insecure-skip-tls-verify": false };
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);
 
-describe("flag parsing", () => {
+describe("CLI flag parsing", () => {
   it("prefers flags to METASTORE_ variables, and those to ETCDCTL_ variables", async () => {
     const environment = {
       METASTORE_ENDPOINTS: "b:1",
@@ -167,7 +167,7 @@ describe("stdin input", () => {
   });
 });
 
-describe("error reports", () => {
+describe("CLI error reports", () => {
   const failure = (grpc: number, message: string, outcome: "unknown" | "not-applied" = "not-applied") =>
     new MetaStoreError({ grpc, message, endpoint: "h:1", outcome });
 

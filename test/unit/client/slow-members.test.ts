@@ -30,7 +30,11 @@ describe("A lease keep-alive with three slow members", () => {
     assert.equal(openCalls.size, 0);
   });
 
-  /** @param delayMs - Returns the response time for a renewal that is sent now. */
+  /**
+   * Starts a keep-alive for a lease with a TTL of `ttl` seconds, and returns its signal.
+   *
+   * @param delayMs - Returns the response time for a renewal that is sent now.
+   */
   function keep(ttl: number, delayMs: () => number): AbortSignal {
     const response = encodeLeaseKeepAliveResponse({ header, id: 7n, ttl });
     const duplex = (_path: string, _metadata: Metadata, handlers: { onMessage(message: Buffer): void }) => {

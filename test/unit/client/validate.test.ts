@@ -4,7 +4,7 @@ import { allKeys, between, compare, connect, op, prefix } from "../../../src/cli
 /** Bypasses the type checker, to pass a value as a JavaScript caller could. */
 const wrong = (value: unknown): never => value as never;
 
-describe("Argument validation", () => {
+describe("The client's argument validation", () => {
   const client = connect("127.0.0.1:1");
   const { kv, lease, auth, cluster, maintenance } = client;
 

@@ -21,7 +21,7 @@ function authentication(): { readonly logins: () => number; readonly unary: Reco
 
 const tokenOf = (call: WatchCall): string => String(call.metadata.get("token")[0]);
 
-describe("Watch recovery", () => {
+describe("Recovery of a client's watch", () => {
   const open = openClients(connect);
 
   it("authenticates again if the server has forgotten the token after being unavailable", async () => {
@@ -220,7 +220,7 @@ function startReplaced(
   });
 }
 
-describe("Watch failure", () => {
+describe("Failure of a client's watch", () => {
   afterEach(stopFakeServers);
 
   it("reports DATA_LOSS if the store was replaced by an empty one or belongs to another cluster", async () => {

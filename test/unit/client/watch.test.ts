@@ -120,7 +120,7 @@ describe("MetaStoreClient.watch", () => {
     assert.ok(performance.now() - startedMs < 5_000);
   });
 
-  it("does not time out a creation because the client's own event loop was blocked", async () => {
+  it("does not time out a watch creation just because the client's own event loop was blocked", async () => {
     let calls = 0;
     const server = await startFakeServer({
       duplex: {

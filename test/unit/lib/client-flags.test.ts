@@ -3,7 +3,7 @@ import { clientFlags, clientFlagsAmong } from "../../../src/lib/client-flags.ts"
 
 const member = (peerUrl: string, ...clientUrls: string[]) => ({ peerUrls: [peerUrl], clientUrls });
 
-describe("clientFlags", () => {
+describe("clientFlags (client URL flags suggested for a new member)", () => {
   it("chooses a port that is unused on the member's host, starting with 2379", () => {
     const others = [
       member("http://127.0.0.1:2380", "http://localhost:2379"),

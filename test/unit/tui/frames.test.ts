@@ -109,7 +109,7 @@ const lost = () => {
   return modelOf(healthy, [silent(1), member(2, { status: elected }), member(3, { status: elected })]);
 };
 
-describe("Screen", () => {
+describe("The dashboard's Screen", () => {
   for (const [columns, rows] of [
     [80, 24],
     [100, 30],
@@ -144,7 +144,7 @@ describe("Screen", () => {
     matches("dialog-80x24", show({ dialog: { ...dialog, phase: "typing" } }));
   });
 
-  it("offers to kill and pause members only in a playground", () => {
+  it("offers to kill and pause members only in a playground cluster", () => {
     assert.doesNotMatch(frame(busy(), 80, 24), /kill/);
     const abilities = { canMoveLeader: true, canInjectFaults: true };
     assert.match(frame(busy(), 80, 24, { abilities }), /x kill\/start +p pause/);

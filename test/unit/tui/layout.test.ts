@@ -4,7 +4,7 @@ import { layoutOf, windowOf } from "../../../src/tui/layout.ts";
 import { divide, dividerColumns, rule, sideBySide } from "../../../src/tui/panels/rule.ts";
 import { lineWidth } from "../../../src/tui/styled-line.ts";
 
-describe("layout", () => {
+describe("Dashboard layout", () => {
   it("assigns every terminal row to a panel, for any size and number of members", () => {
     const size = fc.tuple(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 0, max: 120 }), fc.nat(20));
     fc.assert(
@@ -41,10 +41,10 @@ describe("layout", () => {
   });
 });
 
-describe("panel borders", () => {
+describe("Dashboard panel borders", () => {
   const text = (line: ReturnType<typeof rule>) => line.map((segment) => segment.text).join("");
 
-  it("draw titles, and junctions where dividers meet a rule", () => {
+  it("draw titles, and junctions where vertical dividers meet a horizontal line", () => {
     const line = rule({
       width: 24,
       ends: ["├", "┤"],

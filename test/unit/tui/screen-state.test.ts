@@ -47,7 +47,7 @@ function afterKeys(
   return { state, effects };
 }
 
-describe("press", () => {
+describe("Dashboard key handling (press)", () => {
   it("quits on q, and on Ctrl-C even inside a dialog", () => {
     assert.deepEqual(afterKeys(["q"]).effects, [{ kind: "quit", isInterrupt: false }]);
     assert.deepEqual(afterKeys(["down", "m", "q", "ctrl-c"]).effects, [{ kind: "quit", isInterrupt: true }]);
@@ -106,7 +106,7 @@ describe("press", () => {
     );
   });
 
-  it("kills and pauses members only in a playground", () => {
+  it("kills and pauses members only in a playground cluster", () => {
     const playground = { canMoveLeader: true, canInjectFaults: true };
     assert.deepEqual(afterKeys(["down", "x", "p"], model, playground).effects, [
       { kind: "injectFault", action: "killOrStart", member: "n2" },

@@ -41,7 +41,7 @@ function open(isColored = true) {
   return { terminal, stdin, stdout, stderr };
 }
 
-describe("Terminal", () => {
+describe("The dashboard's Terminal", () => {
   it("enters the alternate screen, and restores the terminal once even if leave() is called twice", () => {
     const { terminal, stdin, stdout } = open();
     const listeners = process.listenerCount("exit");

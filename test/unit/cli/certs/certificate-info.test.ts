@@ -6,7 +6,7 @@ import { certificateRow, certificatesAt } from "../../../../src/cli/certs/certif
 import { UsageError } from "../../../../src/lib/errors.ts";
 import { certificate, createCa } from "../../tls/tls-fixture.ts";
 
-describe("certificate-info", () => {
+describe("Certificate inspection", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-facts-"));
   after(() => rmSync(folder, { recursive: true }));
   const writeFixture = (name: string, text: string): string => {

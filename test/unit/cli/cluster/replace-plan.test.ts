@@ -15,7 +15,7 @@ function replace(all: readonly Member[], running: readonly bigint[], url = "http
   assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) => running.includes(id));
 }
 
-describe("assertReplaceable", () => {
+describe("assertReplaceable (metastore member replace)", () => {
   it("allows a replacement if the remaining members have a quorum, even at the same address", () => {
     replace(members(3), [1n, 3n]);
     replace(members(3), [1n, 2n, 3n], "http://h:2");

@@ -14,7 +14,7 @@ const pem = (name: string): Buffer =>
   readFileSync(new URL(`../../../support/fixtures/tls/${name}.pem`, import.meta.url));
 const key = pem("localhost.key");
 
-describe("withDiagnosis", () => {
+describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
   const servers: Server[] = [];
   after(() => {
     for (const server of servers) server.close();

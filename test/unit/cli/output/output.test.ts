@@ -20,7 +20,7 @@ function capture(format: OutputFormat, isTerminal: boolean, isQuiet = false, col
   return { out, written };
 }
 
-describe("Output", () => {
+describe("CLI Output", () => {
   it("prints remarks to stderr only on a terminal, and not with JSON or --quiet", () => {
     for (const [format, isTerminal, isQuiet, expected] of [
       ["table", true, false, "rev 1\n"],

@@ -62,7 +62,7 @@ describe("TcpGateway", () => {
     }
   });
 
-  describe("with members that are slow to respond to a greeting", () => {
+  describe("with members that are slow to respond to a client's HTTP/2 preface or TLS hello", () => {
     const greetingTimeoutMs = 50;
     const open: { close(): unknown }[] = [];
     const unavailable: GatewayTarget[] = [];

@@ -226,7 +226,7 @@ describe("KeepAliveStream", () => {
     return { call, old };
   }
 
-  it("treats a grant as the end of the previous lease with that id, and tracks the new lease by its own TTL", () => {
+  it("treats a lease grant as the end of an earlier lease with the same id, and tracks the new lease by its own TTL", () => {
     const { old } = keepOld();
     const stopped = leases.keep(7n);
     stopped.stop();
@@ -241,7 +241,7 @@ describe("KeepAliveStream", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("preserves a keep-alive started during a grant, and ignores late responses about the previous lease with that id", () => {
+  it("preserves a keep-alive started during a lease grant, and ignores late responses about an earlier lease with the same id", () => {
     for (const oldTtl of [0, 60]) {
       const { call } = keepOld();
       const sentMs = nowMs;

@@ -167,7 +167,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(long.signal.aborted, false);
   });
 
-  it("does not count the time that a grant waited for its connection", async () => {
+  it("does not deduct from the TTL the time that the lease grant waited for a connection", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
@@ -178,7 +178,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(lease.keepAlive((await granted).id).signal.aborted, false);
   });
 
-  it("has only the remaining TTL after a slow grant, which returns without waiting for a renewal", async () => {
+  it("starts with only the remaining TTL after a slow lease grant, and the grant itself sends no renewal", async () => {
     let renewals = 0;
     const server = await startFakeServer({
       unary: {

@@ -54,7 +54,7 @@ function shortenWait(): void {
   mock.method(globalThis, "setTimeout", sooner as typeof setTimeout);
 }
 
-describe("Connection", () => {
+describe("The client's Connection", () => {
   const open = openClients();
   afterEach(() => {
     mock.restoreAll();
@@ -262,10 +262,10 @@ describe("Connection", () => {
   });
 });
 
-describe("setEndpoints()", () => {
+describe("MetaStoreClient.setEndpoints()", () => {
   const open = openClients();
 
-  it("reports an unknown outcome for a renewal that was pending on a removed endpoint", async () => {
+  it("reports an unknown outcome for a lease renewal that was pending on a removed endpoint", async () => {
     const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
     await client.kv.get("a");
     const renewal = assert.rejects(client.lease.keepAliveOnce(7n), { outcome: "unknown" });
@@ -275,7 +275,7 @@ describe("setEndpoints()", () => {
   });
 });
 
-describe("close()", () => {
+describe("MetaStoreClient.close()", () => {
   afterEach(() => {
     stopFakeNetworks();
     stopFakeServers();

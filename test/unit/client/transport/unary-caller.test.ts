@@ -16,10 +16,10 @@ const header = { clusterId: 1n, memberId: 2n, revision: 7, raftTerm: 3 };
 const emptyRange = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
 const putDone = encodePutResponse({ header, prevKv: undefined });
 
-describe("UnaryCaller", () => {
+describe("UnaryCaller (the client's unary RPCs)", () => {
   const open = openClients();
 
-  it("sends binary values unchanged and decodes the returned pair", async () => {
+  it("sends binary values unchanged and decodes the returned key-value pair", async () => {
     const key = Buffer.from([0, 0xff, 0x80]);
     let stored = "";
     const server = await startFakeServer({
@@ -95,7 +95,7 @@ describe("UnaryCaller", () => {
     await client.kv.get("a");
   });
 
-  it("waits for a slow member's response to a read after the last attempt has failed", async () => {
+  it("keeps waiting for a slow member's response to a read after the last attempt on another member has failed", async () => {
     let respondNow = (): void => undefined;
     let onRejection = (): void => respondNow();
     const slow = await startFakeServer({

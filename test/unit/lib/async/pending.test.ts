@@ -8,7 +8,7 @@ function record<T>(pending: Pending<T>): unknown[] {
   return outcomes;
 }
 
-describe("Pending", () => {
+describe("Pending (a result with one synchronous listener)", () => {
   it("calls its listener synchronously from resolve() or reject(), or from listen() if it is already settled", () => {
     const error = new Error("no");
     for (const isEarly of [false, true]) {

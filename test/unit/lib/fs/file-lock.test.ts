@@ -111,7 +111,7 @@ describe("The directory lock of NodeFs", () => {
     return join(directory, names[0]!);
   }
 
-  /** Leaves an entry that is a regular file, as on a file system without sockets. */
+  /** Leaves a stale lock entry that is a regular file, as on a file system without sockets. */
   async function leaveFileEntry(pid: number, start?: string): Promise<void> {
     const lock = await fs.lock(path);
     const entry = onlyEntry();
@@ -173,7 +173,7 @@ describe("The directory lock of NodeFs", () => {
     });
   }
 
-  it("is no longer held after a process on another host has removed its entry", async () => {
+  it("is no longer held after its lock entry was removed, as a process on another host could do", async () => {
     const lock = await fs.lock(path);
     rmSync(onlyEntry());
     const successor = await fs.lock(path);

@@ -31,7 +31,7 @@ async function setUp(sizeBytes: number): Promise<{ fs: Fs; done: string[] }> {
   return { fs, done };
 }
 
-describe("retire and freeInSteps", () => {
+describe("retire and freeInSteps (gradual deletion of a large file)", () => {
   it("rename the file durably before any of it is freed", async () => {
     const { fs, done } = await setUp(10);
     assert.equal(await retire(fs, "/a"), "/a.tmp");

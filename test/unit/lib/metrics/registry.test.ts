@@ -8,7 +8,7 @@ describe("MetricsRegistry", () => {
     registry = new MetricsRegistry();
   });
 
-  it("exposes a counter at zero from the start, and reflects additions to its cell", async () => {
+  it("exposes a counter at zero from the start, and reflects later increments", async () => {
     const { value } = registry.counter({ name: "a_total", help: "A." }).cell();
     assert.equal(value, 0);
     assert.match(await registry.render(), /# HELP a_total A\.\n# TYPE a_total counter\na_total 0\n/);
@@ -17,7 +17,7 @@ describe("MetricsRegistry", () => {
     assert.match(await registry.render(), /\nb_total 3\n/);
   });
 
-  it("returns the same cell for the same labels in any order", () => {
+  it("returns the same series for the same labels in any order", () => {
     const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["x", "y"] });
     assert.equal(family.cell({ x: "1", y: "2" }), family.cell({ y: "2", x: "1" }));
     assert.notEqual(family.cell({ x: "1", y: "2" }), family.cell({ x: "2", y: "1" }));
@@ -60,7 +60,7 @@ describe("MetricsRegistry", () => {
     }
   });
 
-  it("throws unless exactly the family's labels are given", () => {
+  it("throws unless exactly the metric's declared labels are given", () => {
     const family = registry.counter({ name: "a_total", help: "A.", labelNames: ["x"] });
     assert.throws(() => family.cell(), /takes the labels x/);
     assert.throws(() => family.cell({ y: "1" }), /needs a value for its label x/);

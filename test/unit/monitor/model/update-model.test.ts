@@ -19,7 +19,7 @@ const states = (model: ClusterModel) => model.members.map(({ name, state }) => `
 const roles = (model: ClusterModel) => model.members.map(({ name, role }) => `${name} ${role}`);
 const repeat = <T>(times: number, value: T): T[] => Array.from({ length: times }, () => value);
 
-describe("updateModel", () => {
+describe("updateModel (the dashboard's model of the cluster)", () => {
   it("reports the roles and voter counts of a healthy cluster", () => {
     const model = modelOf(healthy);
     assert.equal(model.health, "healthy");
@@ -188,7 +188,7 @@ describe("updateModel", () => {
     ]);
   });
 
-  it("emits one event per cluster when an alarm is raised or cleared", () => {
+  it("emits one event for the whole cluster, not one per member, when an alarm is raised or cleared", () => {
     const alarmed = healthy.map((each) => ({
       ...each,
       status: status({ errors: ["memberID:162 alarm:NOSPACE "] }),
@@ -288,7 +288,7 @@ describe("updateModel: rates, latency and storage", () => {
   const current = (model: ClusterModel, name: string) =>
     [...model.throughput, ...model.latency].find((series) => series.name === name)?.current;
 
-  it("counts each write once, and sums reads over the members", () => {
+  it("counts each write once although every member applies it, and sums reads over the members", () => {
     const model = modelOf(counting(1_000, 500), counting(1_204, 700));
     assert.equal(current(model, "put"), 204);
     assert.equal(current(model, "range"), 600);
