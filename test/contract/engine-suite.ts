@@ -247,7 +247,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E3: a higher revision restarts a running compaction, and a lower one continues it", async () => {
+    it("E3: a higher compact revision restarts a running compaction, and a lower one continues it", async () => {
       const subject = await create();
       await subject.fill(5_000, (i) => put(`k${i % 10}`, 2 + i, 0));
       assert.equal(await subject.engine.compactStep(3_000, 1), false);
@@ -330,7 +330,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       engine.append([put("a", 4, 0)]);
     });
 
-    it("a replacement is invisible until it is committed, and then replaces all data and ends open cursors", async () => {
+    it("a replacement of the content (snapshot restore) is invisible until it is committed, and then replaces all data and ends open cursors", async () => {
       const subject = await create();
       await subject.fill(100, (i) => put(`k${i}`, 2 + i, 0));
       await subject.append([tombstone("k1", 200, 0)]);

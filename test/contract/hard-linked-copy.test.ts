@@ -19,7 +19,7 @@ import { skipIf } from "../support/harness/skip.ts";
 import { logFixture } from "../unit/server/storage/wal/wal-fixture.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
-describe("A copy made with hard links", function () {
+describe("A copy of a data directory made with hard links", function () {
   this.timeout(30_000);
   const fs = new NodeFs();
   let root: string;

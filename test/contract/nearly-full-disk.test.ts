@@ -5,7 +5,7 @@ import { ServerFixture } from "../unit/server/server-fixture.ts";
 import { rocksSkipReason } from "./rocks-module.ts";
 
 describe("A RocksDB member on a nearly full disk", () => {
-  it("starts without the requested defragmentation, rejects Defragment, and accepts writes", async function () {
+  it("skips the defragmentation requested for start-up, rejects Defragment, and still accepts writes", async function () {
     skipIf(this, rocksSkipReason);
     this.timeout(60_000);
     const fixture = new ServerFixture();

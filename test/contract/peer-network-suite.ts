@@ -190,7 +190,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         );
       });
 
-      it("report a peer as gone when it has shut down, but not when it is merely silent", async () => {
+      it("report a peer as gone when it has shut down, but not while it merely sends no messages", async () => {
         const [a, b] = await pair();
         await fixture.pass(200);
         assert.deepEqual(a.handler.gonePeers, []);
@@ -267,7 +267,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(a.network.connectedSinceMs(99n), undefined);
       });
 
-      it("notify a removed member, but not the member that rejects it", async () => {
+      it("tell a removed member of its removal, without affecting the member that rejects it", async () => {
         const [a, b] = await pair();
         fixture.markRemoved(1n, 2n);
         a.network.setPeers([]);
@@ -313,7 +313,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("fail on both sides if the sender's state throws midway", async () => {
+      it("fail on both sides if reading the sender's snapshot throws midway", async () => {
         const [a, b] = await pair();
         let failure: unknown;
         b.handler.onSnapshot = async (_message, stream) => {

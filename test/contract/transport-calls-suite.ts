@@ -484,7 +484,7 @@ export function describeCalls(create: TransportFactory): void {
     });
   });
 
-  describe("the observer", () => {
+  describe("the call observer (for metrics)", () => {
     it("receives the start, message sizes and status code of each call once", async () => {
       const lines: string[] = [];
       const { client } = await start(

@@ -238,7 +238,8 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.ok(isClosed || socket.writableLength >= 1_000_000, "the server must not read 100 MB");
       assert.ok(process.memoryUsage().rss - before < 60_000_000, "memory use must stay bounded");
       assert.equal((await call(client, "/t.T/Echo", Buffer.from("on"))).toString(), "on");
-      // Sweep twice, because the first sweep only records how much the connection has read.
+      // Run the periodic liveness check twice, because the first run only records how much the connection has
+      // read.
       for (const sweep of [...sweeps, ...sweeps]) sweep();
       await until(() => isClosed);
       assert.equal((await call(client, "/t.T/Echo", Buffer.from("on"))).toString(), "on");

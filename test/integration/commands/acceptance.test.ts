@@ -164,7 +164,7 @@ describe("CLI commands against a single server", function () {
     assert.ok(Number(String(stdout)) <= 1, String(stdout));
   });
 
-  it("watch exits with 0 when its reader exits, without waiting for another event", async () => {
+  it("watch exits with 0 when the program reading its output exits, without waiting for another event", async () => {
     const { revision } = (await client.kv.put("ab", "1")).header;
     const { exitCode, stdout, tookMs } = await shell(
       `metastore watch a --prefix --rev ${revision} -o jsonl | head -1`,

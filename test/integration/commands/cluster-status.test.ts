@@ -49,7 +49,7 @@ describe("metastore cluster status with three members", function () {
     assert.match(status.clusterId, /^[0-9a-f]+$/);
   });
 
-  it("prints one row per member in a pipe", async () => {
+  it("prints one row per member if its output is piped", async () => {
     const { exitCode, stdout } = await run([]);
     assert.equal(exitCode, 0);
     const [head, ...rows] = stdout.toString("utf8").trimEnd().split("\n");
@@ -63,7 +63,7 @@ describe("metastore cluster status with three members", function () {
     );
   });
 
-  it("prints a JSON document at every interval with --watch, until the reader exits", async () => {
+  it("prints a JSON document at every interval with --watch, until the program reading its output exits", async () => {
     const { exitCode, stdout } = await shell(
       "metastore cluster status --watch --interval 300ms -o jsonl | head -3",
       { METASTORE_ENDPOINTS: endpoints.join(",") },

@@ -101,7 +101,7 @@ describe("membership commands against three servers", function () {
     assert.deepEqual(await names(), ["1", "2", "3", "4"]);
     const stopped = once(fourth.process, "exit");
     await out("member", "remove", "4");
-    assert.notEqual((await stopped)[0], null, "the server exited by itself");
+    assert.notEqual((await stopped)[0], null, "the removed server must exit by itself");
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
@@ -120,7 +120,7 @@ describe("membership commands against three servers", function () {
     await fetch(`${at}/3`, { method: "PUT", body: "a key" });
     assert.equal((await fetch(`${at}/3`, { method: "DELETE" })).status, 204);
     assert.equal((await fetch(`${at}/3`, { method: "DELETE" })).status, 409);
-    assert.deepEqual(await names(), ["1", "2", "3", "4"], "the key was deleted, not the member");
+    assert.deepEqual(await names(), ["1", "2", "3", "4"], "the key must be deleted, not the member");
     const stopped = once(fourth.process, "exit");
     const removed = await fetch(`${at}/4`, { method: "DELETE" });
     assert.deepEqual([removed.status, removed.headers.get("x-metastore-member")], [204, id]);

@@ -12,13 +12,16 @@ const leaves = "\u001b[?7h\u001b[?25h\u001b[?1049l";
 
 /** Asserts that the terminal was restored: main screen, visible cursor and original modes. */
 function assertRestored({ output, areModesSame }: TerminalEnd): void {
-  assert.ok(output.includes(enters), "the alternate screen was entered");
+  assert.ok(output.includes(enters), "the alternate screen was never entered");
   assert.ok(
     output.lastIndexOf(leaves) > output.lastIndexOf(enters),
     `the alternate screen was not left: ${output.slice(-400)}`,
   );
-  assert.ok(output.lastIndexOf("\u001b[?25h") > output.lastIndexOf("\u001b[?25l"), "the cursor is visible");
-  assert.ok(areModesSame, "raw mode is off and echo is on");
+  assert.ok(
+    output.lastIndexOf("\u001b[?25h") > output.lastIndexOf("\u001b[?25l"),
+    "the cursor was left hidden",
+  );
+  assert.ok(areModesSame, "the terminal modes (raw mode, echo) were not restored");
 }
 
 describe("dashboard in a terminal", function () {

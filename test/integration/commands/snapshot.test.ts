@@ -160,7 +160,7 @@ describe("snapshot commands", function () {
     const paths = [1, 2].map((i) => join(folder, `load-${i}.snap`));
     const before = writes;
     for (const path of paths) await succeeds(["snapshot", "save", path], server.endpoint);
-    assert.ok(writes > before, "writes continued during the snapshots");
+    assert.ok(writes > before, "writes must continue during the snapshots");
     isOver = true;
     await Promise.all(writers);
     for (const path of paths) {

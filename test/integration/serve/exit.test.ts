@@ -12,7 +12,7 @@ import { Rejection, startFakeServer, stopFakeServers } from "../../unit/client/f
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, shell, startTestServer, type TestServer } from "../support/cli-process.ts";
 
-describe("command exit", function () {
+describe("Exit of CLI commands", function () {
   this.timeout(60_000);
   let server: TestServer;
   let client: MetaStoreClient;
@@ -31,7 +31,7 @@ describe("command exit", function () {
     cleanUp();
   });
 
-  it("watch keeps running if its reader is in another PID namespace and cannot be seen", async function () {
+  it("watch keeps running if the program reading its output is in another PID namespace and cannot be seen", async function () {
     skipIf(this, pidNamespaceSkipReason);
     const command = [...inPidNamespace, process.execPath, run, "watch", "late"].join(" ");
     const watching = shell(`${command} | head -1`, env);
@@ -48,7 +48,7 @@ describe("command exit", function () {
     assert.deepEqual([exitCode, String(stdout)], [0, "PUT\tlate\t1\n"]);
   });
 
-  it("put finishes its write and keeps its exit code after the reader has exited", async () => {
+  it("put finishes its write and keeps its exit code after the program reading its output has exited", async () => {
     server.process.kill("SIGSTOP");
     const writing = shell("metastore put unread 1 --timeout 30s | true", env);
     await sleep(2_000);
@@ -59,14 +59,14 @@ describe("command exit", function () {
     assert.equal(rejected.exitCode, 6);
   });
 
-  it("batch runs all its lines after the reader has exited", async () => {
+  it("batch runs all its lines after the program reading its output has exited", async () => {
     const lines = Array.from({ length: 40 }, (_, i) => `put n/${i} ${i}`).join("\\n");
     const { exitCode } = await shell(`printf '${lines}' | metastore batch | head -1`, env);
     assert.equal(exitCode, 0);
     assert.equal((await client.kv.range(prefix("n/"))).count, 40);
   });
 
-  it("a signal leaves shared pipes in blocking mode for the next program", async () => {
+  it("a command that is stopped by a signal leaves shared pipes in blocking mode for the next program", async () => {
     const watching = `timeout 4 "${process.execPath}" "${run}" watch x`;
     const writing = await shell(`(${watching}; head -c 300000 /dev/zero) | (sleep 6; wc -c)`, env);
     assert.deepEqual([writing.stderr, String(writing.stdout).trim()], ["", "300000"]);
@@ -103,7 +103,7 @@ describe("command exit", function () {
     assert.deepEqual(calls, ["grant", "put", "revoke"]);
   });
 
-  it("Ctrl-C does not report pending servers as failed", async () => {
+  it("Ctrl-C during cluster health or version does not report servers that have yet to respond as failed", async () => {
     let child: ChildProcessByStdio<null, Readable, Readable>;
     const interrupt = (): Promise<never> => {
       child.kill("SIGINT");

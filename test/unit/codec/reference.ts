@@ -1,10 +1,14 @@
+/**
+ * Reference codecs that @grpc/proto-loader builds from proto/, for comparison with the codecs in src/codec.
+ */
+
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from "@grpc/proto-loader";
 
 export const protoFolder = fileURLToPath(new URL("../../../proto", import.meta.url));
 
-/** The definitions of all proto files, loaded with @grpc/proto-loader as an independent reference. */
+/** The names of all files in proto/. */
 export const protoFiles = [
   "auth.proto",
   "election.proto",
@@ -15,6 +19,7 @@ export const protoFiles = [
   "rpc.proto",
 ] as const;
 
+/** The definitions of all proto files, loaded with @grpc/proto-loader as an independent reference. */
 export const packages: PackageDefinition = loadSync([...protoFiles], {
   includeDirs: [protoFolder],
   keepCase: true,

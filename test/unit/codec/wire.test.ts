@@ -110,7 +110,7 @@ describe("The protobuf wire format", () => {
     });
   });
 
-  describe("field presence", () => {
+  describe("field decoding", () => {
     it("distinguishes an absent header from a header of all zeros", () => {
       const zeros = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
       assert.equal(encodeHeaderOnlyResponse({ header: undefined }).length, 0);
