@@ -267,7 +267,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(a.network.connectedSinceMs(99n), undefined);
       });
 
-      it("tell a removed member of its removal, without affecting the member that rejects it", async () => {
+      it("notify a removed member of its removal, without affecting the member that rejects it", async () => {
         const [a, b] = await pair();
         fixture.markRemoved(1n, 2n);
         a.network.setPeers([]);
