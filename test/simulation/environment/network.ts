@@ -217,7 +217,7 @@ export class SimNetwork {
         return;
       }
       const timer = process.post(timeoutMs, `no response from ${url}`, fail);
-      this.#time.after(latencyMs, `asked for members ${url}`, () =>
+      this.#time.after(latencyMs, `members request ${url}`, () =>
         target.process.run(() => {
           const { clusterId, members, identityInfo } = target.selfReport;
           const response = {

@@ -207,7 +207,7 @@ export class SimProcess {
   /** Runs `fn` in the next event-loop iteration. In a harsh simulation, the process may stall before that. */
   defer(fn: () => void): void {
     const { random, stallRate, iterationMs } = this.#schedulingFaults ?? {};
-    this.post(iterationMs ?? ITERATION_MS, "turn", fn);
+    this.post(iterationMs ?? ITERATION_MS, "deferred", fn);
     const lateMs = random === undefined || this.isPaused ? 0 : lateByMs(random, stallRate);
     if (lateMs > 0) this.#stopFor(lateMs);
   }

@@ -77,7 +77,7 @@ export const injectedBugs: readonly InjectedBug[] = [
   {
     name: "accept a peer that has lost its data",
     faults: mistakes,
-    seams: { identityInfo: (past) => withMethods(past, { hasStarted: () => false }) },
+    seams: { identityInfo: (info) => withMethods(info, { hasStarted: () => false }) },
   },
   {
     name: "start on the directory of another member",

@@ -14,7 +14,7 @@ async function setUp() {
   const { leader } = cluster;
   await cluster.pass(200);
   const [origin, other] = cluster.followers as [ScriptedMember, ScriptedMember];
-  return { cluster, leader, asked: origin, other };
+  return { cluster, leader, origin, other };
 }
 
 /** Returns the version of each key, which is the number of times it was written. */
@@ -36,7 +36,7 @@ describe("A forwarded write whose leader crashes", () => {
   ];
   for (const { name, passes } of cases) {
     it(`completes within two election timeouts and is applied once if it ${name}`, async () => {
-      const { cluster, leader, asked: origin } = await setUp();
+      const { cluster, leader, origin } = await setUp();
       cluster.passes = (_from, _to, message) => passes(message);
       const writes = ["a", "b", "c"].map((key) => put(origin, key));
       await cluster.pass(10);
@@ -54,7 +54,7 @@ describe("A forwarded write whose leader crashes", () => {
   }
 
   it("is applied once if the old leader resumes with the write still queued in its socket", async () => {
-    const { cluster, leader, asked: origin, other } = await setUp();
+    const { cluster, leader, origin, other } = await setUp();
     leader.pause();
     const write = put(origin, "a");
     await cluster.settle(write);
@@ -77,7 +77,7 @@ describe("A forwarded write whose leader crashes", () => {
 
 describe("A forwarded write whose leader stays in office", () => {
   it("completes within two election timeouts and is applied once after a failed leadership transfer", async () => {
-    const { cluster, leader, asked: origin, other } = await setUp();
+    const { cluster, leader, origin, other } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.timeoutNow;
     const transfer = leader.node.moveLeader(other.id).catch((error: Error) => error.message);
     await cluster.pass(5);
@@ -93,7 +93,7 @@ describe("A forwarded write whose leader stays in office", () => {
   });
 
   it("completes within one election timeout if the forwarding message was lost", async () => {
-    const { cluster, asked: origin } = await setUp();
+    const { cluster, origin } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.prop;
     const writes = ["a", "b", "c"].map((key) => put(origin, key));
     await cluster.pass(10);
@@ -106,7 +106,7 @@ describe("A forwarded write whose leader stays in office", () => {
   });
 
   it("is retried only one command at a time while the cluster is slow to commit", async () => {
-    const { cluster, leader, asked: origin, other } = await setUp();
+    const { cluster, leader, origin, other } = await setUp();
     let forwarded = 0;
     cluster.onSend = (from, { type, entries }) => {
       if (from === origin.id && type === messageType.prop) forwarded += entries.length;
@@ -127,7 +127,7 @@ describe("A forwarded write whose leader stays in office", () => {
 
 describe("A leader whose disk stalls", () => {
   it("transfers leadership to a member with a working disk, so that writes continue", async () => {
-    const { cluster, leader, asked: origin } = await setUp();
+    const { cluster, leader, origin } = await setUp();
     await cluster.pass(5 * ELECTION_MS);
     leader.holdDisk();
     const unsure = put(leader, "a").catch(() => {});
@@ -141,7 +141,7 @@ describe("A leader whose disk stalls", () => {
   });
 
   it("stays leader if the other members have no quorum without it", async () => {
-    const { cluster, leader, asked: origin, other } = await setUp();
+    const { cluster, leader, origin, other } = await setUp();
     cluster.kill(other.id, "clean");
     leader.holdDisk();
     const write = put(origin, "a");
@@ -186,7 +186,7 @@ describe("A leader whose disk stalls", () => {
 
 describe("A membership change forwarded to a leader whose disk then fails", () => {
   it("times out with an unknown outcome instead of being rejected as conflicting with itself", async () => {
-    const { cluster, leader, asked: origin } = await setUp();
+    const { cluster, leader, origin } = await setUp();
     leader.holdDisk();
     const added = origin.node.memberAdd([urlOf(4n)], true).then(
       () => "done",
@@ -203,7 +203,7 @@ describe("A membership change forwarded to a leader whose disk then fails", () =
 
 describe("Removing the leader", () => {
   it("succeeds if the successor has not yet applied the entries of the previous term", async () => {
-    const { cluster, leader, asked: origin } = await setUp();
+    const { cluster, leader, origin } = await setUp();
     // The followers receive the write but not its commit index, and the successor cannot commit anything.
     const { raftIndex } = leader.node;
     cluster.passes = (from, to, { type, commit }) =>

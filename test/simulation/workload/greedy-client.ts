@@ -54,14 +54,14 @@ export class GreedyClient {
   }
 
   async send(): Promise<void> {
-    const asked = this.#random.below(10);
-    if (asked < 3) await this.#write([this.#largePut("v")]);
-    else if (asked === 3) await this.#sendTooManyRanges();
-    else if (asked === 4) await this.#sendRejectedPuts();
-    else if (asked === 5) await this.#deleteLargeValues();
-    else if (asked === 6) await this.#revokeLeaseOfManyKeys();
-    else if (asked === 7) await this.#writeAndReadOldRevision();
-    else await this.#readAll(asked === 8);
+    const draw = this.#random.below(10);
+    if (draw < 3) await this.#write([this.#largePut("v")]);
+    else if (draw === 3) await this.#sendTooManyRanges();
+    else if (draw === 4) await this.#sendRejectedPuts();
+    else if (draw === 5) await this.#deleteLargeValues();
+    else if (draw === 6) await this.#revokeLeaseOfManyKeys();
+    else if (draw === 7) await this.#writeAndReadOldRevision();
+    else await this.#readAll(draw === 8);
   }
 
   #largePut(key: string): WriteOrRead & { kind: "put" } {
@@ -102,9 +102,9 @@ export class GreedyClient {
       assert(request.kind === "txn", "expected a transaction");
       const { success, ...rest } = txnRequest(request);
       const oldRead: RequestOp = { case: "range", request: rangeRequest("p", "q", node.kv.currentRevision) };
-      const asked = { kind: "txn" as const, request: { ...rest, success: [...success, oldRead] } };
+      const command = { kind: "txn" as const, request: { ...rest, success: [...success, oldRead] } };
       try {
-        const { responses, ...result } = await node.propose<"txn">(asked);
+        const { responses, ...result } = await node.propose<"txn">(command);
         return txnResponse({ ...result, responses: responses.slice(0, success.length) });
       } catch (error) {
         // Another client compacted the revision. Nothing was written, so retry with the put alone.
