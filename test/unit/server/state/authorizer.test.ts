@@ -147,7 +147,7 @@ function randomCheck(
   const { authorizer } = state;
   const id = BigInt(1 + prng.below(3));
   const ofCommand = (request: Command, accesses: Access[]) => ({
-    ...{ request, touches: accesses, check: () => authorizer.assertCommand(request, alice) },
+    ...{ request, accesses, check: () => authorizer.assertCommand(request, alice) },
   });
   const kind = prng.below(10);
   if (kind === 0)
@@ -216,7 +216,7 @@ describe("Authorizer", () => {
         const isAllowed = accesses.every((access) => isGranted(access, grants));
         const rejection = rejectionOf(check);
         if (rejection !== (isAllowed ? undefined : "permissionDenied"))
-          assert.fail(inspect({ rejection, grants, request, touches: accesses }, { depth: 9 }));
+          assert.fail(inspect({ rejection, grants, request, accesses }, { depth: 9 }));
         if (isAllowed && accesses.length > 0) permitted++;
       }
     }
