@@ -33,11 +33,21 @@ describe("A watch response with very many events", () => {
   const values = (stream: FakeStream): string[] =>
     responses(stream).flatMap((response) => response.events.map((event) => toUtf8(event.kv.value)));
 
-  /** Deletes all keys in one revision. Resolves when the hub has delivered the events to all watchers. */
+  /**
+   * Deletes all keys in one revision. Resolves when the hub has delivered the events to all watchers and
+   * dispatches new events synchronously again.
+   */
   const deleteAll = async (watchers: number): Promise<void> => {
+    const probe = api.open(PATH);
+    probe.receive(create("probe"));
     const { eventsTotal } = node.watchHub.metrics();
     await node.kv.deleteRange({ key: fromUtf8("k"), rangeEnd: fromUtf8("l"), prevKv: false });
     await until(() => node.watchHub.metrics().eventsTotal === eventsTotal + watchers * KEYS);
+    // On a busy host, the hub may still be matching the large commit in time slices. It defers later events
+    // until it has finished, so the arrival of one more event shows that it has.
+    node.kv.put(putRequest("probe", ""));
+    await until(() => values(probe).length === 1);
+    probe.context.cancel();
   };
   const nextIteration = async (): Promise<void> => {
     clock.runDeferred();
