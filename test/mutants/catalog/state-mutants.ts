@@ -76,8 +76,8 @@ export const stateMutants: readonly Mutant[] = [
     number: 411,
     rule: "the command deduplication state is restored from a snapshot",
     file: "state-machine.ts",
-    from: "    this.#dedup.restore(meta.appliedSequences);\n    this.#fingerprint.restore(",
-    to: "    this.#fingerprint.restore(",
+    from: "        this.#dedup.restore(meta.appliedSequences);\n        this.#fingerprint.restore(",
+    to: "        this.#fingerprint.restore(",
   },
   {
     number: 412,
