@@ -89,7 +89,7 @@ function assertUtf8Args(argv: readonly string[]): void {
   const broken = argv.find((word) => word.includes("\ufffd"));
   if (broken === undefined) return;
   throw new UsageError(
-    `argument is not valid UTF-8: ${JSON.stringify(broken)}`,
+    `argument is not valid UTF-8 or contains the replacement character U+FFFD: ${JSON.stringify(broken)}`,
     "pass a binary value on stdin or with --file: metastore put KEY - < FILE; binary keys require a client library",
   );
 }

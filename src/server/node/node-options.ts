@@ -65,9 +65,10 @@ export interface NodeOptions {
   readonly quotaBytes: number;
   /** Minimum number of log entries between snapshots (`--snapshot-count`). */
   readonly snapshotEntriesMin: number;
-  /** Minimum size of the log between snapshots, in bytes. */
+  /** Number of bytes by which the Raft log must normally grow before the next snapshot. The minimum does not
+   * apply at startup, or once the log has reached its maximum size. */
   readonly snapshotLogBytesMin: number;
-  /** Maximum size of the entries in one append message, in bytes. The default is 1 MiB. */
+  /** Maximum size of the entries in one Raft append message, in bytes. The default is 1 MiB. A single larger entry is still sent. */
   readonly appendBytesMax?: number;
   /** Maximum size of the applied entries kept in memory. The default is `limits.appliedLogBytesMax`. */
   readonly appliedLogBytesMax?: number;

@@ -135,8 +135,12 @@ async function main(): Promise<number> {
   let [passed, failed] = [0, 0];
   const explained: string[] = [];
   try {
-    servers.push(await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd"), program: etcd }));
-    servers.push(await ServerProcess.start({ kind, folder: join(folder, "metastore") }));
+    // `endpoint status` prints the quota, and MetaStore's default depends on the host's memory.
+    const flags = ["--quota-backend-bytes", "134217728"];
+    servers.push(
+      await ServerProcess.start({ kind: "etcd", folder: join(folder, "etcd"), program: etcd, flags }),
+    );
+    servers.push(await ServerProcess.start({ kind, folder: join(folder, "metastore"), flags }));
     const [left, right] = servers.map((server) => new EtcdctlRunner(server, etcdctl)) as [
       EtcdctlRunner,
       EtcdctlRunner,

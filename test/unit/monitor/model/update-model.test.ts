@@ -400,7 +400,7 @@ describe("updateModel: arbitrary samples", () => {
         const shown = model.members;
         assert.equal(model.voters + model.learners, shown.length);
         assert.ok(model.votersReady <= model.voters);
-        assert.ok(shown.filter(({ role }) => role === "leader").length <= shown.length);
+
         for (const { lag, progress, isCurrent } of shown) {
           assert.ok(lag === undefined || lag >= 0);
           assert.ok(isCurrent || lag === undefined);

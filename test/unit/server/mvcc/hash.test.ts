@@ -162,10 +162,13 @@ describe("hashKv", () => {
       assert.deepEqual(await hashOf(loading, revision), await hashOf(memory, revision));
   });
 
-  it("starts again if the store is restored at any stage, on an engine with asynchronous reads", async () => {
+  it("returns the hash of the old or the new data, never a mixture, if the store is restored during the call", async () => {
     const other = new StoreDriver(new MemoryEngine());
     await other.put(putOf("other", "content"));
     const expected = await other.store.hashKv(0);
+    const original = new StoreDriver(new MemoryEngine());
+    for (let i = 0; i < 600; i++) await original.put(putOf(`k${i}`, "x"));
+    const { hash: originalHash } = await original.store.hashKv(0);
     for (let iterations = 0; iterations < 30; iterations += 3) {
       const { engine, close } = createLoadingEngine();
       const driver = new StoreDriver(engine);
@@ -177,7 +180,8 @@ describe("hashKv", () => {
       snapshot.close();
       const { hash } = await hashing;
       // The hash may have finished before the restore did.
-      if ((await driver.store.hashKv(0)).hash === hash) assert.equal(hash, expected.hash);
+      assert.ok([originalHash, expected.hash].includes(hash), `restored after ${iterations} iterations`);
+      assert.equal((await driver.store.hashKv(0)).hash, expected.hash);
       await engine.settled();
       await close?.();
     }

@@ -35,7 +35,7 @@ import type { ServiceContext } from "../shared/service-context.ts";
 import { createSnapshotStream } from "./snapshot-stream.ts";
 
 /**
- * Size reported for an empty store, in bytes. It must not be 0, because etcd's tools divide by the size and
+ * Bytes added to the database sizes that Status reports. A size must never be 0, because etcd's tools divide by the size and
  * omit a size of 0 from their JSON.
  */
 export const EMPTY_STORE_BYTES = 4_096;

@@ -58,8 +58,10 @@ describe("readBody", () => {
     broken.req.destroy(new Error("ECONNRESET"));
     await assert.rejects(second, hasStatus(499));
   });
+});
 
-  it("treats a missing Content-Length as 0", () => {
+describe("declaredLength", () => {
+  it("returns the Content-Length of a request, or 0 if the header is missing", () => {
     assert.equal(declaredLength(exchange().req), 0);
     assert.equal(declaredLength(exchange({ "content-length": "7" }).req), 7);
   });
