@@ -131,9 +131,9 @@ export const nodeMutants: readonly Mutant[] = [
   {
     number: 118,
     rule: "a snapshot's index is that of its last applied entry, so no entry is applied twice after a restart",
-    file: "node.ts",
-    from: "metadata: this.#state.position, state: this.#state.openView",
-    to: "metadata: { ...this.#state.position, index: Math.max(1, this.#state.appliedIndex - 1) }, state: this.#state.openView",
+    file: "node-parts.ts",
+    from: "metadata: this.#state.position, state: this.#state.openSnapshot",
+    to: "metadata: { ...this.#state.position, index: Math.max(1, this.#state.appliedIndex - 1) }, state: this.#state.openSnapshot",
   },
   {
     number: 119,
