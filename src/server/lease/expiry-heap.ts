@@ -41,7 +41,7 @@ export class ExpiryHeap<N extends HeapNode> {
       this.#siftUp(node, this.#nodes.length - 1);
       return;
     }
-    assert(this.#nodes[node.heapIndex] === node, "H2: the node belongs to another heap");
+    assert(this.#nodes[node.heapIndex] === node, "cannot reschedule a node that belongs to another heap");
     if (dueMs < previousMs) this.#siftUp(node, node.heapIndex);
     else this.#siftDown(node, node.heapIndex);
   }
@@ -50,7 +50,7 @@ export class ExpiryHeap<N extends HeapNode> {
   remove(node: N): void {
     const index = node.heapIndex;
     if (index === NOT_IN_HEAP) return;
-    assert(this.#nodes[index] === node, "H2: the node belongs to another heap");
+    assert(this.#nodes[index] === node, "cannot remove a node that belongs to another heap");
     const last = this.#nodes.pop()!;
     node.heapIndex = NOT_IN_HEAP;
     if (last === node) return;

@@ -27,8 +27,8 @@ export interface LeaseSnapshot {
 }
 
 /**
- * A lease in the lessor's memory. The fields after `serial` are used only by the leader and are valid for one
- * leadership epoch.
+ * A lease as a member holds it in memory. The fields after `serial` are used only by the leader, and are
+ * reset each time this member becomes leader.
  */
 export interface Lease {
   readonly id: bigint;
@@ -38,37 +38,39 @@ export interface Lease {
   keys: Set<ByteString> | undefined;
   /** Estimated memory that the attached keys take, in bytes. */
   keysBytes: number;
-  /** Sequence number of the latest attachment to this lease, counted over all leases on this member. */
+  /**
+   * The value that a member-wide counter of key attachments had when a key was last attached to this lease.
+   */
   lastAttachment: number;
   /**
    * Local sequence number of the lease. It increases in the order in which this member learned of the leases.
    */
   readonly serial: number;
   /**
-   * The leadership epoch (count of `Lessor.promote` calls) in which this member started tracking the lease's
-   * expiry, or 0 if it never has.
+   * The leadership period in which this member last started to track the lease's expiry, or 0 if it never
+   * has. Periods are numbered from 1, one for each time this member becomes leader.
    */
   epoch: number;
-  /** Heap node that is due when the lease expires. */
+  /** The lease's entry in the leader's priority queue of expiry times. */
   readonly expiry: HeapNode;
   /**
-   * The lease's expiry time as reported to clients. It excludes renewals after which no quorum has confirmed
-   * this leader yet.
+   * The lease's expiry time as reported to clients. A renewal counts only once a quorum has confirmed that
+   * this member is still the leader.
    */
   confirmedDueMs: number;
   /**
-   * Heap node that is due when a floating lease may have gone without renewal for so long that its deadline
-   * must be written to the Raft log.
+   * The timer entry that tells the leader when to check whether this lease is still being renewed. If it is
+   * not, the leader writes the lease's deadline to the Raft log.
    */
   readonly idle: HeapNode;
   /** Monotonic time of the last renewal. */
   renewedAtMs: number;
   /**
-   * True while a leaseTick command that replicates this lease's deadline has been proposed but not yet
-   * applied here.
+   * True while a command that writes this lease's deadline to the Raft log is proposed but not yet applied
+   * here.
    */
   isFixing: boolean;
-  /** True once the lease has expired and `dueForRevoke` has returned it for revocation. */
+  /** True once the lease has expired and the leader has selected it for revocation. */
   isExpiring: boolean;
 }
 

@@ -11,19 +11,24 @@ import { recordOf } from "./lease-record.ts";
  */
 export class LeaseView implements LeaseSnapshot {
   readonly leaseTimeMs: number;
-  /** Number of leases in the view. */
+  /** Number of leases that existed when this point-in-time view was opened. */
   readonly count: number;
   /**
-   * The leases, which can be iterated once. Iteration throws "leaderChanged" if a snapshot has replaced the
-   * leases meanwhile.
+   * The leases as they were when this point-in-time view was opened. They can be iterated once. Iteration
+   * throws "leaderChanged" if the member has installed a Raft snapshot in the meantime.
    */
   readonly leases: Iterable<LeaseRecord>;
   readonly #leases: ReadonlyMap<bigint, Lease>;
   readonly #lastSerial: number;
   readonly #onClose: (view: LeaseView) => void;
-  /** Every lease whose serial number is at most this has been read from the view or is saved in `#saved`. */
+  /**
+   * The serial number of the last lease that the reader has reached. Leases up to it need not be copied
+   * before they change.
+   */
   #readSerial = 0;
-  /** The original records of leases that have changed or been revoked, by serial. */
+  /**
+   * Copies of the leases that were changed or revoked before the reader reached them, by lease serial number.
+   */
   readonly #saved = new Map<number, LeaseRecord>();
   #isReplaced = false;
 
@@ -47,8 +52,8 @@ export class LeaseView implements LeaseSnapshot {
   }
 
   /**
-   * Saves the current record of a lease if the view still needs it. Call this before the lease is changed or
-   * revoked.
+   * Keeps a copy of a lease that has not been read yet, so that the reader sees it unchanged. Call this
+   * before the lease is changed or revoked.
    */
   save(lease: Lease): void {
     const { serial } = lease;
@@ -56,7 +61,7 @@ export class LeaseView implements LeaseSnapshot {
     this.#saved.set(serial, recordOf(lease));
   }
 
-  /** Invalidates the view because a snapshot has replaced all leases. */
+  /** Makes further reading of the leases fail, because a Raft snapshot has replaced them all. */
   invalidate(): void {
     this.#isReplaced = true;
   }

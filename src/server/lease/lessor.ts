@@ -1,6 +1,7 @@
 /**
- * The lessor holds all leases of a member, like etcd's server/lease package. Unlike etcd, it keeps deadlines
- * on a replicated lease clock, so that a leader change does not reset every TTL.
+ * Holds all leases of a member, like etcd's server/lease package. Unlike in etcd, a leader change does not
+ * reset every TTL. Deadlines are measured on the *lease clock*, a millisecond counter that the leader
+ * advances through the Raft log.
  *
  * A lease is *fixed* if its deadline is in the Raft log, and *floating* if its renewals are only in the
  * leader's memory. DESIGN.md explains both and lists the invariants I1 to I6.
@@ -34,7 +35,10 @@ export type RenewOutcome =
   | { readonly kind: "expiring" }
   | { readonly kind: "unknown" };
 
-/** The body of a leaseTick command, which advances the lease clock and fixes the deadlines of idle leases. */
+/**
+ * The body of a leaseTick command. It advances the replicated clock for lease deadlines, and records in the
+ * Raft log the deadlines of leases that are no longer being renewed.
+ */
 export interface LeaseTick {
   readonly leaseTimeMs: number;
   readonly fixed: readonly { readonly id: bigint; readonly deadlineMs: number }[];
@@ -51,22 +55,25 @@ export interface TimeToLive {
   readonly keys: ByteString[];
 }
 
-/** The lease time in a grant that a follower proposed. Only the leader knows the current lease time. */
+/**
+ * Placeholder for the time of a lease grant that a follower proposes. Only the leader knows the current time
+ * on the replicated clock for lease deadlines.
+ */
 export const LEASE_TIME_UNKNOWN = -1;
 /** Memory that a key attached to a lease takes in addition to the key itself, in bytes. */
 const ATTACHMENT_OVERHEAD_BYTES = 96;
 const NO_KEYS: ReadonlySet<ByteString> = new Set();
 /**
- * Fraction of its TTL for which a floating lease can go without renewal before its deadline is written to the
- * log.
+ * If a lease goes without renewal for this fraction of its TTL, the leader writes the lease's deadline to the
+ * Raft log.
  */
 const IDLE_SHARE_OF_TTL = 0.4;
 
 /**
  * The leases of this member.
  *
- * Applied commands change the replicated state (grant, tick, float, revoke, attach). Between `promote` and
- * `demote` the leader also tracks expiry times in memory. The class reads no clock; callers pass in the
+ * Applied log entries change the replicated state: the leases, their deadlines and their attached keys. While
+ * the member is leader, the class also tracks expiry times in memory. It reads no clock; callers pass in the
  * monotonic time in milliseconds.
  */
 export class Lessor implements LeaseDirectory {
@@ -75,16 +82,19 @@ export class Lessor implements LeaseDirectory {
   #lastSerial = 0;
   #attachments = 0;
   #attachedBytes = 0;
-  /** Open point-in-time views of the leases. */
+  /** The point-in-time views of the leases that are still being read, for example to write a snapshot. */
   readonly #views = new Set<LeaseView>();
   #expiries = new ExpiryHeap<HeapNode>();
   #idles = new ExpiryHeap<HeapNode>();
   #leaseTimeMs = 0;
   #fixedCount = 0;
   #leader: LeaderClock | undefined;
-  /** The leadership epoch, which counts the calls to `promote`. */
+  /** Number of times that this member has become leader and taken over lease expiry. */
   #epoch = 0;
-  /** Iterates over the leases whose expiry this leader has not started tracking since its promotion. */
+  /**
+   * Iterates over the leases that existed when this member became leader, so that it can start tracking their
+   * expiry in batches.
+   */
   #untaken: Iterator<Lease> | undefined;
   #nowMs = 0;
   /**
@@ -108,15 +118,15 @@ export class Lessor implements LeaseDirectory {
   // ---- Applied commands, which have the same effect on every member.
 
   /**
-   * Applies a leaseGrant command. The deadline is `ttlSeconds` after the current lease time. If `leaseTimeMs`
-   * is LEASE_TIME_UNKNOWN, the lease is floating instead. The proposer must have chosen `id` and raised the
-   * TTL to the minimum.
+   * Creates a lease that expires `ttlSeconds` after the current time on the replicated lease clock. If
+   * `leaseTimeMs` is LEASE_TIME_UNKNOWN, only the leader's memory holds the deadline. The proposer must have
+   * chosen `id` and enforced the minimum TTL.
    *
    * @throws RequestError "leaseExists" or "leaseTtlTooLarge".
    */
   grant(id: bigint, ttlSeconds: number, leaseTimeMs: number): void {
-    assert(id !== 0n, "the proposer must choose a lease id");
-    assert(ttlSeconds > 0, "the proposer must raise the TTL to the minimum");
+    assert(id !== 0n, "a lease grant must have a non-zero lease id when it is applied");
+    assert(ttlSeconds > 0, "a lease grant must have a positive TTL when it is applied");
     this.#advance(leaseTimeMs);
     if (ttlSeconds > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
     if (this.#leases.has(id)) throw new RequestError("leaseExists");
@@ -135,7 +145,10 @@ export class Lessor implements LeaseDirectory {
     lease.confirmedDueMs = lease.expiry.dueMs;
   }
 
-  /** Applies a leaseTick command. Skips leases that an earlier log entry has revoked. */
+  /**
+   * Advances the replicated lease clock, and stores the lease deadlines that the command lists. Skips leases
+   * that an earlier log entry has revoked.
+   */
   tick(tick: LeaseTick): void {
     this.#advance(tick.leaseTimeMs);
     for (const { id, deadlineMs } of tick.fixed) {
@@ -150,8 +163,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Applies a leaseFloat command, which removes the replicated deadlines. Renewals that were waiting for it
-   * then call `renew` again.
+   * Removes the replicated deadlines of the given leases, so that the leader can renew them in memory without
+   * writing to the Raft log.
    */
   float(ids: readonly bigint[]): void {
     for (const id of ids) {
@@ -190,7 +203,10 @@ export class Lessor implements LeaseDirectory {
   /** Attaches a key to a lease. The lease must exist, which the store has checked in the same command. */
   attach(id: bigint, key: ByteString): void {
     const lease = this.#leases.get(id);
-    assert(lease !== undefined, "I6: a key can only be attached to an existing lease");
+    assert(
+      lease !== undefined,
+      "a key can only be attached to an existing lease (invariant I6 in lease/DESIGN.md)",
+    );
     lease.keys ??= new Set();
     const { size } = lease.keys;
     lease.keys.add(key);
@@ -262,8 +278,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Starts recording changes for `takeChanges`, for an engine that persists leases incrementally. A restore
-   * counts as a change to every lease in the snapshot.
+   * Starts recording which leases change, so that the disk engine can persist only those. Restoring a
+   * snapshot counts as a change to every lease in it.
    */
   trackChanges(): void {
     this.#changed ??= new Set();
@@ -285,11 +301,12 @@ export class Lessor implements LeaseDirectory {
   // ---- Leader only: expiry times in memory.
 
   /**
-   * Starts a leadership epoch. Call this once the member is leader and has applied all entries of earlier
-   * terms.
+   * Makes this member responsible for lease expiry. Call this once it is leader and has applied all entries
+   * of earlier terms.
    *
-   * A fixed lease gets the time left until its deadline, but at least a few seconds. A floating lease gets
-   * its full TTL. A lease cannot expire until `takeOver` or a renewal has started tracking it.
+   * A lease whose deadline is in the Raft log keeps its remaining time, but gets at least a few seconds. Any
+   * other lease gets its full TTL. A lease cannot expire until `takeOver` or a renewal has started tracking
+   * it.
    */
   promote(nowMs: number): void {
     this.demote();
@@ -300,8 +317,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Starts tracking the expiry of up to `countMax` more leases that existed at the promotion. Returns false
-   * once none is left.
+   * Starts tracking the expiry of up to `countMax` more of the leases that existed when this member became
+   * leader. Returns false once none is left.
    */
   takeOver(countMax: number): boolean {
     const leader = this.#primary();
@@ -314,7 +331,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Ends the leadership epoch. No more leases expire on this member, and pending expirations are forgotten.
+   * Stops tracking lease expiry, because this member is no longer the leader. Pending expirations are
+   * forgotten.
    */
   demote(): void {
     if (this.#leader === undefined) return;
@@ -325,16 +343,16 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Records the leader's monotonic time. Call this before applying commands, because a granted TTL counts
-   * from it.
+   * Records the current monotonic time. Call this before applying commands, because the leader counts the TTL
+   * of a new lease from this time.
    */
   observe(nowMs: number): void {
     if (nowMs > this.#nowMs) this.#nowMs = nowMs;
   }
 
   /**
-   * Returns the lease time for a leaseGrant proposed at `nowMs`, or LEASE_TIME_UNKNOWN if this member is not
-   * the leader.
+   * Returns the time on the replicated lease clock to put in a lease grant proposed at `nowMs`. Returns
+   * LEASE_TIME_UNKNOWN if this member is not the leader.
    */
   proposalLeaseTimeMs(nowMs: number): number {
     // Round down, so that no lease appears older than it is.
@@ -359,8 +377,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Records that a quorum confirmed this leader after the renewal at `renewedAtMs`. Any later leader will
-   * give the lease at least as much time.
+   * Records that a quorum has confirmed this member's leadership since it renewed the lease at `renewedAtMs`.
+   * The renewal is now safe, because no later leader will expire the lease earlier.
    */
   confirmed(id: bigint, renewedAtMs: number): void {
     const lease = this.#leases.get(id);
@@ -369,11 +387,11 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Returns the leaseTick command to propose at `nowMs`, or undefined if no lease needs one. The leader calls
-   * this about once per second.
+   * Returns the next command that advances the replicated lease clock, or undefined if no lease needs one.
+   * The leader calls this about once per second.
    *
-   * The tick replicates the deadlines of at most `fixedMax` idle leases and leaves the rest to later ticks.
-   * Pass the result to `tickFailed` if it certainly did not enter the log.
+   * The command also carries the deadlines of up to `fixedMax` leases that are no longer being renewed. If it
+   * certainly did not enter the log, pass it to `tickFailed`.
    */
   nextTick(nowMs: number, fixedMax: number = limits.leasesPerCommandMax): LeaseTick | undefined {
     const leader = this.#primary();
@@ -398,8 +416,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Reverts `nextTick` for a tick that was rejected before it reached Raft. Do not call this after a timeout.
-   * Such a tick may still be applied, and until then its leases must be renewed through the log.
+   * Records that a command carrying lease deadlines will never be applied, so that the deadlines are proposed
+   * again later. Do not call this after a timeout, because the command may then still be applied.
    */
   tickFailed(tick: LeaseTick): void {
     if (this.#leader === undefined) return;
@@ -430,7 +448,10 @@ export class Lessor implements LeaseDirectory {
     return due;
   }
 
-  /** Returns whether `dueForRevoke` has returned this lease. False for a new lease that reuses the id. */
+  /**
+   * Returns whether the lease has expired and was selected for revocation. False for a new lease that reuses
+   * the id.
+   */
   isExpiring(id: bigint): boolean {
     const lease = this.#leases.get(id);
     return lease !== undefined && this.#isTaken(lease) && lease.isExpiring;
@@ -490,7 +511,7 @@ export class Lessor implements LeaseDirectory {
     if (leaseTimeMs > this.#leaseTimeMs) this.#leaseTimeMs = leaseTimeMs;
   }
 
-  /** Returns whether the leader-only fields of the lease belong to the current leadership epoch. */
+  /** Returns whether this member has started tracking the lease's expiry since it last became leader. */
   #isTaken(lease: Lease): boolean {
     return this.#leader !== undefined && lease.epoch === this.#epoch;
   }
@@ -508,7 +529,7 @@ export class Lessor implements LeaseDirectory {
     if (lease.deadlineMs === undefined) this.#scheduleIdleCheck(lease);
   }
 
-  /** Returns the expiry time of a lease that has not been renewed since the promotion. */
+  /** Returns the expiry time of a lease that has not been renewed since this member became leader. */
   #firstDueMs({ ttlSeconds, deadlineMs }: Lease, leader: LeaderClock): number {
     if (deadlineMs === undefined) return leader.promotedAtMs + ttlSeconds * 1000;
     const leastMs = Math.min(ttlSeconds, limits.leaseRemainingSecondsMin) * 1000;
@@ -523,8 +544,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Schedules the idle check of a lease. An existing check is not moved, because `nextTick` re-evaluates it
-   * when it is due.
+   * Schedules a check of whether the lease is still being renewed. A check that is already scheduled stays as
+   * it is: if it comes too early, it reschedules itself.
    */
   #scheduleIdleCheck(lease: Lease): void {
     if (lease.idle.heapIndex < 0) this.#idles.set(lease.idle, this.#idleAtMs(lease));

@@ -25,8 +25,9 @@ import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /**
- * Number of prefetch requests for the disk engine at which the applier stops adding commands to a batch.
- * Without a limit, commands that do not fit in memory would be collected again for every following batch.
+ * With the disk engine, commands are applied in batches whose keys are prefetched together. A batch takes no
+ * more commands once it has this many prefetch requests. Without a limit, commands that do not fit in memory
+ * would be examined again for every later batch.
  */
 const BATCH_PREFETCH_MAX = 512;
 
@@ -38,7 +39,10 @@ interface Batch {
   /** The decoded command of each entry, or undefined for an entry that has none. */
   readonly commands: readonly (ProposedCommand | undefined)[];
   readonly prefetches: readonly PrefetchRequest[];
-  /** For each command, the number of prefetch requests that belong to it and to the commands before it. */
+  /**
+   * For each command in the batch, the position in `prefetches` at which that command's prefetch requests
+   * end.
+   */
   readonly prefetchEnds: readonly number[];
 }
 
@@ -77,8 +81,8 @@ export interface ApplierSink {
    */
   outdated(): void;
   /**
-   * Called after each batch of commands whose keys were prefetched has been applied. Only the disk engine
-   * uses such batches.
+   * Called after each batch of commands has been applied. Only the disk engine, which prefetches keys, works
+   * in batches.
    */
   applied(): void;
 }
@@ -108,8 +112,8 @@ export class Applier {
     readonly clock: Clock;
     readonly log: Logger;
     /**
-     * The member id and incarnation id that this process puts in its commands. No caller in this process
-     * waits for any other command.
+     * The ids of this member and of its current process, which mark the log commands that this process has
+     * proposed. Only those commands have a local caller waiting for the result.
      */
     readonly incarnation: Omit<CommandId, "sequence">;
     readonly slowMs: number;
@@ -126,7 +130,10 @@ export class Applier {
     this.#sink = options.sink;
   }
 
-  /** Sets the incarnation id by which the applier recognizes this process's own commands from now on. */
+  /**
+   * Switches to a new incarnation id, the process id by which this member recognizes its own commands in the
+   * log.
+   */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
     this.#ownSequence = sequenceReader(incarnation);
@@ -144,8 +151,9 @@ export class Applier {
   }
 
   /**
-   * Applies entries without prefetching their keys. `commands` holds the command of each entry if it is
-   * already decoded. `isLoaded` is false for a transaction whose keys did not fit in memory.
+   * Applies log entries immediately, without first loading their keys from disk.
+   * @param commands - The command of each entry, if it is already decoded.
+   * @param isLoaded - False for a transaction whose keys did not fit in memory.
    */
   #applyNow(
     entries: readonly Entry[],
@@ -161,7 +169,10 @@ export class Applier {
     }
   }
 
-  /** Waits until the entry at position `at` is applied, then applies the entries after it. */
+  /**
+   * Waits for the log entry `entries[at]`, which is being applied asynchronously, then applies the remaining
+   * entries.
+   */
   async #applyRemaining(ended: Promise<unknown>, entries: readonly Entry[], at: number): Promise<void> {
     await ended;
     const rest = entries.slice(at + 1);
@@ -173,9 +184,9 @@ export class Applier {
   }
 
   /**
-   * Prefetches and applies entries in batches. Commands that access single keys share a batch, as many as fit
-   * in memory. A command that reads a range gets its own batch, because what it finds depends on the commands
-   * before it.
+   * Applies log entries in batches, loading each batch's keys from disk first. Commands that access single
+   * keys share a batch, as many as fit in memory. A command that reads a range gets its own batch, because
+   * its result depends on the commands before it.
    */
   async #applyWithPrefetch(loader: EngineLoader, entries: readonly Entry[]): Promise<void> {
     for (let at = 0; at < entries.length && !this.#isStopped; ) {
@@ -216,9 +227,9 @@ export class Applier {
   }
 
   /**
-   * Loads the keys of a batch of commands from disk, and returns how many of its leading commands are fully
-   * loaded. Key counts are loaded first: if they show that a transaction will be rejected, nothing else is
-   * loaded for it.
+   * Loads the keys of a batch of commands from disk. Returns how many commands, counted from the first, are
+   * ready to apply. A transaction's keys are counted first, and are not loaded if it will be rejected for
+   * accessing too many.
    */
   async #prefetch(loader: EngineLoader, { commands, prefetches, prefetchEnds }: Batch): Promise<number> {
     if (prefetches.length === 0) return commands.length;
@@ -276,9 +287,9 @@ export class Applier {
   }
 
   /**
-   * Handles a command that is not applied because it is a duplicate or comes from an earlier process of its
-   * proposer. If a duplicate is still pending here, its first copy was part of an installed snapshot and its
-   * result is lost.
+   * Handles a log command that is skipped, either as a duplicate or because its proposer has restarted since.
+   * If a local caller still waits for a duplicate, the caller gets a timeout error. The original then arrived
+   * inside a snapshot, so its result is unknown.
    */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
@@ -378,9 +389,9 @@ export class Applier {
   }
 
   /**
-   * Returns the sequence number of the pending proposal that a log entry contains, or 0. The command id alone
-   * is not enough: if a virtual machine is reverted to an earlier memory snapshot, the process uses ids again
-   * for different commands.
+   * Returns the sequence number of this member's pending proposal that a log entry contains, or 0 if it
+   * contains none. It compares the bytes as well as the command id, because a virtual machine that was
+   * reverted to an earlier memory snapshot reuses ids.
    */
   #pendingSequence(id: CommandId, data: Uint8Array): number {
     return this.#isOurs(id) && this.#sink.matches(id.sequence, data) ? id.sequence : 0;

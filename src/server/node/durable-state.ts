@@ -7,8 +7,8 @@ import { decodeStateChunk, encodeStateChunk, type StateMachine, type StateMeta }
 import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.ts";
 
 /**
- * Name under which users and roles are stored in the disk engine's side data (named entries that are written
- * together with the keys). It cannot collide with the entry of a lease, whose name has eight bytes.
+ * Name of the entry that holds users and roles in the disk engine. Leases are stored in the same namespace,
+ * but their names are always eight bytes long and cannot collide with this one.
  */
 const usersName = Buffer.from("users");
 
@@ -21,7 +21,10 @@ const usersName = Buffer.from("users");
 export class DurableState {
   readonly #state: StateMachine;
   readonly #engine: DiskEngine;
-  /** The voters and learners that were stored with the log position, as formatted by `votersOf`. */
+  /**
+   * The ids of the voters and learners that the disk engine stored with the applied index, as a string for
+   * comparison.
+   */
   #recordedVoters: string | undefined;
 
   constructor(state: StateMachine, engine: DiskEngine) {
@@ -49,13 +52,13 @@ export class DurableState {
   }
 
   /**
-   * Checks that the recovered members match the Raft configuration stored with the log index. If they do not,
-   * the keys may be inconsistent too. Call this before applying any entry.
+   * Checks that the member list recovered from the disk engine matches the Raft configuration stored there. A
+   * mismatch means that the keys may be inconsistent too. Call this before applying any entry.
    * @throws StorageFailure if they differ.
    */
   assertConsistent(): void {
     if (this.#recordedVoters === undefined || this.#recordedVoters === votersOf(this.#state.position)) return;
-    throw corruptionError("its members do not match its log index");
+    throw corruptionError("the stored member list does not match the stored Raft configuration");
   }
 
   /** Asks the disk engine to write the applied state to disk soon. */
@@ -112,8 +115,8 @@ function decodeLease(bytes: Buffer): LeaseRecord {
 }
 
 /**
- * Encodes the log position as one line of JSON, followed by the metadata in the format of a snapshot's first
- * chunk.
+ * Encodes the state machine's metadata for the disk engine. The result is one line of JSON with the applied
+ * index, term and Raft configuration, followed by the other metadata as a snapshot chunk.
  */
 function encodeMeta(meta: StateMeta, { index, term, confState }: SnapshotMetadata): Buffer {
   const hex = (ids: readonly bigint[]): string[] => ids.map((id) => id.toString(16));
@@ -165,7 +168,7 @@ function decoded<T>(decode: () => T): T {
   }
 }
 
-const unreadable = "its state metadata cannot be decoded";
+const unreadable = "the stored metadata of the state machine cannot be decoded";
 
 function corruptionError(what: string, cause?: unknown): StorageFailure {
   return new StorageFailure(

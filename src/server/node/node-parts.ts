@@ -73,8 +73,8 @@ export class NodeParts {
   readonly reads: ReadIndexQueue;
   readonly leaderOperations: LeaderOperations;
   /**
-   * Starts an early election when the leader's process has exited. Undefined without pre-vote, because a
-   * false report would then depose a healthy leader.
+   * Starts an early election when the leader's process appears to have exited. Undefined if pre-vote is
+   * disabled, because a false alarm would then depose a healthy leader.
    */
   readonly fastElection: FastElection | undefined;
   readonly noQuorumWarning: NoQuorumWarning;
@@ -97,8 +97,8 @@ export class NodeParts {
   readonly #readNonce: number;
 
   /**
-   * Creates the member's components. No closure may capture `recovered`, because that would keep megabytes of
-   * log entries alive.
+   * Creates the member's components. No closure may capture `recovered`, the log read at startup, because
+   * that would keep megabytes of log entries in memory.
    */
   constructor(options: Omit<NodeOptions, "recovered">, recovered: NodeOptions["recovered"], host: NodeHost) {
     const { memberId, clock, log, state } = options;
@@ -349,17 +349,20 @@ export class NodeParts {
     this.reads.startNextRound();
   }
 
-  /** Lets the disk engine persist a batch that was just applied, and completes the reads that waited for it. */
+  /**
+   * Asks the disk engine to persist the log entries that were just applied, and completes the linearizable
+   * reads that waited for them.
+   */
   #batchApplied(): void {
     this.#options.durable?.applied();
     this.reads.completeRoundIfApplied();
   }
 
   /**
-   * Switches to an incarnation id above this member's newest one in the log. Incarnation ids are process
-   * start times, so after the clock has gone back, the state machine skips this process's commands as
-   * outdated. The next start may be in the same situation, so the id has a random offset that keeps the
-   * commands of the two apart.
+   * Picks a new, higher incarnation id (the id of this process in its commands). The id is normally the
+   * process's start time. If the system clock has gone back, it is lower than the previous process's, and the
+   * state machine skips this process's commands. A random offset keeps the next restart from picking the same
+   * id.
    */
   #beginIncarnation(): void {
     const incarnationId =

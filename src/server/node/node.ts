@@ -132,9 +132,8 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * The bytes that count against the quota. A compaction keeps the tombstones of its own revision, and only a later
-   * write makes them removable. They are excluded until that write, or deleting many small keys could block writes
-   * forever.
+   * The bytes that count against the quota. Tombstones at the compaction revision are excluded, because only
+   * a later write makes them removable. Counting them could block that write forever.
    */
   get #chargedBytes(): number {
     const { store } = this.#state;
@@ -164,9 +163,8 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Publishes this member's name and client URLs through the log. A learner that awaits automatic promotion
-   * then waits for it, up to the request timeout, so that it normally serves as a voter from the start.
-   * Rejects like `start`.
+   * Publishes this member's name and client URLs through the Raft log. A learner that is due for automatic
+   * promotion then waits to become a voter, up to the request timeout. Rejects if the member fails or stops.
    */
   async publish(clientUrls: readonly string[]): Promise<void> {
     await this.#preferFatalError(this.#startup.publish(clientUrls));
@@ -404,14 +402,14 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Makes this member reject proposals and linearizable reads for the given time, after an unverified report
-   * that its data is outdated. The suspension does not survive a restart.
+   * Makes this member reject proposals and linearizable reads for the given time. Called when an unverified
+   * peer claims that this member's data directory is outdated. A restart ends the suspension.
    */
   #suspend(durationMs: number): void {
     if (!this.#isSuspended) {
       this.#log.error(
-        "rejecting requests while an unknown peer reports that the cluster has grown beyond this data directory; if the " +
-          "directory was lost or rolled back, stop this member and replace it; otherwise stop the sender or block it",
+        "rejecting requests while an unknown peer reports that the cluster has members that this member's log lacks. If the " +
+          "data directory was lost or rolled back, stop this member and replace it. Otherwise stop or block that peer",
       );
     }
     this.#suspendedUntilMs = this.#clock.nowMs() + durationMs;
@@ -455,9 +453,8 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Handles an applied empty entry if it is the first entry of the current term. All earlier entries are then
-   * applied, so a new leader may start its lease duties, and proposals that are still pending must be
-   * re-proposed.
+   * Reacts when the empty entry that starts the current term is applied. A new leader then takes over lease
+   * expiry, and every member proposes again what it had sent to earlier leaders and is still waiting for.
    */
   #emptyEntryApplied(entry: Entry): void {
     if (entry.term !== this.#raw.term) return;

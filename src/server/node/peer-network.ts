@@ -96,8 +96,9 @@ export type StopReason =
    */
   | { readonly kind: "dataLost" }
   /**
-   * This member's data says that it is the only voter, but its cluster has more members. A marker file
-   * already blocks the data directory from being used again.
+   * This member's data directory is outdated: it lists this member as the only voter, but a peer has shown
+   * that the cluster has more members. A marker file has been written so that the directory cannot be used
+   * again.
    */
   | { readonly kind: "superseded" }
   /**
@@ -105,14 +106,17 @@ export type StopReason =
    * serving for the given time, and does not exit.
    */
   | { readonly kind: "suspended"; readonly durationMs: number }
-  /** These members, a majority of the voters, belong to a different cluster with the same ids. */
+  /**
+   * The listed members, a majority of the voters, belong to a different cluster that happens to have the same
+   * cluster and member ids.
+   */
   | { readonly kind: "otherCluster"; readonly members: readonly Member[] }
   /** The peer is connected to another live process with this member's id. */
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /**
- * What a member knows about its own data and about which peers have run before. It is checked in every
- * handshake with a peer, to detect lost data and data of another cluster.
+ * What a member knows about its own data and about which peers have run before. Every handshake with a peer
+ * uses this information to detect a member that has lost its data or has another cluster's data.
  */
 export interface IdentityInfo {
   /**
@@ -120,14 +124,14 @@ export interface IdentityInfo {
    */
   readonly clusterFingerprint: string;
   /**
-   * The cluster fingerprint derived from the first command on this member's disk, even if that command is not
-   * known to be committed. Undefined if the data directory contains only what bootstrapping or a restore has
-   * written.
+   * The cluster fingerprint (a value that tells apart clusters with the same ids), derived from the first
+   * command in this member's log, committed or not. Undefined if the member has stored no command since it
+   * was bootstrapped or restored.
    */
   readonly fingerprintOnDisk: string | undefined;
   /**
-   * Whether the data was restored from a backup and no command has been applied since. A peer that knows this
-   * member may then belong to an earlier restore of the same backup.
+   * Whether this member's data was restored from a backup and no command has been applied since. If so, a
+   * peer that claims to know this member may come from an earlier restore of the same backup.
    */
   readonly isRestored: boolean;
   /** The index of the last entry in this member's log. */
@@ -139,14 +143,11 @@ export interface IdentityInfo {
   readonly hasRemovedMembers: boolean;
   /** Whether the whole log is applied and no key has ever been written. */
   readonly isEmpty: boolean;
-  /**
-   * Returns whether this member is the only voter according to its whole log, and `peer` has never been a
-   * member according to that log.
-   */
+  /** Returns true if this member's log lists it as the only voter and never mentions `peer` as a member. */
   isOnlyVoterWithout(peer: bigint): boolean;
 }
 
-/** The identity information of a member that has not read its log yet. */
+/** Neutral placeholder values for the handshake checks, used until the member has read its log. */
 export const unknownIdentityInfo: IdentityInfo = {
   ...{
     clusterFingerprint: "",

@@ -88,15 +88,15 @@ export class RaftLoop {
   #isInCycle = false;
   #isStopped = false;
   /**
-   * Whether the `beforeReady` failpoint has yet to run for the next Ready, is pausing the loop, or has
-   * finished.
+   * State of the `beforeReady` failpoint for the next Raft Ready: not run yet, currently pausing the Raft
+   * loop, or finished.
    */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
   #writesInFlight = 0;
   #ticksWithoutWrite = 0;
   /**
-   * The newest Raft hard state whose write was put off because no response depends on it. It is persisted
-   * with the next WAL write.
+   * A Raft hard state that has not been written yet, because no outgoing message depends on it. It is
+   * persisted with the next WAL write.
    */
   #hardStateWaiting: HardState | undefined;
   /**
@@ -113,14 +113,14 @@ export class RaftLoop {
   /** Whether a write is in flight that makes the commit index of a membership change durable. */
   #isCommitAwaited = false;
   /**
-   * Outgoing messages that announce the commit of a membership change. They are held in order until that
-   * commit index is durable. `#appliesHeld` holds the committed entries that wait for the same reason.
+   * Outgoing messages that would tell peers that a membership change is committed. They are held, in order,
+   * until that commit index is durable on this member.
    */
   #messagesHeld: Message[] = [];
   #appliesHeld: Message[] = [];
   /**
-   * Settles when the batch of entries that is being applied asynchronously is done. `#appliesWaiting` holds
-   * the batches that follow it, in order.
+   * Settles when the committed entries that are currently being applied asynchronously are done. Later
+   * entries wait for it.
    */
   #applying: Promise<void> | undefined;
   #appliesWaiting: Message[] = [];
@@ -371,7 +371,10 @@ export class RaftLoop {
     }
   }
 
-  /** Resolves when no committed entries are being applied or are queued behind such a batch. */
+  /**
+   * Resolves once all asynchronous applying of committed entries has finished, including entries that are
+   * queued for it.
+   */
   async settled(): Promise<void> {
     while (this.#applying !== undefined) await this.#applying;
   }
@@ -428,11 +431,11 @@ export class RaftLoop {
   }
 
   /**
-   * Installs a snapshot from the leader. Then persists the entries and hard state that came with it, followed
-   * by the WAL writes that were requested in the meantime.
+   * Installs a snapshot from the leader. Afterwards, persists the entries and hard state that came with it,
+   * and then any WAL writes that Raft requested meanwhile.
    *
-   * The snapshot contains all entries that were waiting to be applied, so they are reported to Raft as
-   * applied. Raft delivers no further entries until the snapshot is in place.
+   * Committed entries that were still waiting to be applied are reported to Raft as applied, because the
+   * snapshot includes them.
    */
   #install(message: Message, metadata: SnapshotMetadata): void {
     this.#writesAfterSnapshot = [];
@@ -464,8 +467,8 @@ export class RaftLoop {
   }
 
   /**
-   * Installs a snapshot once the entries that are being applied are done, because they belong to the previous
-   * state.
+   * Waits until the log entries currently being applied are done, then installs a snapshot. Those entries
+   * must not be applied on top of the snapshot.
    */
   async #installLater(metadata: SnapshotMetadata): Promise<void> {
     await this.settled();
@@ -486,7 +489,7 @@ export class RaftLoop {
   }
 
   /**
-   * Drops applied entries from the in-memory log. It drops many at a time, to keep the cost per entry low,
+   * Drops applied entries from the in-memory log. For efficiency it waits until many can be dropped at once,
    * unless the log exceeds its size limit.
    */
   #compactLog(applied: number): void {
@@ -502,7 +505,7 @@ export class RaftLoop {
 }
 
 /**
- * Number of applied entries that are dropped from the in-memory log at a time if none are kept for followers.
- * It is small so that a single member's entries are freed before the garbage collector has copied them twice.
+ * Number of applied entries to accumulate before they are dropped from the in-memory log, when none are kept
+ * for followers. It is small so that the entries die young, which is cheap for the garbage collector.
  */
 const COMPACT_ENTRIES_MIN = 100;

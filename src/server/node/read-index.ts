@@ -17,12 +17,14 @@ export type RequestReadIndex = (context: number) => boolean;
 interface Round {
   readonly done: Deferred<void>;
   /**
-   * The contexts of the ReadIndex requests that were sent for this round of reads. A response to any of them
-   * provides the round's read index.
+   * The ids of the ReadIndex requests, including retries, that were sent for this batch of reads. A response
+   * to any of them gives the batch its read index.
    */
   readonly contexts: Set<number>;
   readonly deadlineMs: number;
-  /** Whether Raft accepted this round's last ReadIndex request. False if there was no leader. */
+  /**
+   * Whether Raft accepted the last ReadIndex request for this batch of reads. False if there was no leader.
+   */
   isRequested: boolean;
   index: number | undefined;
 }
@@ -86,7 +88,7 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Sends a ReadIndex request for the waiting reads, unless an earlier round of reads is still in progress.
+   * Sends one ReadIndex request for all waiting reads, unless an earlier batch of reads is still in progress.
    */
   startNextRound(): void {
     if (this.#current !== undefined || this.#next === undefined) return;

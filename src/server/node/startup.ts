@@ -12,8 +12,8 @@ import type { NodeHost, NodeParts } from "./node-parts.ts";
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
 /**
- * Number of ticks of its first election timeout that a starting member does not skip, so that an existing
- * leader can make contact.
+ * A starting member fast-forwards its first election timeout until this many ticks are left. They give an
+ * existing leader time to make contact.
  */
 const TICKS_LEFT_AT_START = 2;
 
@@ -70,9 +70,9 @@ export class Startup {
   }
 
   /**
-   * Makes sure that the cluster's first command is applied, and therefore on disk, before this member
-   * publishes its name. A member whose name is known then always has the cluster fingerprint, which is
-   * derived from that command. If the cluster has no command yet, this proposes an empty transaction.
+   * Waits until the cluster's log has at least one applied command, and proposes an empty transaction if it
+   * has none. The fingerprint that identifies the cluster is derived from the first command, and a member
+   * must have it on disk before it publishes its name.
    */
   async #ensureFirstCommand(): Promise<void> {
     if (!this.#options.state.isBeforeFirstCommand) return;

@@ -13,27 +13,31 @@ import { costOf } from "../storage/index.ts";
 export interface StoreCapacity {
   /** Size of the data in memory at which the member raises the NOSPACE alarm. */
   readonly storeBytes: number;
-  /** Largest size of data that the member can load into memory at all, even if it does nothing else. */
+  /**
+   * The largest amount of stored data, in bytes, that the member can load into memory, leaving no room for
+   * serving requests.
+   */
   readonly loadableBytes: number;
   /** Returns advice on how to give the member enough memory for data of the given size. */
   readonly adviceFor: (storeBytes: number) => string;
 }
 
 /**
- * Maximum size of a received snapshot, as a multiple of `storeBytes`. That is more than a member with the
- * same memory can send, and it fits in memory next to a full store.
+ * Maximum size of a received snapshot, as a multiple of the member's memory budget for stored data. A
+ * snapshot of this size still fits in memory while the old data is there too. A peer with the same budget
+ * never sends a larger one.
  */
 const RECEIVED_SNAPSHOT_FACTOR = 1.5;
 /**
- * Size of the store, as a multiple of `storeBytes`, above which applying entries waits for a running
- * compaction. Deleting every key of a full store at most doubles its size, so normal operation stays below
- * it.
+ * When the store exceeds its memory budget by this factor, applying log entries pauses until a running
+ * compaction has freed memory. Normal operation stays below this, because deleting every key at most doubles
+ * the store's size.
  */
 const COMPACTION_WAIT_FACTOR = 2;
 
 /**
- * Returns a function that adds up the chunks of one snapshot and calls `check` with the size so far. Tombstones do not
- * count: they take little memory, and deleting keys must never make a snapshot unusable.
+ * Returns a function to call for each chunk of a snapshot. That function passes the total data size so far to
+ * `check`. Tombstones are not counted, because deleting keys must never make a snapshot too large to load.
  */
 export function snapshotSizeCheck(check: (sizeBytes: number) => void): (chunk: StateChunk) => void {
   let sizeBytes = 0;
@@ -49,17 +53,20 @@ export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void
   if (sizeBytes <= capacity.loadableBytes) return;
   throw new UsageError(
     `the stored data does not fit in this member's heap or memory: it is at least ${sizeBytes} bytes, and the limit is ${capacity.loadableBytes}`,
-    `${capacity.adviceFor(sizeBytes)} If the cluster has deleted and compacted this data since, replace this member instead.`,
+    `${capacity.adviceFor(sizeBytes)} If the rest of the cluster has already deleted and compacted this data, replace this member instead.`,
   );
 }
 
-/** Throws UsageError if a snapshot with `sizeBytes` of data cannot be installed next to the current state. */
+/**
+ * Throws UsageError if an incoming snapshot with `sizeBytes` of data does not fit in memory while the current
+ * data is still there.
+ */
 export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): void {
   if (sizeBytes <= RECEIVED_SNAPSHOT_FACTOR * capacity.storeBytes) return;
   throw new UsageError(
     `the leader's snapshot is at least ${sizeBytes} bytes, and this member has memory for ${capacity.storeBytes}. ` +
       capacity.adviceFor(sizeBytes),
-    "Alternatively, delete keys and compact. This member stays behind until the snapshot fits.",
+    "Alternatively, delete keys and compact. This member cannot catch up until the snapshot fits in its memory.",
   );
 }
 
@@ -67,9 +74,8 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
  * Resolves when the memory engine has capacity for more log entries. Throws UsageError if the live keys alone
  * do not fit.
  *
- * A member that replays its log applies writes much faster than the compactions between them free memory, so
- * it could otherwise run out of memory on a log that it once applied successfully. Waiting does not change
- * any result.
+ * During log replay, writes are applied much faster than compactions free memory. Without this wait, a member
+ * could run out of memory on a log that it has applied successfully before.
  */
 export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;

@@ -98,8 +98,8 @@ export interface ServerNode {
   /** Bytes that count against the quota: keys with their history, leases and alarms. */
   readonly usedBytes: number;
   /**
-   * The used share of the storage quota, or of the memory for stored data if that share is higher. It can be
-   * higher with RocksDB and many leases, because leases stay in memory.
+   * The used fraction of the storage quota. If the leases use a larger fraction of the memory budget, it is
+   * that fraction instead. Leases stay in memory even with RocksDB.
    */
   readonly quotaUsedRatio: number;
   /** Returns whether `costBytes` more would fit in the storage quota. */
@@ -109,12 +109,11 @@ export interface ServerNode {
   alarms(): AlarmMember[];
   members(): Member[];
   /**
-   * Adds a member. Like the other three membership changes, it resolves with the member list once the change
-   * is applied here.
+   * Adds a member, and resolves with the member list once the change is applied on this member.
    *
-   * They reject with `memberNotFound`, `memberExists`, `peerUrlExists`, `learnerTooMany`, `learnerNotReady`,
-   * `memberNotLearner`, `memberNotEnoughStarted`, `memberChangeUnderWay` or `unhealthy` (see
-   * `lib/errors.ts`), or with an error of `propose`.
+   * All four methods that change the membership can reject with `memberNotFound`, `memberExists`,
+   * `peerUrlExists`, `learnerTooMany`, `learnerNotReady`, `memberNotLearner`, `memberNotEnoughStarted`,
+   * `memberChangeUnderWay` or `unhealthy` (see `lib/errors.ts`), or with an error of `propose`.
    */
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded>;
   memberRemove(id: bigint, call?: ClientCall): Promise<Member[]>;

@@ -1,8 +1,8 @@
 import type { RawNode } from "../../raft/index.ts";
 
 /**
- * For detecting a stalled leader disk, followers count as fast if they commit the leader's entries within the
- * election timeout divided by this number.
+ * Followers count as fast if they commit an entry within the election timeout divided by this number. A
+ * leader whose disk has stalled steps down sooner if its followers are fast.
  */
 const FAST_COMMIT_DIVISOR = 3;
 /**
@@ -11,8 +11,8 @@ const FAST_COMMIT_DIVISOR = 3;
  */
 const TIMEOUTS_LED_MIN = 5;
 /**
- * Number of election timeouts without a completed write after which a disk counts as stalled, however slow
- * the followers are.
+ * If the leader's disk completes no write for this many election timeouts, it counts as stalled even if the
+ * followers are slow too.
  */
 const TIMEOUTS_HUNG = 5;
 
@@ -27,13 +27,16 @@ export class DiskStallDetector {
   readonly #raw: Pick<RawNode, "isLeader" | "committed" | "stableIndex" | "lastIndex">;
   readonly #electionTicks: number;
   /**
-   * The log index that the followers are expected to commit next. `#lateTicks` counts the ticks spent waiting
-   * for it.
+   * The log index that the leader is waiting to see committed, in order to measure how fast its followers
+   * are.
    */
   #awaitedIndex = 0;
   #lateTicks = 0;
   #ledTicks = 0;
-  /** Number of ticks for which the leader's disk has completed no write while the followers were fast. */
+  /**
+   * Number of Raft ticks for which the leader's disk has completed no write although the followers kept
+   * committing entries promptly.
+   */
   #stalledTicks = 0;
 
   constructor(
@@ -45,10 +48,10 @@ export class DiskStallDetector {
   }
 
   /**
-   * Advances the disk stall detector by one Raft tick.
+   * Checks whether the leader's disk has stalled. Call this once per Raft tick.
    * @param ticksWithoutWrite - Number of ticks for which a write has been in flight and none has completed.
-   * @returns true if the leader should transfer leadership. This happens at most once per election timeout,
-   *   while the followers commit entries that the leader's disk has not stored.
+   * @returns true if the leader should transfer leadership, because the followers commit entries that its own
+   *   disk has not stored. This happens at most once per election timeout.
    */
   tick(ticksWithoutWrite: number): boolean {
     const { isLeader, committed, stableIndex, lastIndex } = this.#raw;

@@ -22,7 +22,10 @@ export interface LeaderForwardingOptions {
  */
 export class LeaderForwarding {
   readonly #options: LeaderForwardingOptions;
-  /** Idempotent calls in flight. Maps the function that aborts a call to the leader that received it. */
+  /**
+   * The idempotent calls to a leader that are in flight. Each key is the function that aborts a call, and its
+   * value is the id of the leader that was called.
+   */
   readonly #inFlight = new Map<() => void, bigint>();
 
   constructor(options: LeaderForwardingOptions) {
@@ -78,8 +81,8 @@ export class LeaderForwarding {
   }
 
   /**
-   * Runs an operation that must not be repeated on the leader, like `run`. Rejects with `timeoutLeaderFailed`
-   * if the leader stops while handling the call.
+   * Runs a non-idempotent operation on the leader, locally or by a call to it. If the leader stops while
+   * handling the call, this rejects with `timeoutLeaderFailed` and does not retry.
    */
   runAtMostOnce<T>(
     runLocally: () => Promise<T>,

@@ -104,8 +104,8 @@ export class LeaderOperations {
   }
 
   /**
-   * Transfers leadership to the connected voter with the longest log, if there is one. Rejects like
-   * `LeaderTransfer.transferTo`.
+   * Transfers leadership to the connected voter with the longest log, if there is one. Rejects with
+   * RequestError if the transfer fails or times out.
    */
   transferAway(timeoutMs: number): Promise<void> {
     return this.#transfer.transferAway(timeoutMs);

@@ -13,9 +13,8 @@ const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
 /**
- * Proposal errors which guarantee that a leaseTick command will never be applied. After `leaderChanged` the
- * entry may be in the log, but it has an outdated incarnation id and is skipped (see
- * `Proposer.beginIncarnation`).
+ * Errors which guarantee that a proposed lease clock update will never be applied. After `leaderChanged` its
+ * entry may be in the log, but the state machine skips it as outdated (see `Proposer.beginIncarnation`).
  */
 const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
@@ -25,8 +24,8 @@ const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "leaderChanged",
 ]);
 /**
- * A generated lease id consists of 15 bits of the member id and a 48-bit counter, similar to etcd's request
- * ids.
+ * Mask for the counter in a generated lease id. Such an id consists of 15 bits of the member id and a 48-bit
+ * counter, similar to etcd's request ids.
  */
 const ID_COUNT_MASK = (1n << 48n) - 1n;
 /** Maximum encoded size of one lease in a leaseTick or leaseFloat command, in bytes. */
@@ -39,7 +38,8 @@ const LEASE_IN_COMMAND_BYTES = 25;
 const TAKEOVER_BATCH_SIZE = 2_000;
 
 /**
- * Lease renewals that wait for the same leaseFloat command, which removes their leases' replicated deadlines.
+ * A batch of leases whose deadlines one command will remove from the replicated state. Their renewals wait
+ * until that command is applied.
  */
 interface FloatBatch {
   readonly ids: Set<bigint>;
@@ -47,8 +47,8 @@ interface FloatBatch {
 }
 
 /**
- * The lease revocations and lease clock update that are in flight during one period of this member's
- * leadership. Results that arrive after that period has ended are ignored.
+ * The lease proposals that this member has in flight as leader: revocations and the lease clock update. Each
+ * period of leadership has its own instance, so that late results from an earlier period can be ignored.
  */
 interface LeadershipEpoch {
   revokesInFlight: number;
@@ -86,18 +86,20 @@ export class LeaseManager {
   #epoch = newEpoch();
   #idCount: bigint;
   /**
-   * The batch that collects renewals of fixed leases (those with a replicated deadline). One leaseFloat
-   * command, proposed at the end of the event-loop iteration, removes those deadlines before the renewals
-   * continue.
+   * Collects the leases being renewed whose deadlines are in the Raft log. At the end of the event-loop
+   * iteration, one command is proposed to remove all those deadlines. The renewals continue once it is
+   * applied.
    */
   #floatBatch: FloatBatch | undefined;
-  /** The leaseFloat commands that are proposed but not applied yet. Lease renewals wait for them. */
+  /**
+   * The commands in flight that remove replicated lease deadlines. Renewals of those leases wait until the
+   * commands are applied.
+   */
   readonly #floating = new Set<Deferred<void>>();
   /** Renewals of leases that have already expired, by lease id. They wait for the revocation. */
   readonly #expiring = new Map<bigint, Deferred<void>>();
   /**
-   * Settles when the most recent listing of all leases is complete. `#nextListing` is the listing that is
-   * queued and has not started.
+   * Settles when the most recent request to list all leases is complete. The next such request waits for it.
    */
   #listed: Promise<unknown> = Promise.resolve();
   #nextListing: Promise<bigint[]> | undefined;
@@ -225,8 +227,8 @@ export class LeaseManager {
    * Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. If the lease has just
    * expired, waits for its revocation and returns 0.
    *
-   * The result is returned only after a quorum has confirmed this member's leadership, because another leader
-   * would have different deadlines.
+   * The result is returned only after a quorum has confirmed this member's leadership, because a newer leader
+   * would not know about the renewal.
    * @throws RequestError `notPrimaryLessor`, `leaderChanged` or `timeout`.
    */
   async renew(id: bigint): Promise<number> {
@@ -259,9 +261,9 @@ export class LeaseManager {
   }
 
   /**
-   * Renews a lease a second time, after leadership was confirmed. The confirmation may have been slow, and
-   * clients count the TTL from the response. A leaseTick may also have replicated the lease's earlier
-   * deadline in the meantime, which the next leader would inherit.
+   * Renews a lease once more, just before responding to the client. Clients count the TTL from the response,
+   * and confirming leadership with a quorum may have been slow. If the lease's old deadline was written to
+   * the Raft log meanwhile, this also removes it.
    * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
   async #renewAgain(id: bigint): Promise<boolean> {
@@ -321,9 +323,8 @@ export class LeaseManager {
   }
 
   /**
-   * Resolves once a quorum has confirmed that this member is still the leader of the term in which it took
-   * over the leases. A read barrier alone does not prove that: if this member is deposed, the next leader
-   * confirms the pending barrier.
+   * Resolves once a quorum has confirmed that this member is still the leader, in the same term. A completed
+   * ReadIndex request alone does not prove that, because a newer leader may have answered it.
    */
   async #confirmLeadership(): Promise<void> {
     const term = this.#term;
@@ -428,9 +429,9 @@ export class LeaseManager {
   }
 
   /**
-   * Makes a lease eligible for revocation again, but only once the log is applied up to `loggedIndex`. A
-   * revocation that timed out may still be in that part of the log. A second one could then follow the grant
-   * of a new lease with the same id, and revoke that lease.
+   * Schedules a retry of a failed lease revocation, for after the log is applied up to `loggedIndex`. The
+   * first attempt may still be in that part of the log. An earlier retry could then revoke a new lease that
+   * reuses the id.
    */
   #retryRevokeLater(id: bigint, epoch: LeadershipEpoch, loggedIndex: number): void {
     this.#clock.after(this.#timeoutMs, () => {
@@ -453,7 +454,8 @@ export class LeaseManager {
         if (epoch !== this.#epoch) return;
         if (error instanceof RequestError && DEFINITE_REJECTIONS.has(error.code))
           this.#lessor.tickFailed(tick);
-        else this.#log.warn("lease clock tick failed", { error: error.message });
+        else
+          this.#log.warn("failed to replicate the lease clock and lease deadlines", { error: error.message });
       })
       .finally(() => {
         epoch.isTicking = false;

@@ -45,7 +45,7 @@ export class NoQuorumWarning {
     const reached = voters.length - missing.length;
     if (reached >= needed) return;
     log.warn(
-      `no quorum: ${needed} of ${voters.length} voting members are needed, and ${reached} can be reached. Start the missing members. If they are permanently lost, stop this member and start it once with --force-new-cluster, or save its data with: metastore snapshot save FILE --data-dir DIR`,
+      `no quorum: ${needed} of ${voters.length} voting members are needed, and ${reached} can be reached. Start the missing members. If they are permanently lost, stop this member and start it once with --force-new-cluster, or save its data with "metastore snapshot save FILE --data-dir DIR"`,
       {
         missing: missing.map(
           ({ id, name, peerUrls }) => `${name || id.toString(16)} at ${peerUrls.join(",")}`,

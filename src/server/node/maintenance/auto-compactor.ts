@@ -13,15 +13,15 @@ export type AutoCompactionPolicy =
 
 const HOUR_MS = 3_600_000;
 /**
- * Number of automatic compactions per retention period (or per hour, if that is shorter), so history exceeds
- * the retention by at most a fifth. It is small because each compaction scans all retained history.
+ * Number of automatic compactions per retention period, or per hour if the period is longer. More would trim
+ * the history more precisely, but each compaction scans all retained history.
  */
 const COMPACTIONS_PER_RETENTION = 5;
 /** Interval between automatic compactions in revision mode (the same as etcd's). */
 const REVISION_COMPACT_MS = 300_000;
 /**
- * Compact early once history exceeds the retention by a fifth of it or by this many revisions, whichever is
- * larger.
+ * In revision mode, automatic compaction runs ahead of schedule once too many surplus revisions have
+ * accumulated. The threshold is this number or a fifth of the retained revisions, whichever is larger.
  */
 const REVISIONS_BEYOND_MIN = 10_000;
 const REVISION_POLL_MS = 1_000;
@@ -33,12 +33,12 @@ type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
 /**
  * Compacts the key history automatically. Only the leader proposes compactions.
  *
- * - In periodic mode it samples the revision five times per retention period (or per hour, if that is
- *   shorter) and compacts to the sample that is one full period old. etcd compacts once per period, and so
- *   keeps up to two periods of history.
- * - In revision mode it keeps the newest `retentionRevisions`. It compacts every five minutes, and earlier if
- *   history grows well beyond the retention. etcd only compacts every five minutes, in which a busy store
- *   gains millions of revisions.
+ * - In periodic mode it compacts to the revision that was current one retention period ago. It does so five
+ *   times per period, or per hour if the period is longer. etcd compacts once per period, and so keeps up to
+ *   two periods of history.
+ * - In revision mode it keeps the newest `retentionRevisions`. Like etcd, it compacts every five minutes. It
+ *   also compacts earlier if history grows well beyond the retention, because a busy store gains millions of
+ *   revisions in that time.
  */
 export class AutoCompactor {
   readonly #node: CompactedNode;
@@ -46,7 +46,10 @@ export class AutoCompactor {
   readonly #log: Logger;
   readonly #policy: AutoCompactionPolicy;
   #timer: Timer | undefined;
-  /** The store's revision at each sampling interval of periodic compaction, oldest first. */
+  /**
+   * The store's revision, recorded at regular intervals, oldest first. Periodic compaction uses it to find
+   * the revision of one retention period ago.
+   */
   #samples: number[] = [];
   #lastCompactMs: number;
   #lastRevision = 0;
@@ -76,8 +79,8 @@ export class AutoCompactor {
   }
 
   /**
-   * Samples the revision and compacts to the sample taken `intervals` intervals ago, which is one retention
-   * period old.
+   * Records the current revision, and compacts the history to the revision that was recorded one retention
+   * period ago. That period is `intervals` calls long.
    */
   #sample(intervals: number): void {
     this.#samples.push(this.#node.kv.currentRevision);

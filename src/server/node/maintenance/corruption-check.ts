@@ -147,9 +147,9 @@ export class CorruptionCheck {
   }
 
   /**
-   * Returns the hashes of this member and of the peers that are comparable with it. If a compaction reaches
-   * `revision` during the check, no peer is included: the compaction can change the hash if a key was deleted
-   * at exactly that revision.
+   * Returns this member's hash of the data at `revision`, and the hashes of the peers that have the same
+   * compaction revision. If a compaction reaches `revision` during the check, the peers are left out, because
+   * that compaction can change the hash.
    */
   async #hashes(revision: number, timeoutMs: number): Promise<{ compared: Compared[]; memberCount: number }> {
     const { memberId, kv } = this.#node;

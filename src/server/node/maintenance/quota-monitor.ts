@@ -6,13 +6,13 @@ import type { ServerNode } from "../types.ts";
 
 const CHECK_MS = 1_000;
 /**
- * Number of consecutive quota checks with free space before the NOSPACE alarm is cleared. If it were cleared
- * immediately, operators would never see it, and `alarm disarm` would find nothing.
+ * Number of consecutive quota checks that must find free space before the NOSPACE alarm is cleared
+ * automatically. Without this delay, operators might never see the alarm.
  */
 const CHECKS_BEFORE_CLEAR = 5;
 /**
- * Number of quota checks for which the monitor remembers that the quota was full although no NOSPACE alarm is
- * active. A proposed alarm can be delayed by an election or longer.
+ * After the quota was full, the number of quota checks to wait for the NOSPACE alarm to appear before
+ * forgetting that it was full. The alarm goes through the Raft log, so an election can delay it.
  */
 const CHECKS_AWAITING_ALARM = 60;
 /** Used share of the storage quota at which a warning is logged. */
@@ -55,8 +55,8 @@ export class QuotaMonitor {
   #timer: Timer | undefined;
   #wasFull: boolean;
   /**
-   * The number of requests that the quota had rejected at the last check. An increase shows that the quota
-   * was full between two checks.
+   * The count of requests rejected for exceeding the storage quota, as of the previous quota check. An
+   * increase shows that the quota was full in between.
    */
   #rejectionsSeen = 0;
   /**
@@ -65,7 +65,8 @@ export class QuotaMonitor {
    */
   #checksBelowThreshold = 0;
   /**
-   * Number of consecutive quota checks, since the quota was last full, at which no NOSPACE alarm was active.
+   * Number of consecutive quota checks spent waiting for the NOSPACE alarm to appear after the storage quota
+   * was full.
    */
   #checksAwaitingAlarm = 0;
   #isWarned = false;
@@ -129,9 +130,9 @@ export class QuotaMonitor {
   }
 
   /**
-   * Raises the NOSPACE alarm if writes that other members accepted have filled this member's quota, which may
-   * be smaller than theirs. The writes are still applied: only the alarm, which goes through the log, changes
-   * what a command does.
+   * Raises the NOSPACE alarm when replicated writes have filled this member's storage quota. That can happen
+   * if other members have larger quotas. This member must still apply those writes, to stay consistent with
+   * the others.
    */
   async #raise(): Promise<void> {
     const { memberId, quotaBytes, usedBytes } = this.#node;

@@ -28,9 +28,9 @@ export class ClusterVersionUpgrade {
   /**
    * Proposes a newer cluster version if every member supports it.
    *
-   * The check and the proposal happen in one synchronous step, with no membership change pending. A member
-   * that is added later therefore follows the version in the log, and peer admission rejects it if its build
-   * is too old (`peer/admission/admission.ts`).
+   * The check and the proposal happen in one synchronous step, with no membership change pending, so no
+   * member can join in between. A member that joins later is rejected at its handshake if its build is too
+   * old.
    */
   proposeIfSupported(): void {
     const { raw, state, propose } = this.#options;

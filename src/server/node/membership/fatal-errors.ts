@@ -38,7 +38,7 @@ export function stopError(
 export function removedError(): UsageError {
   return new UsageError(
     "the member has been permanently removed from the cluster",
-    "To add this host again: move the data directory aside, run metastore member add, and start with --initial-cluster-state=existing. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.",
+    'To add this host again: move the data directory aside, run "metastore member add", and start with --initial-cluster-state=existing. If another member was started with --force-new-cluster by mistake, while a majority was still available, keep this data directory, stop that member, and restart this member and the others.',
   );
 }
 
@@ -54,9 +54,9 @@ export function dataLostError(member: StartedMember): UsageError {
 }
 
 /**
- * Returns the error for a member that lost its data and has been running as a single-member cluster since,
- * while its real cluster has more members. It also applies if the member's address belonged to a member of
- * another cluster with the same ids.
+ * Returns the error for a member that lost its data and restarted as a single-member cluster, although its
+ * real cluster has more members. The same error occurs if the member has taken over an address from another
+ * cluster with the same cluster and member ids.
  */
 export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
@@ -70,7 +70,7 @@ function bootstrappedText({ id }: StartedMember): string {
 }
 
 function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
-  return `move this --data-dir aside, then run metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}, which prints how to start the new member.`;
+  return `move this --data-dir aside, then run "metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}", which prints how to start the new member.`;
 }
 
 /**
@@ -80,18 +80,18 @@ function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
 export function otherClusterError(others: readonly Member[]): UsageError {
   return new UsageError(
     `data directory belongs to a different cluster: a majority of the voting members (${others.map(({ peerUrls }) => peerUrls.join(",")).join("; ")}) were bootstrapped or restored again without this member`,
-    "To join them, move this member's --data-dir aside and restart with the same flags, or restore the backup that they used. To keep this member's data instead, stop all members and move the other members' data directories aside.",
+    "To join the other members, move this member's --data-dir aside and restart with the same flags, or restore the backup that they used. To keep this member's data instead, stop all members and move the other members' data directories aside.",
   );
 }
 
 /**
- * Returns the error for a member whose id is in use by another live process. One of the two data directories
- * is a copy of the other.
+ * Returns the error for a member whose id is in use by another live process. This happens if a data directory
+ * was copied and both copies were started.
  */
 function duplicateProcessError(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
     `another process runs as this member, ${hex(memberId)}: member ${hex(peer)} is connected to that process`,
-    "Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and use metastore member add if you need another member. To keep this host instead, stop the other process and replace the member with metastore member replace.",
+    'Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and run "metastore member add" if you need another member. To keep this host instead, stop the other process and run "metastore member replace".',
   );
 }
 

@@ -33,14 +33,14 @@ export class IdentityChecks implements IdentityInfo {
   readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
   /**
-   * The cluster fingerprint found in the committed log at startup. It is used until the state machine has
-   * applied the first command.
+   * The cluster fingerprint (a value that tells apart clusters with the same ids) as read from the committed
+   * log at startup. It is used until the state machine has replayed enough of the log to know it.
    */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
   /**
-   * The commit index found at startup. Recovered entries beyond it may have been overwritten since. Until it
-   * is applied, the membership may contain outdated peer URLs.
+   * The commit index found on disk at startup. Until the log is applied up to this index, the membership may
+   * contain outdated peer URLs.
    */
   readonly #recoveredCommit: number;
 
@@ -74,8 +74,9 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   /**
-   * Returns whether `peer` has run as a member of this cluster before. Uncommitted entries received since
-   * startup count too, because the leader that sent them may be the member that lost its data.
+   * Returns whether `peer` has run as a member of this cluster before, which reveals a peer that restarts
+   * without its data. Uncommitted log entries received since startup count as evidence too, because that peer
+   * may be the leader that sent them.
    */
   hasStarted(peer: bigint): boolean {
     const { state, log } = this.#options;

@@ -96,10 +96,7 @@ export class MemberChanges {
     };
   }
 
-  /**
-   * Throws RequestError if the member is unknown or cannot be removed safely. `remove` runs the same check
-   * before proposing.
-   */
+  /** Throws RequestError if the member is unknown, or if removing it could cost the cluster its quorum. */
   assertRemovable(id: bigint): void {
     const { membership, isStrict } = this.#options;
     const member = membership.get(id);

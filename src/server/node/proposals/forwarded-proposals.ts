@@ -22,18 +22,21 @@ const LOG_INTERVAL_MS = 10_000;
  * forever.
  */
 const DECODED_MAX = 4_096;
-/** Maximum total size, in bytes, of the forwarded entries whose decoded commands the leader caches. */
+/**
+ * Size limit of the leader's cache of decoded commands that followers have forwarded, in bytes of their log
+ * entries.
+ */
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
- * Maximum amount by which a peer's incarnation id may be ahead of this member's clock. Incarnation ids are
- * wall-clock times in milliseconds, and a host without a clock battery starts in 1970. An id near the largest
- * safe integer would leave none for later incarnations.
+ * Maximum time by which a peer's incarnation id (the start time of its process) may be ahead of this member's
+ * clock. It is generous because this host's clock may have been reset to 1970. A limit is needed so that a
+ * forged id leaves room for higher ids after it.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /**
- * Maximum amount by which a member raises its incarnation id (normally its process's start time) after its
- * clock has gone back.
+ * Upper bound of the random amount that a member adds when it needs a higher incarnation id (the id of its
+ * process, normally the start time). It needs one after the system clock has gone back.
  */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
@@ -42,10 +45,7 @@ export interface ForwardedProposalsOptions {
   readonly clock: Clock;
   readonly log: Logger;
   readonly isLeader: () => boolean;
-  /**
-   * Returns whether the id is in the applied membership. A leader accepts connections only from those
-   * members.
-   */
+  /** Returns whether the id belongs to a member of the cluster, according to the applied log. */
   readonly isMember: (id: bigint) => boolean;
   /** Returns the id of the member's newest incarnation (process lifetime) that has had a command applied. */
   readonly incarnationOf: (member: bigint) => number;
@@ -124,11 +124,11 @@ export class ForwardedProposals {
   }
 
   /**
-   * Returns the reason for rejecting a command id, or undefined if it is valid.
+   * Returns the reason for rejecting the id of a forwarded command, or undefined if the id is valid.
    *
-   * The state machine applies each sequence number once, and only for a member's newest incarnation, so a
-   * forged id could make it skip that member's real commands. The id cannot be compared with the sender,
-   * because a follower may forward a third member's proposal.
+   * The state machine uses these ids to skip duplicates, so a forged id could make it skip a member's real
+   * commands. The proposer in the id need not be the sender, because a follower may forward another member's
+   * proposal.
    */
   #validateId(id: CommandId): string | undefined {
     const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
@@ -137,11 +137,13 @@ export class ForwardedProposals {
     if (proposer === memberId)
       return isPending(id)
         ? undefined
-        : "this member is named as the proposer but has no such pending proposal";
+        : "the forwarded command claims to come from this member, which has no such pending proposal";
     const isPossible =
       incarnationId <= clock.wallMs() + INCARNATION_AHEAD_MS_MAX ||
       incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
-    return isPossible ? undefined : "the incarnation id is too far in the future";
+    return isPossible
+      ? undefined
+      : "the proposer's process start time in the forwarded command is too far in the future";
   }
 
   #cache(data: Uint8Array, proposed: ProposedCommand): void {
@@ -187,10 +189,12 @@ function validateCommand(command: Command): string | undefined {
       return undefined;
     case "leaseGrant":
       // Another member's lease clock may be hours ahead of this leader's, and the entry would advance the clock by as much.
-      return command.leaseTimeMs === LEASE_TIME_UNKNOWN ? undefined : "only the leader may set a lease time";
+      return command.leaseTimeMs === LEASE_TIME_UNKNOWN
+        ? undefined
+        : "a forwarded lease grant must not carry a lease clock time, because only the leader may set one";
     case "leaseTick":
     case "leaseFloat":
-      return "only the leader may propose lease clock commands";
+      return "only the leader may propose commands that change the lease clock or lease deadlines";
     case "clusterVersion":
       return command.version > clusterVersionKnown
         ? "this member does not support the proposed cluster version"

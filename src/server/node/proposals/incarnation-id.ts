@@ -8,16 +8,16 @@ import { sequenceReader } from "../../state/index.ts";
 
 export interface EarlierIncarnations {
   readonly memberId: bigint;
-  /** Id of this member's newest incarnation (process lifetime) that has had a command applied. */
+  /** The highest process id (incarnation id) under which a command of this member has been applied. */
   readonly applied: number;
   /** The log entries recovered at startup. */
   readonly entries: readonly Entry[];
 }
 
 /**
- * Returns the id for an incarnation that starts at wall-clock time `startMs`: that time, or the next value
- * that no earlier incarnation is known to have used. A host without a clock battery may boot with the same
- * time again, and the previous incarnation's commands would then be mistaken for this one's.
+ * Returns the id that marks this process's commands in the log. It is the start time `startMs`, incremented
+ * while an earlier process of this member is known to have used it. That can happen on a host that boots with
+ * the same clock time again.
  */
 export function incarnationIdAt(
   startMs: number,

@@ -42,14 +42,20 @@ class PendingProposal extends Pending<unknown> {
 export interface RegisterOptions {
   /** The decoded command, cached so that the applier need not decode the entry. It must not be modified. */
   readonly proposed?: ProposedCommand | undefined;
-  /** The bytes to propose again, under the same id, if the proposal is lost. */
+  /**
+   * The log entry data to propose again if the proposal is lost on its way to the leader. It has the same
+   * command id, so it is applied only once.
+   */
   readonly retryData?: Uint8Array | undefined;
   /**
    * The client call that caused the proposal, or undefined for a command that the member proposes on its own
    * behalf.
    */
   readonly call?: ClientCall | undefined;
-  /** The term of the leader to which the proposal was sent, or 0 if it is queued. */
+  /**
+   * The term of the leader to which the proposal was sent, or 0 if the proposal is still waiting for a
+   * leader.
+   */
   readonly term: number;
 }
 
@@ -75,12 +81,13 @@ export class PendingProposals {
   #sizeBytes = 0;
   #sendCount = 0;
   /**
-   * The highest `sendOrder` of any proposal that has been applied. Pending proposals that were sent before it
-   * may have been lost.
+   * Position, in sending order, of the latest proposal that has been applied. Pending proposals that were
+   * sent earlier may have been lost.
    */
   #completedSendOrder = 0;
   /**
-   * The proposal that was last re-proposed as a probe, to find out whether the leader has lost earlier ones.
+   * The last proposal that was sent to the leader a second time as a test. If it completes while earlier
+   * proposals do not, the leader has lost those.
    */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
   /** Resolves when no proposal is pending. Exists only while `drain` waits. */
@@ -102,8 +109,8 @@ export class PendingProposals {
   }
 
   /**
-   * The sequence number for the next proposal. A command that is rejected before it is registered leaves no
-   * gap.
+   * The sequence number for the next proposal. It advances only when a proposal is registered, so a command
+   * that is rejected earlier does not use up a number.
    */
   get nextSequence(): number {
     return this.#sequenceLast + 1;
@@ -159,12 +166,11 @@ export class PendingProposals {
   }
 
   /**
-   * Passes the queued proposals to `propose`, in order, until it returns false. `propose` sends them to the
-   * leader of `term`.
+   * Passes the proposals that were waiting for a leader to `propose`, in order, until it returns false.
+   * `term` is that leader's term.
    *
-   * Expired proposals are skipped, because their callers have already received a timeout. A command whose
-   * client has cancelled or timed out is dropped and fails with a timeout, because it could overwrite what
-   * the client has written through another member since.
+   * Proposals that have timed out are skipped. If a client has given up on its request, the proposal is
+   * dropped and fails with a timeout. It could otherwise overwrite a newer write by that client.
    */
   flushQueued(term: number, propose: (data: Uint8Array) => boolean): void {
     let taken = 0;
@@ -185,8 +191,9 @@ export class PendingProposals {
   }
 
   /**
-   * Queues for re-proposal the proposals that were sent to leaders before `term`. Call this once the first
-   * entry of `term` is applied: any proposal that is still pending then never reached the new leader's log.
+   * Queues the pending proposals that were sent to leaders of earlier terms, to be proposed again. Call this
+   * once the first entry of `term` is applied. Any such proposal that is still pending then is missing from
+   * the new leader's log.
    */
   requeueFromEarlierTerms(term: number): void {
     const lost = this.#bySequence
@@ -198,11 +205,11 @@ export class PendingProposals {
   }
 
   /**
-   * Queues for re-proposal the overdue proposals that the leader of `term` may never have received. They can
-   * be lost with a connection, or dropped during a leadership transfer. Call this only on a follower.
+   * Queues overdue proposals to be sent to the leader again. They may have been lost with a connection or
+   * during a leadership transfer. Call this only on a follower.
    *
-   * If no later proposal has completed, only the last one is repeated, as a probe. A leader that is merely
-   * slow then gets little extra work.
+   * Unless a later proposal has completed, the leader may only be slow. In that case just the newest overdue
+   * proposal is sent again, as a test.
    */
   requeueLost(term: number): void {
     if (this.#requeueOvertaken(term)) return;
@@ -215,8 +222,8 @@ export class PendingProposals {
   }
 
   /**
-   * Queues for re-proposal the overdue proposals that were sent before one that has since been applied, and
-   * returns whether there were any. The leader receives proposals in order, so these were lost.
+   * Queues overdue proposals to be sent again if a later proposal has already been applied. The leader
+   * receives proposals in order, so the earlier ones must have been lost. Returns whether any were queued.
    */
   #requeueOvertaken(term: number): boolean {
     const lost = this.#overdue(term).filter(([, { sendOrder }]) => sendOrder < this.#completedSendOrder);
@@ -225,8 +232,8 @@ export class PendingProposals {
   }
 
   /**
-   * Returns the repeatable proposals that were sent to the leader of `term` and have been pending for
-   * `retryAfterMs`.
+   * Returns the proposals that were sent to the leader of `term`, have had no result for `retryAfterMs`, and
+   * are safe to send again.
    */
   #overdue(term: number): [sequence: number, waiter: PendingProposal][] {
     const { timeoutMs, retryAfterMs } = this.#limits;

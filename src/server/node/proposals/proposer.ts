@@ -32,11 +32,13 @@ export interface ProposerOptions {
     | "status"
   >;
   readonly proposals: PendingProposals;
-  /** The member id and incarnation id that this process puts in its commands. */
+  /** The ids of this member and of its current process, which are put into every command that it proposes. */
   readonly incarnation: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
-  /** Returns the highest sequence number of `incarnation` that has been applied, or 0. */
+  /**
+   * Returns the highest sequence number among the applied commands of one process lifetime of a member, or 0.
+   */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
   readonly isAuthenticated: () => boolean;
@@ -45,7 +47,7 @@ export interface ProposerOptions {
   /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
   /**
-   * Returns whether this member must propose nothing for now, because a peer has reported that its data is
+   * Returns whether proposals are suspended because a peer has claimed that this member's data directory is
    * outdated (see "Superseded members" in `peer/DESIGN.md`).
    */
   readonly isSuspended: () => boolean;
@@ -160,8 +162,8 @@ export class Proposer {
   }
 
   /**
-   * Makes this member propose its commands under a new incarnation id. The proposals that are pending under
-   * the previous id fail, because they will not be applied.
+   * Switches to a new incarnation id, which identifies this process in the commands that it proposes.
+   * Proposals that are pending under the previous id fail, because they will not be applied.
    */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
@@ -169,9 +171,9 @@ export class Proposer {
   }
 
   /**
-   * Returns an unused sequence number for a command. If a virtual machine was reverted to an earlier memory
-   * snapshot, the log contains numbers that the process does not remember using. The state machine would drop
-   * commands that use them again as duplicates.
+   * Returns an unused sequence number for a command, also taking the applied log into account. A virtual
+   * machine that was reverted to an earlier memory snapshot could otherwise reuse numbers, and its commands
+   * would be dropped as duplicates.
    */
   #nextSequence(): number {
     const { proposals, lastAppliedSequence } = this.#options;
@@ -189,11 +191,10 @@ export class Proposer {
 }
 
 /**
- * Returns the bytes to propose again under the same id if `data` is lost, or undefined if the command must
- * not be repeated.
+ * Returns the bytes to propose again if a proposal is lost, or undefined if the command must not be repeated.
  *
- * The only repeatable leader-only command is a lease grant. It is repeated without its lease time, which
- * would shift the next leader's lease clock.
+ * Commands that only the leader may propose are not repeated, except lease grants. A repeated grant omits its
+ * timestamp, which would shift the clock on which the next leader measures lease deadlines.
  */
 function retryDataOf(
   { command, ...proposed }: ProposedCommand,

@@ -16,9 +16,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Passes an incoming snapshot's chunks through, and throws once the snapshot is cancelled or no longer
-   * needed. A new leader may catch this member up from its log, or send its own snapshot. Raft would then
-   * discard this one anyway.
+   * Yields the chunks of an incoming snapshot, and throws once the snapshot is cancelled or no longer needed.
+   * For example, a new leader may have caught this member up from its log in the meantime.
    */
   async *chunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
     const iterator = chunks[Symbol.asyncIterator]();

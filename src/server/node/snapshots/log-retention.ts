@@ -24,9 +24,9 @@ export interface LogRetentionOptions {
 }
 
 /**
- * Retains the leader's log after each snapshot that it sends, until the receiver has caught up with what was
- * written in the meantime. Otherwise the entries after a slow snapshot could be gone by the time it is
- * installed, and the follower would need one snapshot after another.
+ * Keeps the log entries that follow a snapshot sent to a follower, until that follower has caught up.
+ * Otherwise the leader could drop them during a slow transfer, and the follower would need one snapshot after
+ * another.
  */
 export class LogRetention {
   readonly #options: LogRetentionOptions;
@@ -46,8 +46,9 @@ export class LogRetention {
   }
 
   /**
-   * Returns the index up to which the log may be dropped, which is at most `index`. Stops retaining entries
-   * for followers that have caught up, or that exceed the time or memory limit.
+   * Returns the index, at most `index`, up to which the leader may drop its log without losing entries that a
+   * follower needs after a snapshot. A follower is no longer considered once it has caught up, has taken too
+   * long, or needs too much of the log.
    */
   droppable(index: number): number {
     const { clock, log, bytesMax, matchIndexOf } = this.#options;

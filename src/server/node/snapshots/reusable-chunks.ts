@@ -11,8 +11,9 @@ export class ReusableChunks {
   readonly #headChunks: number;
 
   /**
-   * Creates a source of chunks from the previous snapshot file, which `open` opens.
-   * @param headChunks - Number of chunks that precede the records in the previous snapshot.
+   * Prepares to copy the key-value chunks of the previous snapshot file.
+   * @param open - Opens that file.
+   * @param headChunks - Number of chunks (metadata and leases) that precede the key-value records in it.
    */
   constructor(open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>, headChunks: number) {
     this.#open = open;
@@ -20,8 +21,8 @@ export class ReusableChunks {
   }
 
   /**
-   * Yields the chunks of the new snapshot, and inserts the previous snapshot's record chunks after the first
-   * `headChunks` of them.
+   * Yields a complete new snapshot: the first `headChunks` of `chunks` (metadata and leases), then the
+   * key-value chunks copied from the previous snapshot, then the rest of `chunks`.
    */
   async *continuedBy(chunks: MaybeAsyncIterable<Uint8Array>, headChunks: number): AsyncGenerator<Uint8Array> {
     let passed = 0;

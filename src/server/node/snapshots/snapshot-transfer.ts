@@ -41,7 +41,7 @@ export class SnapshotTransfer {
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     readonly snapshotter: Snapshotter;
-    /** Opens the current applied state, with its log position. */
+    /** Opens a consistent copy of the applied state for reading, together with its log index and term. */
     readonly open: () => OpenState;
     /** Returns the commit index. Raft ignores snapshots at or below it. */
     readonly committed: () => number;

@@ -36,21 +36,22 @@ export interface SnapshotLog {
 /** The applied state and its log position. */
 export interface OpenState {
   readonly metadata: SnapshotMetadata;
-  /** The encoded state. If it has no `extent`, later snapshots cannot reuse its chunks. */
+  /**
+   * The state machine's contents, encoded as snapshot chunks. A later snapshot can copy these chunks only if
+   * the `extent` field describes them.
+   */
   readonly state: StateSnapshot & Partial<ContinuableSnapshot>;
 }
 
-/**
- * A snapshot that is durable on disk, with the description that a later snapshot needs to reuse its chunks.
- */
+/** Describes a snapshot file on disk, so that the next snapshot can copy unchanged chunks from it. */
 interface SavedState {
   readonly metadata: SnapshotMetadata;
   readonly extent: StateExtent;
 }
 
 /**
- * Bytes that each log entry counts, in addition to its data, towards the next snapshot. Replaying an entry
- * costs about as much as loading this much of a snapshot.
+ * Bytes added to the size of each log entry when deciding whether a snapshot is due. Replaying an entry takes
+ * about as long as loading this many bytes of a snapshot.
  */
 const ENTRY_OVERHEAD_BYTES = 512;
 /**
@@ -70,8 +71,8 @@ const CHUNK_PAUSE_FACTOR = 3;
  */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
- * Minimum delay before retrying a snapshot that ran out of disk space. The delay is also at least
- * `RETRY_DELAY_FACTOR` times the duration of the attempt, because each attempt fills the disk again.
+ * Minimum delay before retrying a snapshot that ran out of disk space. Each attempt fills the disk again, so
+ * retries must be rare.
  */
 const RETRY_MS_MIN = 60_000;
 const RETRY_DELAY_FACTOR = 20;
@@ -109,7 +110,10 @@ export class Snapshotter {
   #last: SavedState | undefined;
   #running: Promise<void> | undefined;
   #isPaused = false;
-  /** Resolves when the work of the most recent `pauseFor` call has finished. Never rejects. */
+  /**
+   * Resolves when the latest installation of a leader's snapshot, which pauses local snapshots, has finished.
+   * Never rejects.
+   */
   #paused: Promise<unknown> | undefined;
   #isStopped = false;
 
@@ -119,23 +123,24 @@ export class Snapshotter {
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     /**
-     * Minimum number of log entries between snapshots. It is waived once the entries add up to
-     * `appliedLogBytesMax`. `logBytesMin` is their minimum total size, including overhead.
+     * Minimum number of log entries between snapshots. A snapshot may be taken sooner if the entries add up
+     * to `appliedLogBytesMax` bytes.
      */
     readonly entriesMin: number;
     readonly logBytesMin: number;
     /**
-     * Size of the log since the last snapshot, in bytes, at which the minimum number of entries is waived.
+     * Once the log has grown by this many bytes since the last snapshot, the next snapshot no longer waits
+     * for a minimum number of entries.
      */
     readonly appliedLogBytesMax: number;
     /**
-     * Size of the log since the last snapshot, in bytes, at which a snapshot is due however large the state
-     * is. A restart reads that log into memory.
+     * Once the log has grown by this many bytes since the last snapshot, the next one is due regardless of
+     * the state's size. This bounds how much log a restart must read into memory.
      */
     readonly logBytesMax?: number | undefined;
     /**
-     * Opens the state when a snapshot starts. `earlier` describes the previous snapshot, whose records may be
-     * omitted.
+     * Returns the state to write into a new snapshot. If `earlier` describes the previous snapshot, the
+     * result may omit the key-value records that can be copied from there.
      */
     readonly open: (earlier?: StateExtent) => OpenState;
     /**
@@ -185,7 +190,10 @@ export class Snapshotter {
     this.#run(() => yieldToEventLoop(this.#clock).then(() => this.#take()));
   }
 
-  /** Runs `work` in the background, after any earlier background work. */
+  /**
+   * Runs a snapshot task (writing a snapshot or removing old files) in the background, after any earlier one
+   * has finished.
+   */
   #run(work: () => Promise<void>): void {
     const running = Promise.resolve(this.#running)
       .then(work)
@@ -220,8 +228,8 @@ export class Snapshotter {
   }
 
   /**
-   * Runs `work`, which installs a snapshot, while no local snapshot is being taken. Afterwards the log growth
-   * is counted from zero.
+   * Pauses local snapshots while `work` installs a snapshot from the leader. Afterwards, the count of log
+   * entries since the last snapshot restarts at zero.
    */
   async pauseFor(work: () => Promise<void>): Promise<void> {
     this.#isPaused = true;
@@ -240,8 +248,8 @@ export class Snapshotter {
   }
 
   /**
-   * Stops taking snapshots. Waits for a snapshot in progress and for the work of `pauseFor`, because both use
-   * the WAL.
+   * Stops taking snapshots. Waits for any snapshot that is being written or installed, because both use the
+   * WAL.
    */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -289,7 +297,10 @@ export class Snapshotter {
     );
   }
 
-  /** Writes a snapshot file. Reuses the records of `last` if it exists and can be read. */
+  /**
+   * Writes a snapshot file. If the previous snapshot, `last`, is readable, its key-value records are copied
+   * instead of being encoded again.
+   */
   async #write(last: SavedState | undefined): Promise<SnapshotMetadata> {
     const { metadata, state } = this.#open(last?.extent);
     const { extent, isContinued = false } = state;
@@ -316,7 +327,10 @@ export class Snapshotter {
     return metadata;
   }
 
-  /** Passes a snapshot's chunks through with a pause after each, unless the snapshot has become urgent. */
+  /**
+   * Yields a snapshot's chunks with a pause after each, so that writing it does not delay requests. There is
+   * no pause if the member is stopping, another snapshot must be installed, or the log has grown too large.
+   */
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#clock.nowMs();
     for await (const chunk of chunks) {

@@ -18,8 +18,8 @@ export async function* validateChunks(
   let last: RecordPosition | undefined;
   const leases = new Set<bigint>();
   /**
-   * Keys whose newest record so far refers to an unknown lease. That is valid for an old record, whose lease
-   * may have been revoked.
+   * Keys whose latest record so far refers to a lease that is missing from the snapshot. This is an error
+   * only if no newer record of the key follows.
    */
   const unleased = new Map<ByteString, bigint>();
   for await (const bytes of chunks) {
