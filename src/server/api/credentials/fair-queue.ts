@@ -3,7 +3,10 @@
  * level the groups take turns, so a group with many items delays each of its siblings by one turn only.
  */
 export class FairQueue<T> {
-  /** The queue's groups in round-robin order, starting with the group to serve next. No group is empty. */
+  /**
+   * The groups of queued items (such as one group per client address) in round-robin order, starting with the
+   * group to serve next. No group is empty.
+   */
   readonly #groups = new Map<string, FairQueue<T>>();
   readonly #items = new Set<T>();
 
@@ -11,7 +14,10 @@ export class FairQueue<T> {
     return this.#groups.size === 0 && this.#items.size === 0;
   }
 
-  /** Appends an item to its group. All paths of one queue must have the same length. */
+  /**
+   * Queues an item under a path of nested group names, such as [address, user, connection]. All paths in one
+   * queue must have the same length.
+   */
   add([key, ...rest]: readonly string[], item: T): void {
     if (key === undefined) {
       this.#items.add(item);
@@ -23,8 +29,8 @@ export class FairQueue<T> {
   }
 
   /**
-   * Removes and returns the next item. The groups that it belongs to stay first in the round-robin order
-   * until `endTurn` is called.
+   * Removes and returns the next item of the round-robin queue. The item's group keeps its turn until
+   * `endTurn` is called.
    */
   take(): T | undefined {
     for (const [key, group] of this.#groups) {
@@ -37,7 +43,10 @@ export class FairQueue<T> {
     return item;
   }
 
-  /** Moves each group on the given path to the end of its level's round-robin order. */
+  /**
+   * Ends the turn of the nested groups named by the path, such as [address, user, connection]. Each moves
+   * behind its siblings in the round-robin order.
+   */
   endTurn([key, ...rest]: readonly string[]): void {
     const group = key === undefined ? undefined : this.#groups.get(key);
     if (key === undefined || group === undefined) return;

@@ -22,7 +22,8 @@ const PASSWORD_LENGTH_MAX = 1_024;
  */
 const usableHash = /^\$2[aby]\$(0[4-9]|1[0-6])\$[./A-Za-z0-9]{53}$/;
 /**
- * Salt and digest of a hash that no user has. Comparing with it takes as long as comparing with a real hash.
+ * Salt and digest of a dummy bcrypt hash. A login by an unknown user is checked against it, so that the login
+ * takes as long as one by a real user.
  */
 const DUMMY_HASH_SUFFIX = "$2/Q/Uuo/HvFoFSX1CuM4Y./0BTRqmxXXJIPQC24Cic/HGH.CpMts2";
 
@@ -42,16 +43,22 @@ interface PasswordResult {
   readonly hash: string;
 }
 
-/** The request that a password arrived in. */
+/**
+ * The gRPC or HTTP call that supplied a password: the client's address, and whether the call has been
+ * cancelled.
+ */
 export type PasswordCall = Pick<CallContext, "peer" | "isCancelled">;
 
 interface QueuedTask {
   readonly task: PasswordTask;
-  /** Identifies a comparison in the cache of results. Undefined if the task makes a new hash. */
+  /**
+   * The key under which the result of this password comparison is cached. Undefined if the task hashes a new
+   * password.
+   */
   readonly digest: string | undefined;
   /**
-   * The task's groups in the round-robin queue: the client's host, the user's password hash and the client's
-   * connection.
+   * The groups under which this bcrypt task is queued, so that clients are served in turn: the client's host,
+   * the user's password hash and the client's connection.
    */
   readonly path: readonly string[];
   readonly call: PasswordCall;
@@ -61,12 +68,12 @@ interface QueuedTask {
 /**
  * Creates and compares bcrypt hashes, which take about 100 ms each, one at a time in a worker thread.
  *
- * No task is rejected because others are waiting. Tasks are scheduled round-robin by host, then by user, then
- * by connection. Each waiting task belongs to an open request, so the limit on streams also bounds the queue.
+ * Waiting tasks are served round-robin by host, then by user, then by connection. The queue needs no limit of
+ * its own, because each task belongs to an open request and those are limited.
  *
- * Results are cached, so identical comparisons share one bcrypt run. A comparison reads the cache only when
- * it reaches the front of the queue, and a miss then occupies the thread even if the caller cancels. An
- * earlier lookup would let an attacker send thousands of guesses and see which one returns first.
+ * The results of password comparisons are cached, but the cache is only read when a comparison reaches the
+ * front of the queue. After a cache miss, bcrypt runs even if the caller cancels. Otherwise an attacker could
+ * send thousands of guesses and see which one returns first.
  */
 export class Passwords {
   readonly #cost: number;
@@ -123,8 +130,8 @@ export class Passwords {
   }
 
   /**
-   * Resolves tasks from the cache until a task needs the thread. A cached result does not advance the
-   * round-robin order.
+   * Starts the next queued bcrypt task if the worker thread is idle. A password comparison whose result is
+   * cached is answered at once and does not use up its client's turn.
    */
   #runNext(): void {
     while (this.#running === undefined) {

@@ -8,23 +8,22 @@ import { TokenCache, type Tokens } from "./tokens.ts";
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
 
 /**
- * Issues and verifies simple tokens (--auth-token=simple). Each member extends a token's lifetime whenever
- * the token is used on that member.
+ * Issues and verifies simple tokens (--auth-token=simple). Using a token on a member extends its lifetime on
+ * that member.
  *
- * etcd replicates each simple token through its log and keeps it in memory. These tokens are instead signed
- * with a replicated key, so any member can verify a token that it has not seen, even after a restart.
- * Disabling authentication deletes the key, which invalidates all tokens.
+ * etcd replicates each simple token through its log. Here, tokens are signed with a replicated key instead,
+ * so any member can verify any token, even after a restart. Disabling authentication deletes the key, which
+ * invalidates all tokens.
  *
- * The signature also covers the user's password hash, which has a random salt. The key is stored in the data
- * directory, so a copy of the directory can sign tokens for a user, but only until that user's password
- * changes.
+ * The signature also covers the user's salted password hash. Someone who steals a copy of the data directory
+ * can therefore forge a user's tokens only until that user's password changes.
  */
 export class SimpleTokens implements Tokens {
   readonly #users: Users;
   readonly #clock: Clock;
   readonly #ttlMs: number;
   readonly #cache = new TokenCache();
-  /** The key that signed the cached tokens. */
+  /** The signing key of the auth tokens that are currently cached. */
   #key = EMPTY;
 
   constructor(users: Users, clock: Clock, ttlMs: number) {
@@ -67,7 +66,10 @@ export class SimpleTokens implements Tokens {
     return this.#users.user(name)?.passwordHash ?? "";
   }
 
-  /** Returns the current signing key, and clears the cache if the key has changed. */
+  /**
+   * Returns the current key for signing auth tokens. Clears the cache of verified tokens if the key has
+   * changed.
+   */
   #refreshKey(): ByteString {
     const { tokenKey } = this.#users;
     if (this.#key !== tokenKey) this.#cache.clear();

@@ -24,8 +24,8 @@ export class AuditEntry {
   #startMs: number;
   #request: RequestDescription | undefined;
   /**
-   * Set if the request is a transaction that does not fit in one audit log line. If it is executed, its
-   * operations are logged on further lines.
+   * Set if the request is a transaction that does not fit in one audit log line. If the transaction is
+   * executed, its operations are logged on further lines.
    */
   #longTxn: { readonly request: TxnRequest; isExecuted?: true; response?: TxnResponse } | undefined;
 
@@ -76,7 +76,10 @@ export class AuditEntry {
     this.restart();
   }
 
-  /** Clears the audit record and restarts its timer. */
+  /**
+   * Clears the audit record for the next request of the same stream, and starts measuring that request's
+   * duration.
+   */
   restart(): void {
     this.user = "";
     this.result = undefined;

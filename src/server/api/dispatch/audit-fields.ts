@@ -58,8 +58,9 @@ export function describeRequest(request: object, isNameKey = false): RequestDesc
 }
 
 /**
- * Describes every operation of a transaction, in groups that each fit in a line. With a response, only the branches that were taken
- * are included. Without one, both branches are.
+ * Describes the operations of a transaction for the audit log, in groups that each fit in one log line. If
+ * the transaction's response is given, only the branches that were taken are described. Otherwise both
+ * branches are.
  */
 export function* describeOperations(
   request: TxnRequest,
@@ -100,8 +101,8 @@ function* operationsOf(
 }
 
 /**
- * Yields the fields of a request that the audit log shows. An operation `{ case: "put", request }` has the
- * single field `put`.
+ * Yields the name and value of each request field that the audit log shows. A transaction operation yields
+ * one field, named after its kind (such as "put").
  */
 function* fieldsOf(value: object): Generator<[string, unknown]> {
   if (Array.isArray(value)) for (const element of value) yield ["", element];

@@ -11,8 +11,8 @@ export type CallObserver = (request: Buffer, call: CallContext) => (code: GrpcCo
 const EMPTY_REQUEST = Buffer.alloc(0);
 
 /**
- * Returns a handler that reports each call to `onStart`. For a bidirectional stream, the reported request is
- * empty.
+ * Wraps a gRPC handler so that `onStart` is called with the request bytes at the start of each call. For a
+ * bidirectional stream, it gets an empty buffer.
  */
 export function observedCall(handler: MethodHandler, onStart: CallObserver): MethodHandler {
   switch (handler.kind) {
@@ -43,8 +43,8 @@ export function observedCall(handler: MethodHandler, onStart: CallObserver): Met
 }
 
 /**
- * Reports how a unary call ends. The request is not in scope here, so it can be garbage-collected while the
- * call waits.
+ * Awaits the result of a unary call and passes its status code to `end`. This is a separate function so that
+ * the request bytes can be garbage-collected during the wait.
  */
 async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode) => void): Promise<Buffer> {
   try {
@@ -57,7 +57,10 @@ async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode)
   }
 }
 
-/** Returns a proxy of the stream that calls `end` once, when the stream ends or is cancelled. */
+/**
+ * Wraps a gRPC stream so that the `end` callback gets the status code once, when the stream ends or is
+ * cancelled.
+ */
 function observedStream<T extends ServerStream>(stream: T, end: (code: GrpcCode) => void): T {
   let isOver = false;
   const endOnce = (code: GrpcCode): void => {

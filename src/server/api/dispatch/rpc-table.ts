@@ -5,9 +5,11 @@ import type { MethodHandler } from "../transport/transport.ts";
 export type MethodKind = MethodHandler["kind"];
 
 /**
- * The access that an RPC requires when authentication is enabled: none ("anyone"), any authenticated "user",
- * or the "root" role. With "request", the permission depends on the request's content and the service checks
- * it.
+ * Who may call an RPC when authentication is enabled.
+ * - "anyone": no credentials are needed.
+ * - "user": any authenticated user.
+ * - "root": users with the root role.
+ * - "request": it depends on the request's content, so the RPC's handler checks the permission.
  */
 export type RpcAccess = "anyone" | "user" | "root" | "request";
 

@@ -25,8 +25,8 @@ const decompressionBudget = new ByteSemaphore(limits.decompressedRequestBytesMax
 const decompressors = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
 
 /**
- * Base class of `UnaryCall` and `StreamCall`. One object is the HTTP/2 stream, the handler's context and the
- * sink of the message reader, to keep the allocations per request low.
+ * Base class of unary and streaming gRPC calls. To save allocations, one object acts as the HTTP/2 stream, as
+ * the context passed to the handler, and as the receiver of request messages.
  */
 export abstract class GrpcCall extends Http2Stream implements CallContext, MessageSink {
   readonly path: string;
@@ -50,7 +50,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   #isHalfClosed = false;
   /** True if further request data is discarded. */
   #isDiscardingInput = false;
-  /** Bytes of the decompression budget that this call holds. */
+  /** Bytes that this call has reserved in the process-wide memory budget for decompressed requests. */
   #decompressedBytes = 0;
   /**
    * Bytes of DATA received while paused. The client gets flow-control credit for them when the call resumes.
@@ -179,8 +179,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Whether the handler uses the request until the call ends. If so, a decompressed request counts against
-   * the decompression memory budget until then.
+   * Whether the handler keeps the request message in memory until the call ends. If so, the memory reserved
+   * for decompressing the message stays reserved until then.
    */
   protected get keepsRequest(): boolean {
     return false;
@@ -287,7 +287,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
   }
 
-  /** Returns the decompressed request's bytes to the decompression memory budget. */
+  /** Releases the memory that this call has reserved for its decompressed request. */
   #releaseDecompressed(): void {
     if (this.#decompressedBytes === 0) return;
     decompressionBudget.release(this.#decompressedBytes);
@@ -295,7 +295,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Applies backpressure: a client that does not read its responses cannot have further requests processed.
+   * Stops processing this call's requests until the client has read enough of the responses on its
+   * connection.
    */
   #waitUntilWritable(): void {
     this.#isWaitingUntilWritable = true;
@@ -326,8 +327,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Returns flow-control credit for a frame. While the call is paused, credit accumulates and is returned on
-   * resuming.
+   * Gives the client HTTP/2 flow-control credit for a processed DATA frame. While the call is paused, the
+   * credit is held back until the call resumes.
    */
   #returnCredit(frameBytes: number): void {
     this.#withheldCreditBytes += frameBytes;

@@ -36,8 +36,9 @@ const LATE_FLUSH_MS = 1;
  */
 const SLOW_READER_CHECK_MS = 1_000;
 /**
- * Number of consecutive slow-reader checks for which responses may wait for memory. After that, clients that
- * read slowly are disconnected as well as those that read nothing.
+ * Number of consecutive periodic checks that may find responses waiting for memory. Up to this number, only
+ * clients that read nothing are disconnected to free memory. Beyond it, clients that read slowly are
+ * disconnected too.
  */
 const CONTENDED_CHECKS_MAX = 10;
 
@@ -53,7 +54,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
   readonly #services: ReadonlySet<string>;
   readonly #options: TransportOptions;
   readonly #listeners: Listeners;
-  /** Open connections by number. See IntMap for why this is not a Set. */
+  /** The open HTTP/2 connections, by connection number. */
   readonly #connections = new IntMap<Connection>();
   #lastNumber = 0;
   #toFlush: Connection[] = [];
@@ -61,8 +62,8 @@ export class GrpcServer implements Transport, ConnectionHooks {
   #sweepTimer: Timer | undefined;
   #slowReaderTimer: Timer | undefined;
   /**
-   * Number of consecutive slow-reader checks at which a response was waiting for the memory budget for unread
-   * responses.
+   * Number of consecutive periodic checks that found a response delayed because unread responses had used up
+   * their memory budget.
    */
   #contendedChecks = 0;
   /** Bytes buffered for partially received messages, over all connections. */
@@ -220,11 +221,11 @@ export class GrpcServer implements Transport, ConnectionHooks {
   }
 
   /**
-   * Closes connections whose clients read nothing while the response budget is exhausted, largest backlog
-   * first.
+   * Frees memory when unread responses have used up their memory budget. Closes the connections of clients
+   * that read nothing, starting with the one that has the most unread bytes.
    *
-   * A well-behaved client on a slow link can exhaust the budget alone with one large response. A client that
-   * does read is therefore closed only after other responses have waited for the budget for some time.
+   * A client that reads slowly is closed only after other responses have waited for memory for some time. It
+   * may simply be fetching one large response over a slow link.
    */
   #closeSlowReaders(): void {
     this.#contendedChecks =
@@ -247,9 +248,8 @@ export class GrpcServer implements Transport, ConnectionHooks {
   }
 
   /**
-   * Sends GOAWAY to the oldest eighth of the idle connections. Well-behaved clients reconnect when they have
-   * a request. A connection that ignored an earlier GOAWAY is destroyed, or the same connections would block
-   * new ones forever.
+   * Makes room for new connections by sending GOAWAY to the oldest eighth of the idle ones. Their clients
+   * reconnect when they have a request. An idle connection that ignored an earlier GOAWAY is destroyed.
    */
   #closeIdle(): void {
     const idle = this.#connections.entries().filter(([, connection]) => connection.isIdle);

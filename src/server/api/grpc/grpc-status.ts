@@ -37,7 +37,10 @@ export function oversized(bytes: number, bytesMax: number): CallStatus {
   };
 }
 
-/** Status for a request that does not fit in the memory budget for partially received messages. */
+/**
+ * The gRPC status of a call that is rejected because partially received request messages already use too much
+ * memory.
+ */
 export const tooManyRequests: CallStatus = {
   code: errorTable.tooManyRequests.grpc,
   text: errorTable.tooManyRequests.text,

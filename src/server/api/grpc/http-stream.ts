@@ -8,8 +8,8 @@ import type { RequestHead } from "./http2/request-head.ts";
 import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 
 /**
- * Request fields that are not copied to the HTTP/1.1 request, because it sets its own or they apply to a
- * single hop.
+ * Headers that are not copied when an HTTP/2 request is proxied to the internal HTTP/1.1 server. They either
+ * apply to a single hop or are set anew for the proxied request.
  */
 const notForwardedFields = new Set(["te", "expect", "host", "content-length"]);
 const connectionSpecificFields = new Set([
@@ -20,8 +20,8 @@ const connectionSpecificFields = new Set([
   "proxy-connection",
 ]);
 /**
- * Methods whose request body has no meaning. Without a `content-length`, such a request is served only after
- * it has ended without error.
+ * HTTP methods that take no request body. If such a request has no `content-length`, the server waits for the
+ * request to end before handling it.
  */
 const bodilessMethods = new Set(["GET", "HEAD"]);
 /**
@@ -41,23 +41,25 @@ export class HttpStream extends Http2Stream {
   readonly #serve: (socket: Duplex) => void;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** Timer that runs while the response is complete but its END_STREAM is delayed until the request ends. */
+  /**
+   * Limits how long a complete response waits for the client to finish its request before END_STREAM is sent.
+   */
   #endTimer: Timer | undefined;
   #request: ClientRequest | undefined;
   #response: IncomingMessage | undefined;
   #halves: readonly Duplex[] = [];
   /**
-   * Bytes of DATA that the HTTP/1.1 server has not consumed. The client has no flow-control credit for them
-   * yet.
+   * Bytes of an HTTP/2 request body that the internal HTTP/1.1 server has not consumed yet. The client gets
+   * flow-control credit for them once it has.
    */
   #withheldCreditBytes = 0;
   /**
-   * Request data that waits for the previous write to finish, copied into one buffer. Keeping a view per
-   * frame would cost hundreds of bytes of memory for each one-byte frame.
+   * Request body data that waits to be forwarded to the internal HTTP/1.1 server. It is copied into one
+   * buffer, because a Buffer object per frame would cost hundreds of bytes even for a one-byte frame.
    */
   #gathered: Buffer = noBytes;
   #gatheredBytes = 0;
-  /** The part of `#withheldCreditBytes` that has not been passed to a write yet. */
+  /** Bytes of DATA frames that have been received but not yet forwarded to the internal HTTP/1.1 server. */
   #unwrittenBytes = 0;
   #isWriting = false;
   #isClosed = false;

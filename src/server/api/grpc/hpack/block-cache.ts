@@ -11,11 +11,11 @@ export class BlockCache<Result> {
   readonly #bytes = new Uint8Array(SLOTS * BLOCK_BYTES_MAX);
   readonly #lengths = new Uint8Array(SLOTS);
   readonly #results: Result[] = [];
-  /** Number of filled cache slots. Slots are filled from index 0. */
+  /** Number of decoded header blocks in the cache. They occupy the array indexes from 0 upward. */
   #count = 0;
-  /** Cache slot that the next added header block will use. */
+  /** Array index at which the next decoded header block will be cached. */
   #next = 0;
-  /** Slot of the last cache hit, where the next search starts. */
+  /** Array index of the cached header block that matched most recently. The next lookup starts there. */
   #recent = 0;
 
   find(source: Buffer, start: number, end: number): Result | undefined {

@@ -1,6 +1,6 @@
 import { ENTRY_OVERHEAD_BYTES } from "./static-table.ts";
 
-/** Returned by `slotOf` for an index that has no entry. */
+/** The result of a lookup in the HPACK dynamic table if the requested entry does not exist. */
 export const NO_SLOT = -1;
 
 /**
@@ -43,8 +43,8 @@ export class DynamicTable {
   }
 
   /**
-   * Returns the slot of the entry with the given age (0 is the newest). The slot is valid until the table
-   * changes.
+   * Returns the ring buffer position of an HPACK dynamic table entry. `age` is 0 for the newest entry, 1 for
+   * the one before it, and so on. The position is valid until the table changes.
    */
   slotOf(age: number): number {
     return age < this.#count ? (this.#head - 1 - age) & this.#mask : NO_SLOT;

@@ -53,7 +53,10 @@ export class HeaderList {
    * updated.
    */
   readonly isTooLarge: boolean;
-  /** Slot for the caller's parsed form of the list, so that a repeated list is parsed only once. */
+  /**
+   * The caller may store its parsed form of these headers here, so that identical headers of later requests
+   * are not parsed again.
+   */
   parsed: unknown = undefined;
 
   constructor(fields: readonly string[], sizeBytes: number, isTooLarge: boolean) {
@@ -90,7 +93,7 @@ export class HpackDecoder {
    * either, because the size and count only grow.
    */
   #isTooLarge = false;
-  /** Decoded length of the last string, even if its text was skipped. */
+  /** Decoded length of the last HPACK string literal that was read or skipped, in bytes. */
   #stringBytes = 0;
 
   constructor(options: HpackDecoderOptions) {
@@ -147,7 +150,10 @@ export class HpackDecoder {
     return count === 0;
   }
 
-  /** Decodes the fields of a block. Returns whether the block may be cached. */
+  /**
+   * Decodes the fields of an HPACK header block. Returns whether the result may be reused for an identical
+   * block.
+   */
   #decodeFields(source: Buffer, end: number): boolean {
     let isCacheable = true;
     while (this.#position < end) {
@@ -169,10 +175,11 @@ export class HpackDecoder {
   }
 
   /**
-   * Decodes a run of indexed fields (RFC 7541 section 6.1).
+   * Decodes consecutive HPACK indexed fields (RFC 7541 section 6.1). Most decoding time is spent here, so the
+   * decoder's state is copied to local variables.
    *
-   * The state is held in local variables because most decoding time is spent here. One byte can also refer to
-   * a field of several kilobytes, so a field over the limit must cost no more than adding up its size.
+   * One input byte can refer to a field of several kilobytes. Once the headers exceed their size limit,
+   * further fields are therefore only counted, not stored.
    */
   #addIndexed(source: Buffer, end: number): void {
     const fields = this.#fields;
@@ -230,7 +237,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Reads a string literal (RFC 7541 section 5.2). Unless `isNeeded`, only records its length and returns "".
+   * Reads an HPACK string literal (RFC 7541 section 5.2). If `isNeeded` is false, skips decoding the text,
+   * records only its length and returns "".
    */
   #readString(source: Buffer, end: number, isNeeded: boolean): string {
     if (this.#position >= end) throw new HpackError("header block ends before a string");

@@ -33,9 +33,9 @@ const statusIndexOf: ReadonlyMap<string, number> = new Map(
 );
 const status200 = INDEXED | statusIndexOf.get("200")!;
 
-/** A field that every successful response contains, with its precomputed literal encodings. */
+/** A header field that every successful gRPC response contains, with its precomputed HPACK encodings. */
 class RepeatedField {
-  /** Size of the field's entry in the dynamic table. */
+  /** Size of this header field as an entry of the HPACK dynamic table, in bytes. */
   readonly sizeBytes: number;
   readonly indexed: Buffer;
   readonly notIndexed: Buffer;
@@ -51,7 +51,10 @@ const contentType = new RepeatedField("content-type", "application/grpc");
 const grpcStatus = new RepeatedField("grpc-status", "0");
 const grpcMessage = new RepeatedField("grpc-message", "");
 
-/** Size of the dynamic table, in bytes, that holds all three fields of a successful gRPC response. */
+/**
+ * Bytes that the HPACK dynamic table needs to hold `content-type`, `grpc-status` and `grpc-message` of a
+ * successful gRPC response.
+ */
 const REPEATED_BYTES = contentType.sizeBytes + grpcStatus.sizeBytes + grpcMessage.sizeBytes;
 
 /**
@@ -59,7 +62,10 @@ const REPEATED_BYTES = contentType.sizeBytes + grpcStatus.sizeBytes + grpcMessag
  */
 class TablePosition {
   readonly field: RepeatedField;
-  /** The field's one-byte indexed representation, or 0 if the field is not in the table. */
+  /**
+   * The single HPACK byte that refers to this header field in the client's dynamic table, or 0 if the field
+   * is not in that table.
+   */
   byte = 0;
 
   constructor(field: RepeatedField) {
@@ -75,15 +81,18 @@ class TablePosition {
  * sent, and take one byte each afterwards. No other field is added, so they are never evicted.
  */
 export class ResponseHeaderEncoder {
-  /** Upper bound on the bytes that `writeGrpcHeaders` and `writeOkTrailers` write together. */
+  /**
+   * Upper bound on the combined size of the HPACK-encoded headers and trailers of a successful gRPC response,
+   * in bytes.
+   */
   static readonly fixedBytesMax = 64;
 
   readonly #contentType = new TablePosition(contentType);
   readonly #grpcStatus = new TablePosition(grpcStatus);
   readonly #grpcMessage = new TablePosition(grpcMessage);
   /**
-   * The smallest table size that the client has ever advertised. Later increases are ignored because three
-   * fields do not need them.
+   * The smallest HPACK dynamic table size that the client has ever advertised. Later increases are ignored,
+   * because the encoder stores only three small header fields in the table.
    */
   #tableBytesMax = TABLE_BYTES_MAX;
   #isUpdateDue = false;

@@ -19,17 +19,20 @@ const EOS = 256;
 
 const codes = codesOf(lengths);
 
-/** Maximum length of the padding, which consists of the leading bits of EOS (all ones). */
+/** Maximum number of padding bits at the end of a Huffman-coded HPACK string. Padding bits are all ones. */
 const PADDING_BITS_MAX = 7;
 /** Length of the shortest Huffman code, in bits. */
 const CODE_BITS_MIN = 5;
 
 /**
- * The decoder is a state machine that consumes four bits per step. A state is an inner node of the code tree.
+ * The Huffman decoder is a state machine that consumes four bits per step. Each state is an inner node of the
+ * code tree.
  *
- * `steps[state << 4 | nibble]` holds the next state in its low byte, the flag EMITS if a symbol was
- * completed, and that symbol in the bits above. It is INVALID if the completed symbol is EOS. Consuming whole
- * bytes would be a third faster in isolation, but its 256 KiB table would push other data out of the CPU
+ * The table entry `steps[state << 4 | nibble]` packs three things: the next state (low byte), the flag EMITS
+ * if a symbol was completed, and that symbol (higher bits). The entry is INVALID if the symbol is the
+ * end-of-string marker.
+ *
+ * A table for whole bytes would be a third faster, but its 256 KiB would push other data out of the CPU
  * caches.
  */
 const EMITS = 0x100;
@@ -37,7 +40,7 @@ const SYMBOL_SHIFT = 9;
 const INVALID = -1;
 const { steps, isEnd } = createMachine();
 
-/** Reusable output buffer for strings that fit in it. */
+/** Reusable output buffer for Huffman decoding. Strings that might not fit get their own buffer. */
 const scratch = Buffer.alloc(4_096);
 
 /** Decodes `source[start, end)` to a latin1 string. Throws HpackError if the encoding is invalid. */
@@ -109,8 +112,8 @@ function codesOf(lengths: Uint8Array): Uint32Array {
 }
 
 /**
- * Builds the state machine. Node 0 is the root. A complete code of 257 symbols has 256 inner nodes, so a
- * state fits in a byte.
+ * Builds the transition table of the Huffman decoder. Its states are the 256 inner nodes of the code tree, so
+ * a state fits in a byte. State 0 is the root.
  */
 function createMachine(): { readonly steps: Int32Array; readonly isEnd: Uint8Array } {
   const nodeCount = lengths.length - 1;

@@ -3,9 +3,9 @@
 import { sliceOf } from "../../../../lib/bytes.ts";
 
 /**
- * Longest string that is built in JavaScript. Up to this length the native call costs two to four times as
- * much, and V8 concatenates by copying. Longer results would be ropes, which must be flattened before they
- * are compared.
+ * Maximum length of a string that is built with `String.fromCharCode` instead of Buffer's native conversion,
+ * which is two to four times slower for such short strings. For longer strings, V8 would defer the
+ * concatenation and make later comparisons slow.
  */
 const SHORT_LENGTH_MAX = 12;
 

@@ -1,6 +1,9 @@
 /** The HPACK static table (RFC 7541 section 2.3.1 and appendix A). */
 
-/** The entries in order. Each is a name, optionally followed by a space and a value. */
+/**
+ * The entries of the HPACK static table, in order. Each is a header name, optionally followed by a space and
+ * a value.
+ */
 const rows = [
   ":authority",
   ":method GET",

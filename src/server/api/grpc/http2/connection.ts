@@ -54,7 +54,10 @@ const TINY_FRAME_BYTES_MAX = 64;
 
 /** What a connection needs from its server. */
 export interface ConnectionHooks extends StreamFactory {
-  /** Divides each event-loop iteration among all connections. */
+  /**
+   * Limits the time that each connection spends on incoming frames per event-loop iteration, so that no
+   * client starves the others.
+   */
   readonly scheduler: FairScheduler;
   /** Schedules `connection.flush` for the end of this event-loop iteration. */
   requestFlush(connection: Connection): void;
@@ -65,8 +68,8 @@ export interface ConnectionHooks extends StreamFactory {
   requestLateFlush(connection: Connection): void;
   onClosed(connection: Connection): void;
   /**
-   * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if
-   * the server's budget is exceeded and this connection holds the most.
+   * Adds `bytes` (negative to release) to the memory held by partially received gRPC messages. Returns false
+   * if the server-wide limit on that memory is exceeded and this connection uses more of it than any other.
    */
   trackPartialBytes(connection: Connection, bytes: number): boolean;
 }
@@ -97,7 +100,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   readonly #headerFrames: HeaderFrames;
   readonly #controlFrames: ControlFrames;
   readonly #account: StreamAccount | undefined;
-  /** Streams whose response ended before their request did, since the last flush. */
+  /**
+   * HTTP/2 streams whose response was completed while the client was still sending the request. They are
+   * reset at the next socket write.
+   */
   readonly #respondedEarly: Http2Stream[] = [];
   readonly #window = new ReceiveWindow(CONNECTION_WINDOW_BYTES);
   #hasSettings = false;
@@ -173,8 +179,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Whether too many response bytes are unread. While the process-wide response budget is exhausted, any
-   * unread byte is too many.
+   * Whether the client has left so many response bytes unread that its requests should be paused. While the
+   * process-wide memory budget for unread responses is exhausted, one unread byte is enough.
    */
   get hasBackpressure(): boolean {
     return this.#unreadBytes > (responseBudget.isFull ? 0 : limits.http2QueuedBytesMax);
@@ -211,14 +217,20 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#hooks.requestFlush(this);
   }
 
-  /** Schedules a flush after a short delay. */
+  /**
+   * Schedules writing the buffered frames to the socket after a short delay, so that a PING acknowledgement
+   * can share a write with later frames.
+   */
   requestLateFlush(): void {
     if (this.#isLateFlushRequested || this.#shutdown.isClosed) return;
     this.#isLateFlushRequested = true;
     this.#hooks.requestLateFlush(this);
   }
 
-  /** Writes PING acknowledgements that no other flush has written in the meantime. */
+  /**
+   * Writes delayed PING acknowledgements to the socket, unless they have already been written together with
+   * other frames.
+   */
   flushLate(): void {
     this.#isLateFlushRequested = false;
     if (!this.#isFlushRequested && this.#output.hasUnflushed) this.flush();
@@ -248,7 +260,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#shutdown.goAway();
   }
 
-  /** Cancels the calls whose response is incomplete. Returns false if the socket can be closed now. */
+  /**
+   * During shutdown, cancels the calls whose response is incomplete. Returns true if the socket must stay
+   * open so that the client can read the remaining responses.
+   */
   cancelUnfinishedCalls(): boolean {
     return this.#shutdown.cancelUnfinishedCalls();
   }
@@ -269,7 +284,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     return this.#partialMessageBytes;
   }
 
-  /** Samples the client's reading progress. Returns the number of unread bytes if it is too slow, or else 0. */
+  /**
+   * Checks whether the client reads its responses fast enough. Returns the number of unread bytes if the
+   * client is too slow, and otherwise 0.
+   */
   checkSlowReader(isContended: boolean): number {
     const unreadBytes = this.#unreadBytes;
     return this.#liveness.isSlowReader(unreadBytes, this.#output.drainedBytes, isContended) ? unreadBytes : 0;
@@ -379,7 +397,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Processes the frames of a new chunk or, without a chunk, the input that was left when the reader paused.
+   * Processes the HTTP/2 frames in newly received socket data. If `chunk` is undefined, continues with the
+   * data that was left over when reading was paused.
    */
   #readFrames(chunk: Buffer | undefined): void {
     try {
@@ -461,8 +480,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Closes the connection after too many consecutive tiny DATA frames. The buffered input of hundreds of such
-   * clients would keep the member busy, and hold memory, for minutes after they disconnect.
+   * Closes the connection after too many consecutive tiny DATA frames. Such frames are costly to process:
+   * hundreds of clients that send them could keep the member busy for minutes after disconnecting.
    */
   #countTinyFrame(isTiny: boolean): void {
     this.#tinyFrames = isTiny ? this.#tinyFrames + 1 : 0;
@@ -482,8 +501,9 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Requests a flush once the process-wide memory budget for unread responses has capacity again. If other
-   * connections have exhausted it, no event on this connection would signal that.
+   * Arranges for this connection's paused streams to resume when the process-wide memory budget for unread
+   * responses has room again. Other connections may free that memory, so no event on this socket would signal
+   * it.
    */
   #awaitBudget(): void {
     if (this.#isBudgetAwaited || !responseBudget.isFull) return;

@@ -17,13 +17,16 @@ import type { Shutdown } from "./shutdown.ts";
 import type { StreamTable } from "./stream-table.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
-/** Maximum number of unsent bytes for which a PING acknowledgement is still delayed. */
+/**
+ * A PING acknowledgement may be delayed, to share a socket write with later frames, only while the connection
+ * has at most this many unsent bytes.
+ */
 const DELAYED_ACK_BYTES_MAX = 1_024;
 const SETTING_BYTES = 6;
 /** Largest valid value of SETTINGS_MAX_FRAME_SIZE. */
 const FRAME_BYTES_MAX_MAX = 16_777_215;
 
-/** What `ControlFrames` needs from its connection. */
+/** The connection's operations that the handlers of HTTP/2 control frames use to send frames. */
 export interface ControlFrameHost {
   readonly sender: Sender;
   requestFlush(): void;

@@ -2,8 +2,9 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Number of frames that a connection processes between checks of its time budget. A client with only one or
- * two small calls at a time is never timed.
+ * Number of incoming frames that a connection processes before it reads the clock to see whether it must
+ * yield to other connections. One or two small calls take fewer frames, so they never pay for reading the
+ * clock.
  */
 const FRAMES_BETWEEN_CHECKS = 16;
 
@@ -20,14 +21,14 @@ export class FairScheduler {
   #spentMs = 0;
   #isEndScheduled = false;
   /**
-   * Sequence number of the current event-loop iteration. Only iterations in which a connection was timed or
-   * paused are counted.
+   * A counter that identifies the current event-loop iteration. It advances only after an iteration in which
+   * a connection measured its processing time or was paused.
    */
   iteration = 0;
 
   /**
-   * Creates the scheduler. `onEnd` runs at the end of an event-loop iteration, before paused connections
-   * resume, to flush the responses of the other clients.
+   * Creates the scheduler that shares processing time among connections. `onEnd` runs at the end of an
+   * event-loop iteration, before paused connections resume, so that pending responses can be sent first.
    */
   constructor(clock: Clock, onEnd: () => void) {
     this.#clock = clock;
@@ -88,19 +89,25 @@ export class ConnectionShare {
     this.#scheduler = scheduler;
   }
 
-  /** Resets the frame count when a new chunk arrives, so that frames from earlier iterations do not count. */
+  /**
+   * Restarts the count of processed frames when new data arrives on the socket, so that frames from earlier
+   * event-loop iterations do not count.
+   */
   begin(): void {
     this.#frames = 0;
   }
 
-  /** Charges the connection's time budget for extra work that costs about as much as `frames` frames. */
+  /**
+   * Counts extra work as `frames` processed frames, so that the connection checks sooner whether it must
+   * yield to other connections.
+   */
   add(frames: number): void {
     this.#frames += frames;
   }
 
   /**
-   * Counts a frame, plus one for each KiB of its size. Returns true if this connection, or all connections
-   * together, have used up their time in this iteration.
+   * Records a processed frame and returns whether the connection must yield until a later event-loop
+   * iteration. It must if its own time limit, or the limit of all connections together, has been reached.
    */
   isSpent(frameBytes: number): boolean {
     this.#frames += 1 + (frameBytes >>> 10);

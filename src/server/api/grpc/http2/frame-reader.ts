@@ -9,12 +9,12 @@ import {
 } from "./frames.ts";
 
 /**
- * Receives frames. The payload is `source[start, end)`; a sink that needs it after the call must keep its own
- * view.
+ * Receives parsed HTTP/2 frames. A frame's payload is the bytes of `source` from `start` up to, but not
+ * including, `end`.
  */
 export interface FrameSink {
   onFrame(type: number, flags: number, streamId: number, source: Buffer, start: number, end: number): void;
-  /** Called after each frame. Returning true pauses the reader. */
+  /** Called after each HTTP/2 frame. Returning true pauses the parsing of further frames. */
   mustPause(frameBytes: number): boolean;
 }
 
@@ -33,19 +33,22 @@ export class FrameReader {
   #partialBytes = 0;
   #isStopped = false;
   #isPaused = false;
-  /** The unprocessed part of the chunk while the reader is paused. */
+  /** Socket data that has not been parsed yet because frame parsing is paused. */
   #rest: Buffer | undefined;
 
   constructor(sink: FrameSink) {
     this.#sink = sink;
   }
 
-  /** Whether the sink has paused the reader. `push` must not be called before `resume`. */
+  /**
+   * Whether frame parsing is paused. If so, `resume` must be called before more socket data is passed to
+   * `push`.
+   */
   get isPaused(): boolean {
     return this.#isPaused;
   }
 
-  /** Discards the rest of the current chunk and all later input. */
+  /** Stops parsing frames for good. Buffered input and all later input are discarded. */
   stop(): void {
     this.#isStopped = true;
     this.#partial = undefined;
@@ -53,15 +56,18 @@ export class FrameReader {
   }
 
   /**
-   * Processes a chunk. Throws ConnectionError for an invalid preface or an oversized frame, and passes on
-   * errors from the sink.
+   * Parses data from the socket and passes each complete HTTP/2 frame to the frame handler. Throws
+   * ConnectionError for an invalid preface or an oversized frame. Errors from the handler propagate.
    */
   push(chunk: Buffer): void {
     assert(!this.#isPaused, "a paused frame reader must not receive input");
     this.#parse(chunk, this.#prefaceBytes < PREFACE.length ? this.#readPreface(chunk) : 0);
   }
 
-  /** Continues with the input that was left at the pause. It may pause again, and throws like `push`. */
+  /**
+   * Resumes parsing the socket data that was left over when parsing was paused. Parsing may pause again.
+   * Throws ConnectionError for an invalid frame.
+   */
   resume(): void {
     const rest = this.#rest;
     this.#isPaused = false;
@@ -88,8 +94,8 @@ export class FrameReader {
   }
 
   /**
-   * Emits the complete frames in the chunk and buffers the rest. Returns the end of the chunk, or the
-   * position of a pause.
+   * Delivers the complete HTTP/2 frames in `chunk` and buffers a trailing incomplete frame. Returns the
+   * offset reached, which is the end of `chunk` unless parsing was paused.
    */
   #parseCompleteFrames(chunk: Buffer, from: number): number {
     let at = from;
@@ -113,8 +119,8 @@ export class FrameReader {
   }
 
   /**
-   * Appends bytes to the incomplete frame and emits it once it is complete. Returns the position after the
-   * bytes used.
+   * Adds bytes from `chunk` to the partly received HTTP/2 frame, and delivers the frame if it is now
+   * complete. Returns the offset of the first unused byte in `chunk`.
    */
   #completePartial(chunk: Buffer, from: number): number {
     let partial = this.#partial as Buffer;

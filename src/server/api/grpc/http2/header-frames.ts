@@ -26,8 +26,8 @@ const HEADER_BOMB_FACTOR = 16;
 
 export interface StreamFactory {
   /**
-   * Creates the stream for a request. Returns undefined if there are too many streams of its kind; the client
-   * may retry.
+   * Creates the HTTP/2 stream for a request. Returns undefined if too many requests of the same kind (gRPC or
+   * plain HTTP) are in progress; the client may retry.
    */
   createStream(host: StreamHost, id: number, head: RequestHead): Http2Stream | undefined;
 }

@@ -2,8 +2,8 @@ import { afterIdleTimeout, type Clock, type Timer } from "../../../../lib/clock.
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Number of consecutive checks without progress after which a client counts as not reading. A slow link needs
- * several seconds for the mebibyte that can be queued on the socket.
+ * A client counts as not reading once this many consecutive periodic checks have seen no response bytes leave
+ * its socket. One check is not enough, because a slow link needs several seconds for a write of 1 MiB.
  */
 const IDLE_CHECKS_MAX = 3;
 
@@ -55,11 +55,11 @@ export class PeerLiveness {
   }
 
   /**
-   * Returns whether output has been waiting for `limits.http2StallMsMax` without progress, that is, without a
-   * change of `workFrames`.
+   * Returns whether the connection has had output waiting, but has sent no headers or data, for
+   * `limits.http2StallMsMax`.
    *
-   * The time that one sweep adds is capped, because a late sweep means that this process was delayed, not the
-   * client.
+   * If this periodic check runs late, the extra delay is not counted, because this process caused it and not
+   * the client.
    */
   isStalled(isWaiting: boolean, workFrames: number): boolean {
     const nowMs = this.#clock.nowMs();
@@ -72,8 +72,9 @@ export class PeerLiveness {
   }
 
   /**
-   * Samples the client's reading progress. Returns true if the client has read nothing during the last few
-   * checks or, if `isContended`, less than a tenth of its backlog since the previous check.
+   * Returns whether the client reads its responses too slowly. It does if it has read nothing for several
+   * periodic checks. If other responses are waiting for memory (`isContended`), it must also have read a
+   * tenth of its unread bytes since the previous check.
    */
   isSlowReader(unreadBytes: number, drainedBytes: number, isContended: boolean): boolean {
     const before = this.#lastCheck;

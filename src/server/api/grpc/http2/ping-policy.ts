@@ -23,7 +23,8 @@ export class PingPolicy {
   /**
    * Records a PING and returns false if the client has sent too many.
    *
-   * @param workFrames - A counter that increases whenever the server sends headers or data.
+   * @param workFrames - A counter that increases whenever the server sends headers or data. If it has
+   *   changed, earlier PINGs are forgiven.
    */
   recordPing(nowMs: number, hasOpenCalls: boolean, workFrames: number): boolean {
     if (workFrames !== this.#workFramesAtLast) this.#strikes = 0;
