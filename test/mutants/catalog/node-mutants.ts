@@ -333,8 +333,8 @@ export const nodeMutants: readonly Mutant[] = [
     number: 183,
     rule: "the leader rejects a forwarded command that already carries a lease time",
     file: "proposals/forwarded-proposals.ts",
-    from: "command.leaseTimeMs === LEASE_TIME_UNKNOWN ? undefined",
-    to: "true ? undefined",
+    from: "command.leaseTimeMs === LEASE_TIME_UNKNOWN",
+    to: "true",
     tests: ["test/unit/server/node/proposals/forwarded-proposals.test.ts"],
   },
   {
