@@ -26,7 +26,8 @@ export class LeaderMonitor {
   }
 
   /**
-   * Registers `cancel` to run at most once, when the leader is lost. Returns a function that unregisters it.
+   * Registers `cancel` to run once if this member has no Raft leader for three election timeouts. Returns a
+   * function that unregisters it.
    */
   watch(cancel: () => void): () => void {
     this.#cancels.add(cancel);

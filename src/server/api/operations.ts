@@ -49,12 +49,12 @@ import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import type { CallContext } from "./transport/transport.ts";
 
 /**
- * The eventual result of a proposed command. It is a Promise if the request also waits for something else,
- * such as authorization.
+ * The eventual result of a command proposed to Raft. It is normally a `Pending`, a cheaper alternative to a
+ * promise. It is a Promise if the request must also wait for something else, such as authorization.
  */
 export type ProposalResult<T> = Pending<T> | Promise<T>;
 
-/** Returns the result of applying `convert` to a proposal's result. */
+/** Transforms the eventual result of a Raft proposal with `convert`, in the manner of `Promise.then`. */
 export function mapResult<T, U>(
   result: ProposalResult<T>,
   convert: (value: T) => MaybePromise<U>,
@@ -142,8 +142,8 @@ export class Operations {
   }
 
   /**
-   * Checks and executes a transaction. A read-only transaction is served by `read`, like a range. Any other
-   * is proposed, and `convert` is applied to its response.
+   * Validates, authorizes and executes a transaction. A read-only transaction is served locally by calling
+   * `read`. A transaction that can write is proposed to Raft, and its response is passed through `convert`.
    */
   txn<T>(
     request: TxnRequest,
@@ -326,8 +326,8 @@ export class Operations {
   }
 
   /**
-   * Calls `work` if the caller has the root role according to this member's state. Used for operations that
-   * are not authorized when they are applied.
+   * Calls `work` if the caller has the root role according to this member's local state. Use it for
+   * operations whose permissions are not checked later, when a Raft entry is applied.
    */
   asRoot<T>(call: CallContext, work: () => MaybePromise<T>): MaybePromise<T> {
     return this.credentials.authorize(call, (caller) => this.node.authorizer.assertRoot(caller), work);
@@ -336,8 +336,8 @@ export class Operations {
   /**
    * Runs a serializable read, which needs no quorum.
    *
-   * The client may have its revision from a member that is further ahead. `futureRevision` is therefore
-   * returned only if a second attempt also fails, after a read barrier has succeeded or failed.
+   * The client may request a revision that this member has not applied yet. In that case the member first
+   * tries to catch up through a read barrier, and then repeats the read once, even if the barrier failed.
    */
   #readSerializable<T>(read: () => MaybePromise<T>): MaybePromise<T> {
     try {

@@ -50,8 +50,9 @@ export class RequestGuard {
   }
 
   /**
-   * Like `checkPreconditions`, for a stream. If the stream requires a leader and there is none for three
-   * election timeouts, `onLost` runs and the stream ends with `noLeader`.
+   * Checks that this member can serve a streaming call. If the client requires a leader (`hasleader`
+   * metadata), also monitors the leader. After three election timeouts without one, `onLost` runs and the
+   * stream ends with a "no leader" error.
    *
    * @returns A function that stops the monitoring. It must be called when the stream ends for any other
    *   reason.
@@ -66,11 +67,11 @@ export class RequestGuard {
   }
 
   /**
-   * Returns undefined if `costBytes` more fit in the storage quota.
+   * Checks whether a write of `costBytes` fits in the storage quota, and returns undefined if it does.
    *
-   * Otherwise returns a promise that raises the NOSPACE alarm through Raft, so that every member rejects
-   * writes, and then rejects with `noSpace`. `assertPermitted` runs first and its error takes precedence, so
-   * that a client without write permission cannot block all writes.
+   * Otherwise raises the NOSPACE alarm through Raft and returns a promise that rejects with `noSpace`. The
+   * alarm blocks writes on every member, so it is only raised if `assertPermitted` confirms that the client
+   * may write.
    */
   rejectIfOverQuota(
     costBytes: number,

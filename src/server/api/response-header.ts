@@ -3,7 +3,7 @@
 import type { ResponseHeader } from "../../codec/index.ts";
 import type { ServerNode } from "../node/index.ts";
 
-/** The properties of the responding member that appear in every header. */
+/** The cluster id, member id and Raft term, which appear in the header of every etcd response. */
 export type HeaderSource = Pick<ServerNode, "clusterId" | "memberId" | "term">;
 
 /** Returns a header with this member's ids and term and the given revision (0 for the Cluster service). */

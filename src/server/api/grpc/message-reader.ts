@@ -6,9 +6,15 @@ const BUFFER_BYTES_MIN = 256;
 /** Receives the request messages of one call. */
 export interface MessageSink {
   onRequestMessage(message: Buffer, isCompressed: boolean): void;
-  /** Called when a message declares a length above the limit. The reader has stopped. */
+  /**
+   * Called when a gRPC request message declares a length above the size limit. No further messages are
+   * delivered.
+   */
   rejectOversized(bytes: number): void;
-  /** Called when `trackPartialBytes` has returned false. The reader has stopped. */
+  /**
+   * Called when there is not enough memory to buffer a partially received message. No further messages are
+   * delivered.
+   */
   rejectOverBudget(): void;
   /**
    * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if a
@@ -31,7 +37,10 @@ export class MessageReader {
   #buffer: Buffer | undefined;
   #bufferStart = 0;
   #bufferEnd = 0;
-  /** Size of the first buffered message including its prefix, or 0 if the prefix is not known yet. */
+  /**
+   * Size of the first buffered gRPC message including its 5-byte length prefix, or 0 if the prefix has not
+   * fully arrived.
+   */
   #expectedBytes = 0;
   #isParsing = false;
   #isStopped = false;
@@ -41,7 +50,7 @@ export class MessageReader {
     this.#messageBytesMax = messageBytesMax;
   }
 
-  /** Bytes that are buffered because a message is incomplete or the reader is paused. */
+  /** Number of request bytes that are buffered because a gRPC message is incomplete or delivery is paused. */
   get waitingBytes(): number {
     return this.#bufferEnd - this.#bufferStart;
   }
@@ -149,8 +158,8 @@ export class MessageReader {
 }
 
 /**
- * Returns the budget for partially received messages: `bytesMax`, or the size of two messages if
- * --max-request-bytes makes that larger.
+ * Returns the memory limit for partially received gRPC messages: `bytesMax`, or twice the maximum message
+ * size if that is larger.
  */
 export function partialMessageBudget(messageBytesMax: number, bytesMax: number): number {
   return Math.max(bytesMax, 2 * messageBytesMax);

@@ -10,8 +10,8 @@ import type { StreamHost } from "./http2/stream.ts";
  * A unary gRPC call. The handler runs as soon as the request message is complete, without waiting for the
  * client to half-close.
  *
- * The handler of a write returns a `Pending`. The call listens to it directly, which needs no promise:
- * `onValue` or `onError` runs when the command has been applied or has failed.
+ * For a write, the call registers itself as the listener for the result of the Raft proposal, which avoids
+ * allocating a promise. `onValue` runs when the write has been applied, and `onError` when it has failed.
  */
 export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<Buffer>> {
   readonly #handle: UnaryHandler;

@@ -1,7 +1,6 @@
 /**
  * Assembles the Express application that serves a member's HTTP/1.1 endpoints: health checks, version,
- * metrics, etcd's JSON gateway and the HTTP key API. Which of them a listener serves depends on its
- * `surface`.
+ * metrics, etcd's JSON gateway and the HTTP key API. Each port serves only some of them.
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
@@ -42,13 +41,16 @@ export interface HttpAppOptions {
   /** Allowed origins (`--cors`), or "*" for any. If the list is empty, no CORS headers are sent. */
   readonly corsOrigins: readonly string[];
   /**
-   * Allowed host names (`--host-whitelist`), or "*" for any. Requests over TLS are exempt. The "keys" surface
-   * also accepts IP addresses.
+   * Host names that are allowed in the Host header (`--host-whitelist`), or "*" for any. Requests over TLS
+   * are exempt. The port of the HTTP key API also accepts IP addresses.
    */
   readonly hostWhitelist: readonly string[];
-  /** Options of the JSON gateway on the "client" surface. Undefined if the gateway is disabled. */
+  /**
+   * Options of etcd's JSON gateway, which is served on the gRPC client port. Undefined if the gateway is
+   * disabled.
+   */
   readonly gateway?: GatewayOptions;
-  /** Options of the HTTP key API. Required for the "keys" surface. */
+  /** Options of the HTTP key API (PUT /KEY, GET /KEY). Required on the port that serves that API. */
   readonly keys?: PlainKeyOptions;
   readonly log: Logger;
 }
@@ -61,8 +63,8 @@ function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
 }
 
 /**
- * Creates the `node:http` request listener for one surface. The listener never throws; a malformed request
- * target gets status 400.
+ * Creates the `node:http` request listener for one kind of port: the gRPC client port, the HTTP key API port
+ * or a metrics port. The listener never throws; a malformed URL gets status 400.
  */
 export function createHttpApp(options: HttpAppOptions): RequestListener {
   const { node, surface, metrics, serverVersion, log } = options;

@@ -91,7 +91,8 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   peerUrlExists: 'another member already uses this peer URL; check with "metastore member list"',
   memberUrlsInvalid: "a peer URL must have the form http://HOST:PORT or https://HOST:PORT, without a path",
   learnerTooMany: "promote or remove an existing learner first",
-  memberNotEnoughStarted: 'first start or remove the members that "metastore member list" shows as unstarted',
+  memberNotEnoughStarted:
+    'too few members are running; first start or remove those that "metastore member list" shows as "unstarted"',
   unhealthy:
     "start or remove the member that is down; a member counts as healthy once it has been connected for 5 seconds",
   learner: "this member is a learner and cannot serve the request; send it to a voting member",

@@ -3,7 +3,10 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 /** An HTTP request listener that is created on first use, so that loading Express does not delay startup. */
 export interface LazyListener {
   readonly listener: RequestListener;
-  /** Creates the listener now unless it already exists. Rejects if creating it fails. */
+  /**
+   * Creates the HTTP request handler now instead of on the first request. Does nothing if it already exists,
+   * and rejects if creating it fails.
+   */
   load(): Promise<void>;
 }
 

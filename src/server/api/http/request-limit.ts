@@ -17,8 +17,9 @@ const REQUEST_WEIGHT = 4;
 const STRING_OVERHEAD_BYTES = 16;
 
 /**
- * Records that the client on this socket has authenticated, so that the stream limit evicts anonymous
- * connections first. The event also reaches the HTTP/2 connection that carries the socket, if any.
+ * Records that the client on this socket has authenticated. When too many requests are open, anonymous
+ * connections are closed before authenticated ones. For a request proxied from HTTP/2, this also marks the
+ * HTTP/2 connection.
  */
 export function markAuthenticated(socket: Socket): void {
   socket.emit("authenticated");

@@ -28,9 +28,9 @@ export function createClusterService(context: ServiceContext): Record<string, Me
     operations.members(decodeMemberListRequest(bytes).linearizable, call).then(encodeMembers);
 
   /**
-   * Handles MemberAdd. In the response, `member` has the requested role and `members` has the current roles.
-   * They differ if a voter first joins as a learner (see node/membership/learner-auto-promotion.ts);
-   * reporting that member as a learner would suggest that the client must promote it.
+   * Handles MemberAdd. A new voter may first join as a learner and be promoted automatically (see
+   * node/membership/learner-auto-promotion.ts). The response's `member` field still shows it as a voter, so
+   * that the client does not try to promote it. The `members` list shows the actual roles.
    */
   const memberAdd: UnaryHandler = (bytes, call) => {
     const request = decodeMemberAddRequest(bytes);

@@ -22,13 +22,17 @@ import type { WriteBuffer } from "./write-buffer.ts";
 
 /** Size of a gRPC message's prefix: a compressed flag and a 32-bit length. */
 export const MESSAGE_PREFIX_BYTES = 5;
-/** Payloads up to this size are copied after their frame header. Larger ones are written by reference. */
+/**
+ * A frame payload of up to this many bytes is copied into the write buffer. A larger one is passed to the
+ * socket without copying.
+ */
 const COPIED_BYTES_MAX = 4_096;
 const PING_BYTES = 8;
 const SETTING_BYTES = 6;
 
 /**
- * Stands for the response headers or trailers of a successful gRPC call, which have a precomputed encoding.
+ * A marker that is passed instead of a header list to send the standard headers or trailers of a successful
+ * gRPC call. Their encoding is precomputed.
  */
 export const grpcOkFields = "grpcOk";
 export type HeaderFields = readonly string[] | typeof grpcOkFields;
@@ -37,7 +41,7 @@ export type HeaderFields = readonly string[] | typeof grpcOkFields;
 interface Piece {
   readonly bytes: Buffer;
   position: number;
-  /** Length of the message that this piece completes, or undefined if it completes none. */
+  /** If these bytes are the end of a gRPC message, the length of that whole message. Otherwise undefined. */
   readonly messageBytes: number | undefined;
 }
 
@@ -73,7 +77,10 @@ export abstract class SendState {
 export class Sender {
   /** The client's SETTINGS_INITIAL_WINDOW_SIZE, which is the send window of each new stream. */
   streamWindowBytes = WINDOW_BYTES_INITIAL;
-  /** Progress counter that increases whenever headers or data are written, but not for control frames. */
+  /**
+   * A counter that increases whenever response headers or data are written, but not for control frames such
+   * as PING. It shows whether the connection is making progress.
+   */
   workFrames = 0;
   /** Bytes that wait for flow-control credit or for the socket, over all streams. */
   queuedBytes = 0;
@@ -147,7 +154,7 @@ export class Sender {
     this.#finishFrame(writeUint32(this.#output.chunk, at, code));
   }
 
-  /** Closes the stream for sending and drops its queued data. */
+  /** Marks an HTTP/2 stream as closed for sending, and drops its unsent response data. */
   discardStream(state: SendState): void {
     state.isSendClosed = true;
     this.queuedBytes -= state.waitingBytes;
@@ -207,7 +214,7 @@ export class Sender {
 
   /**
    * Writes the headers, message and trailers of a successful unary call. A small response that fits in the
-   * windows is written in one step.
+   * flow-control windows is written in one step.
    */
   sendUnaryResponse(state: SendState, message: Buffer): void {
     if (state.isSendClosed) return;
@@ -276,11 +283,11 @@ export class Sender {
   }
 
   /**
-   * Applies one of the client's settings, which the caller has validated. Returns false if a stream's window
-   * overflows.
+   * Applies one validated entry of the client's SETTINGS frame. Returns false if a stream's flow-control
+   * window overflows.
    *
-   * No data is written here. The SETTINGS acknowledgement must come first, because clients expect a larger
-   * window to be used only after it.
+   * Queued data is not sent yet, because clients expect the SETTINGS acknowledgement before a larger window
+   * is used.
    */
   applySetting(id: number, value: number, states: Iterable<SendState>): boolean {
     if (id === setting.headerTableSize) this.#encoder.setTableBytesMax(value);
@@ -360,7 +367,10 @@ export class Sender {
       this.#windowBytes,
       FRAME_PAYLOAD_BYTES_MAX,
     );
-    assert(budget > 0, "a ready stream must have queued data and an open window");
+    assert(
+      budget > 0,
+      "a stream that is scheduled for sending must have queued data and flow-control credit",
+    );
     this.#consumeWindows(state, budget);
     state.waitingBytes -= budget;
     this.queuedBytes -= budget;
@@ -445,8 +455,9 @@ export class Sender {
   }
 
   /**
-   * Writes a frame header and returns the payload's offset. Space is reserved for a control frame's payload,
-   * or for a message prefix and `copied` bytes.
+   * Writes an HTTP/2 frame header into the write buffer and returns the offset of the payload. For a control
+   * frame, space is reserved for the whole payload. For other frames, it is reserved for a gRPC length prefix
+   * and, if they are few enough to copy, `copied` more bytes.
    */
   #beginFrame(payloadBytes: number, type: number, flags: number, streamId: number, copied = 0): number {
     const reservedBytes =

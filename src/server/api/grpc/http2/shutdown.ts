@@ -12,7 +12,7 @@ const LINGER_MS = 1_000;
  */
 const LINGER_BYTES_MAX = 65_536;
 
-/** What `Shutdown` needs from its connection. */
+/** The operations of an HTTP/2 connection that are needed to shut it down. */
 export interface ShutdownHost {
   readonly sender: Sender;
   flush(): void;
@@ -30,7 +30,7 @@ export interface ShutdownHost {
 export class Shutdown {
   /** True once a graceful GOAWAY has been sent. */
   isGoingAway = false;
-  /** True once the connection has stopped serving. Further input is discarded. */
+  /** True once the HTTP/2 connection has stopped handling requests. Further input is discarded. */
   isClosed = false;
 
   readonly #host: ShutdownHost;
@@ -88,9 +88,9 @@ export class Shutdown {
   /**
    * Cancels the calls of a connection that is shutting down, except those whose complete response is queued.
    *
-   * Returns false if the socket can be closed now. A silent client still receives what the kernel has
-   * buffered after the close. If the client sends anything, such as WINDOW_UPDATE, the kernel would reset the
-   * connection and the rest would be lost.
+   * Returns true if the socket must stay open, because responses are unsent or the client has sent data since
+   * the GOAWAY. Data that arrives after the close makes the kernel reset the connection and drop the
+   * responses that it still buffers.
    */
   cancelUnfinishedCalls(): boolean {
     for (const stream of this.#streams.values()) {

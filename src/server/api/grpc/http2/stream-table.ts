@@ -22,12 +22,12 @@ const REMEMBERED = 256;
 export type StreamEnd = "resetByUs" | "resetByPeer" | "ended";
 
 /**
- * Remembers how the most recently closed streams of a connection were closed, which decides how a late frame
- * is handled (RFC 9113 section 5.1).
- *
- * After this server's RST_STREAM, the frame may have been in flight and is ignored. After the client's
- * RST_STREAM it is only a stream error, because real clients send such frames when they cancel a call. After
- * END_STREAM in both directions it is a connection error.
+ * Remembers how the most recent streams of a connection were closed, in order to handle frames that arrive
+ * for them later (RFC 9113 section 5.1).
+ * - If this server reset the stream, a late frame is ignored, because it may have been in flight.
+ * - If the client reset the stream, a late frame is only a stream error, because real clients send such
+ *   frames when they cancel a call.
+ * - If both sides sent END_STREAM, a late frame is a connection error.
  */
 export class ClosedStreams {
   readonly #ids = new Int32Array(REMEMBERED);
@@ -83,7 +83,7 @@ export class StreamTable {
     return this.#closed.find(streamId);
   }
 
-  /** Registers a new stream. Returns false if the process-wide stream limit rejects it. */
+  /** Registers a new HTTP/2 stream. Returns false if the process already has too many open streams. */
   add(stream: Http2Stream, weight: number): boolean {
     if (this.#account?.acquire(weight) === false) return false;
     stream.weight = weight;

@@ -23,7 +23,7 @@ export interface StreamHost {
   consumed(stream: Http2Stream, bytes: number): void;
   /** Ends the stream with RST_STREAM. */
   abort(stream: Http2Stream, code: Http2ErrorCode): void;
-  /** Reports that the stream's END_STREAM has been written. */
+  /** Tells the connection that the stream has written the last frame of its response (END_STREAM). */
   sendEnded(stream: Http2Stream): void;
   /** Number of calls whose stream has closed while their handler is still running. */
   abandonedCalls: number;
@@ -52,13 +52,13 @@ export abstract class Http2Stream extends SendState {
   readonly declaredBytes: number;
   receivedBytes = 0;
   /**
-   * Number of streams that this stream counts as toward the process-wide stream limit. Large request headers
-   * increase it.
+   * How much this stream counts toward the process-wide limit on open streams: 1, or more if its request
+   * headers are large.
    */
   weight = 0;
   /**
-   * The stream's receive window, created on the first DATA frame that does not end the stream. Most requests
-   * have a single DATA frame and need no window.
+   * The stream's flow-control window for incoming data. It is only created if a DATA frame does not end the
+   * request, because most requests consist of a single DATA frame.
    */
   receiveWindow: ReceiveWindow | undefined;
 
@@ -78,19 +78,20 @@ export abstract class Http2Stream extends SendState {
     return isEnd ? this.receivedBytes !== this.declaredBytes : this.receivedBytes > this.declaredBytes;
   }
 
-  /** Whether the last DATA frame left a message incomplete. */
+  /** Whether the last DATA frame ended in the middle of a gRPC message. */
   get isInMessage(): boolean {
     return false;
   }
 
-  /** Called when the connection's backpressure has ended. See StreamHost.waitUntilWritable. */
+  /** Called when the client has read enough responses for this paused stream to process requests again. */
   onWritable(): void {}
 
-  /** Called once the connection has registered the stream. From now on the stream may respond. */
+  /** Called once the HTTP/2 stream has been opened. From then on, it may send its response. */
   abstract onOpen(): void;
   /**
-   * Receives the data of a DATA frame as `source[start, end)`. Views of it stay valid. Once the data has been
-   * processed, the stream must pass `frameBytes`, which includes padding, to `host.consumed`.
+   * Receives the payload of a DATA frame, `source[start, end)`, which may be kept without copying. After
+   * processing it, the stream must call `host.consumed` with `frameBytes` (the size including padding) to
+   * give the client flow-control credit.
    */
   abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;
   /** Called after the last data, when the client's END_STREAM has arrived. */

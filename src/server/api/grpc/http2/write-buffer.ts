@@ -3,7 +3,7 @@ import { responseBudget } from "../../transport/response-budget.ts";
 
 /** Size of the pooled chunks that small frames are written into. */
 const CHUNK_BYTES = 16_384;
-/** Maximum number of free chunks in the pool (4 MiB). */
+/** Maximum number of unused 16 KiB write buffers that are kept for reuse (4 MiB in total). */
 const CHUNKS_KEPT_MAX = 256;
 /** Number of unsent bytes above which a connection is congested and no more DATA is written to its socket. */
 const CONGESTED_BYTES = 1_048_576;
@@ -19,19 +19,29 @@ const noBytes = Buffer.alloc(0);
  * because allocating one per write would cost more than the rest of the write.
  */
 export class WriteBuffer {
-  /** The chunk to write frames into. It is valid from `reserve` until the next method call. */
+  /**
+   * The buffer that outgoing frames are written into. Use it only right after calling `reserve`, because
+   * other methods may replace it.
+   */
   chunk: Buffer = noBytes;
-  /** Position of the next byte in `chunk`. The caller of `reserve` advances it. */
+  /**
+   * Offset in the current write buffer at which the next byte goes. Code that writes a frame must advance it.
+   */
   offset = 0;
 
   readonly #socket: Duplex;
-  /** Start of the bytes in `chunk` that have not been added to `#parts` yet. */
+  /**
+   * Offset in the current write buffer of the first byte that has not yet been set aside for a socket write.
+   */
   #start = 0;
   #parts: Buffer[] | undefined;
   #usedChunks: Buffer[] | undefined;
   #partBytes = 0;
   #flushedBytes = 0;
-  /** Flushed bytes that are still queued in the socket and are counted in the response budget. */
+  /**
+   * Bytes that are still in the socket's write queue and are charged to the process-wide memory budget for
+   * unread responses.
+   */
   #heldBytes = 0;
 
   constructor(socket: Duplex) {
@@ -39,8 +49,8 @@ export class WriteBuffer {
   }
 
   /**
-   * Ensures that `bytes` (at most CHUNK_BYTES) contiguous bytes are free in `chunk`, and returns their
-   * offset.
+   * Makes room for `bytes` contiguous bytes (at most 16 KiB) in the current write buffer, and returns the
+   * offset at which to write them.
    */
   reserve(bytes: number): number {
     if (this.chunk.length - this.offset < bytes) this.#nextChunk();
@@ -65,7 +75,10 @@ export class WriteBuffer {
     return this.#partBytes > 0 || this.offset > this.#start;
   }
 
-  /** Bytes in the socket's write queue at the last count. A queue below the high-water mark counts as 0. */
+  /**
+   * Size of the socket's write queue when it was last measured, in bytes. It is 0 if the queue was below the
+   * socket's high-water mark.
+   */
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -106,8 +119,8 @@ export class WriteBuffer {
   }
 
   /**
-   * Updates the response budget from the socket's write queue. Must also be called when the socket drains or
-   * closes.
+   * Measures the socket's write queue and charges its size to the process-wide memory budget for unread
+   * responses. Must also be called when the socket drains or closes.
    */
   countHeld(): void {
     const { writableLength, writableHighWaterMark, closed } = this.#socket;

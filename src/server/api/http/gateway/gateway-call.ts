@@ -16,9 +16,9 @@ import { HttpError, sendBody, statusByCode } from "../errors.ts";
 import { markAuthenticated } from "../request-limit.ts";
 
 /**
- * Time from the start of an HTTP request during which a half-closed connection does not mean that the client
- * has left. A client that times out and one that only shuts down its sending side after the request (as `nc`
- * does) look the same to the server.
+ * For this long after an HTTP request starts, a client that half-closes its connection is assumed to be
+ * waiting for the response, as `nc` does. After that, a half-close is taken to mean that the client has given
+ * up.
  */
 const HALF_CLOSE_GRACE_MS = 500;
 
@@ -89,10 +89,11 @@ export class GatewayCall implements CallContext {
   }
 
   /**
-   * Registers a listener for cancellation. A half-closed connection cancels only calls that have a listener.
+   * Registers a listener that runs when the call is cancelled. Once a call has such a listener, it is also
+   * cancelled if the client half-closes the connection.
    *
-   * A client that half-closes may still be reading, so ordinary requests still get their response. Most such
-   * clients are gone, however, so calls that wait indefinitely (and therefore listen here) must end.
+   * Ordinary requests register no listener, so a client that half-closes still gets its response. Calls that
+   * wait indefinitely, such as Watch, do register one and must end, because the client has most likely gone.
    */
   onCancel(fn: () => void): void {
     if (this.#socket.readableEnded) this.#cancel();

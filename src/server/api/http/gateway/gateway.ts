@@ -39,8 +39,8 @@ const COMMON_NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 /**
- * Maps the protobuf type of a response to a function that returns whether that response comes from a write.
- * Types that only reads produce are absent.
+ * For each protobuf response type, a function that tells whether a given response is the result of a write.
+ * Response types of read-only RPCs have no entry.
  */
 const isWriteResponse: Readonly<Record<string, (message: Buffer) => boolean>> = {
   "etcdserverpb.PutResponse": () => true,
@@ -110,7 +110,10 @@ async function serveUnary(
   }
 }
 
-/** Calls a unary handler. No variable holds the body, so it can be garbage-collected while the call waits. */
+/**
+ * Parses a JSON request body and passes it to a unary gRPC handler. The body is not kept in a variable, so it
+ * can be garbage-collected while the handler runs.
+ */
 function invoke(
   handle: UnaryHandler,
   type: string,
@@ -123,11 +126,10 @@ function invoke(
 }
 
 /**
- * Converts a unary response to JSON. Rejects with StatusError if the response of a read is too large.
+ * Converts a unary gRPC response to JSON. Rejects with StatusError if the response to a read is too large.
  *
- * A write cannot be repeated in smaller parts, so its response is converted whatever its size. During the
- * conversion the message counts toward the budget for unread responses, which delays other large responses
- * when it is exhausted.
+ * The response to a write is converted whatever its size, because the client cannot repeat the write in
+ * smaller parts. During the conversion, that response is charged to the memory budget for unread responses.
  */
 async function jsonOf(
   type: string,

@@ -21,11 +21,13 @@ const CLOSE = 0x7d;
 export class JsonSplitter {
   readonly #bytesMax: number;
   readonly #onEvicted: () => void;
-  /** The bytes of an object that began in an earlier chunk and is still incomplete. */
+  /**
+   * The bytes of a JSON object that began in an earlier chunk of the request body and is still incomplete.
+   */
   #partial: PartialBody | undefined;
   /**
-   * The current chunk. `#at` is the offset of the next byte to scan, and `#from` is the offset at which the
-   * current object starts.
+   * The chunk of the request body that is being scanned for JSON objects. `#at` is the offset of the next
+   * byte to scan, and `#from` is the offset at which the current object starts.
    */
   #chunk: Buffer = NOTHING;
   #at = 0;
@@ -46,7 +48,10 @@ export class JsonSplitter {
     this.#onEvicted = onEvicted;
   }
 
-  /** Supplies the next chunk. Call `next` repeatedly to get the objects that end in it. */
+  /**
+   * Supplies the next chunk of the request body. Then call `next` repeatedly to get the JSON objects that
+   * this chunk completes.
+   */
   add(chunk: Buffer): void {
     this.#chunk = chunk;
     this.#at = 0;
@@ -72,7 +77,7 @@ export class JsonSplitter {
     return undefined;
   }
 
-  /** Releases the buffered part of an incomplete object and returns it. */
+  /** Returns the bytes received so far of an incomplete JSON object, and stops buffering them. */
   takePartial(): Buffer {
     const partial = this.#partial?.end() ?? NOTHING;
     this.#partial = undefined;

@@ -33,7 +33,10 @@ export function lineOf(type: string, message: Buffer): Buffer {
   return line;
 }
 
-/** Like {@link lineOf}, but converts a large message incrementally. */
+/**
+ * Converts a large protobuf message to one `{"result":...}` line of JSON, yielding to the event loop during
+ * the conversion. The line is cached per message.
+ */
 function largeLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
   let line = largeLines.get(message);
   if (line === undefined) {
@@ -47,7 +50,7 @@ function largeLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffe
 
 export interface NdjsonWriterOptions {
   readonly res: ServerResponse;
-  /** Protobuf type name of the messages. */
+  /** Protobuf type name of the stream's response messages, such as "etcdserverpb.WatchResponse". */
   readonly type: string;
   /** Called when all queued messages have been written to the connection. */
   readonly onDrain: () => void;

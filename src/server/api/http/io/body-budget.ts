@@ -1,6 +1,6 @@
 /**
- * Bounds the memory that slow HTTP clients can occupy with partly sent request bodies and unread responses.
- * When a budget is exceeded, the oldest large body is evicted.
+ * Limits the memory that slow HTTP clients can occupy with partly sent request bodies and unread responses.
+ * When a limit is exceeded, the oldest large body is dropped and its request is aborted.
  */
 
 import { limits } from "../../../../lib/limits.ts";
@@ -14,7 +14,7 @@ interface Holder {
 /** A memory budget shared by the bodies in transit on all connections. */
 export class BodyBudget {
   readonly #bytesMax: number;
-  /** The bodies charged to this budget, oldest first. */
+  /** The HTTP bodies that currently count against this memory budget, oldest first. */
   readonly #bodies = new Set<Holder>();
   #heldBytes = 0;
 
@@ -33,8 +33,8 @@ export class BodyBudget {
   }
 
   /**
-   * Charges a body of fixed size to the budget until the returned function is called. If the body is evicted
-   * first, calls `onEvicted`.
+   * Counts an HTTP body of fixed size against the memory budget until the returned function is called. If the
+   * body must be dropped before then to free memory, `onEvicted` is called.
    */
   hold(heldBytes: number, onEvicted: () => void): () => void {
     const releaseHolder = (): void => this.release(holder);
@@ -51,8 +51,8 @@ export class BodyBudget {
   }
 
   /**
-   * Charges `bytes` more to the budget. While the budget is exceeded, evicts the oldest body of at least
-   * average size, which spares small and recent bodies. The last remaining body is never evicted.
+   * Adds `bytes` to the memory used by HTTP bodies. While the limit is exceeded, drops the oldest body of at
+   * least average size. Small and recent bodies are thus spared. The last remaining body is never dropped.
    */
   charge(bytes: number): void {
     this.#heldBytes += bytes;
@@ -105,7 +105,9 @@ export class PartialBody {
     this.#length = length;
   }
 
-  /** Releases the body from the budget and returns the bytes received, which the caller now owns. */
+  /**
+   * Returns the bytes of the request body received so far, and stops counting them against the memory budget.
+   */
   end(): Buffer {
     const arrived = this.#buffer.subarray(0, this.#length);
     this.#isEnded = true;

@@ -17,8 +17,8 @@ import { responseBodyBudget } from "./body-budget.ts";
 export class InFlightResponses {
   readonly #clock: Clock;
   /**
-   * The open responses of each connection. They are dropped with the connection, because a pipelined response
-   * that never started does not emit "close".
+   * The unfinished HTTP responses of each connection. A connection's whole entry is removed when it closes,
+   * because Node emits no "close" event for a pipelined response that never started.
    */
   readonly #connections = new Map<Duplex, Set<ServerResponse>>();
   #isClosing = false;
@@ -70,8 +70,9 @@ export class InFlightResponses {
   }
 
   /**
-   * Closes all connections once their responses have been sent. After `graceMs` and `writesSettled`, only
-   * responses that have already ended are waited for, up to a fixed time limit.
+   * Closes all HTTP connections once their responses have been sent. Running requests get `graceMs` to
+   * finish, plus the time until pending writes have a result. After that, only complete responses get a
+   * limited time to reach the client.
    */
   async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     this.#isClosing = true;

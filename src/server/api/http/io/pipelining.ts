@@ -4,7 +4,7 @@ import { limits } from "../../../../lib/limits.ts";
 
 interface Connection {
   last: ServerResponse;
-  /** Number of requests that have been received and whose responses have not closed. */
+  /** Number of requests received on this HTTP connection whose responses have not finished yet. */
   open: number;
 }
 

@@ -8,8 +8,8 @@ import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
 
 /**
- * Interval between checks of a streaming client's reading progress. While the memory budget for unread
- * responses is exhausted, a client must read a tenth of its backlog per interval.
+ * Interval between checks of how fast a client reads a streaming HTTP response. While memory for unread
+ * responses is exhausted, a client is disconnected unless it reads a tenth of its unread bytes per interval.
  */
 const CHECK_INTERVAL_MS = 10_000;
 
@@ -26,11 +26,14 @@ export class StreamBackpressure {
   #bytes = 0;
   #messages = 0;
   /**
-   * Size of the response backlog, in bytes, against which progress is measured. The client must read a tenth
-   * of it before the next check.
+   * Number of response bytes that the client had left unread when the current measuring interval began. To
+   * count as reading, it must read a tenth of them during the interval.
    */
   #baselineBytes = 0;
-  /** Bytes of the writes that have completed since the last check. */
+  /**
+   * Response bytes that have been fully written to the socket since the client's reading speed was last
+   * checked.
+   */
   #flushedBytes = 0;
   #checkTimer: Timer | undefined;
 
@@ -101,11 +104,10 @@ export class StreamBackpressure {
 }
 
 /**
- * Returns the number of bytes that the kernel has not yet accepted.
+ * Returns the number of bytes of an HTTP response that the kernel has not yet accepted.
  *
- * `writableLength` counts a write in full until its last byte is sent, so this prefers the handle's
- * `writeQueueSize`, as Node's own idle check does. A request over HTTP/2 uses an in-memory stream, which has
- * no handle.
+ * Uses `writeQueueSize` of Node's native socket handle, which reflects partial writes. Falls back to
+ * `writableLength` if there is no such handle, as for requests proxied from HTTP/2.
  */
 function unsentBytes(res: ServerResponse): number {
   const socket = res.socket as { readonly _handle?: { readonly writeQueueSize?: number } } | null;

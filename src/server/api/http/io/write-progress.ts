@@ -8,11 +8,11 @@ interface Handle {
 }
 
 /**
- * Makes the progress of a large write visible on a TLS socket, so that a slow reader is not mistaken for an
- * idle client.
+ * Keeps Node from timing out a TLS connection as idle while the client is slowly reading a large write.
  *
- * Node checks `writeQueueSize` before it times out a connection. On a TLS handle that value stays constant
- * until the whole write is sent, so this replaces it with the value of the underlying TCP handle.
+ * Node detects write progress by watching the socket handle's `writeQueueSize`. On a TLS handle, that value
+ * stays constant until the whole write is sent. This function makes it report the value of the underlying TCP
+ * handle instead.
  */
 export function exposeWriteProgress(socket: Duplex): void {
   const handle = (socket as { readonly _handle?: Handle | null })._handle;

@@ -7,7 +7,7 @@ import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 export class YieldQueue {
   #last: Promise<void> = Promise.resolve();
 
-  /** Resolves in the event-loop iteration reserved for the caller. */
+  /** Resolves when it is the caller's turn. Callers are served in order, one per event-loop iteration. */
   next(clock: Clock): Promise<void> {
     this.#last = this.#last.then(() => yieldToEventLoop(clock));
     return this.#last;

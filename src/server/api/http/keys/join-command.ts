@@ -2,11 +2,10 @@ import type { Member } from "../../../../codec/index.ts";
 import { clientFlags } from "../../../../lib/client-flags.ts";
 
 /**
- * Returns the `metastore serve` command that starts a newly added member, using the short flags `--id` and
- * `--cluster`.
+ * Returns the "metastore serve" command line that starts a newly added member.
  *
- * `--id` normally is the member's position in `--cluster`. If the numbering has gaps, or other members have
- * non-numeric names, the command also passes the member's own peer URL to identify its entry.
+ * `--cluster` lists the peer URLs of all members, and `--id` normally is the new member's position in that
+ * list. If the member's number differs from its position, the command also passes the member's own peer URL.
  */
 export function joinCommand(number: string, id: bigint, members: readonly Member[]): string {
   const ordered = members

@@ -143,8 +143,8 @@ function assertAllowedOrigin({ headers: { origin } }: Request, corsOrigins: read
 }
 
 /**
- * Returns the 404 error for an unknown member number when some members have never started. The cluster only
- * learns a member's number when that member starts.
+ * Returns the 404 error for a DELETE that names no known member. The error lists the ids of members that have
+ * never started, because their names (`--id`) are unknown until they start.
  */
 function notStarted(text: string, unstarted: readonly Member[]): HttpError {
   const ids = unstarted.map(({ id, peerUrls }) => `${hex(id)} (${peerUrls.join(",")})`);

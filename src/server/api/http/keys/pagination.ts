@@ -14,15 +14,18 @@ const PAGE_BYTES = 1 << 20;
 /** Estimated memory used per key in addition to the bytes of the key and its value. */
 const KEY_OVERHEAD_BYTES = 64;
 
-/** A range response whose keys arrive in `pages`. `more` and `count` refer to the whole listing. */
+/**
+ * A range response whose keys are delivered page by page. `more` and `count` refer to the whole range, not to
+ * one page.
+ */
 export interface PagedList extends Omit<RangeResponse, "kvs"> {
   readonly pages: Iterable<readonly KeyValue[]> | AsyncIterable<readonly KeyValue[]>;
 }
 
 /**
- * Lists keys at a single revision. With the memory engine there is only one page. With the disk engine each
- * page is read when the previous one has been consumed, which fails with "compacted" if the revision has been
- * compacted meanwhile.
+ * Lists keys at a single revision, page by page. If the store is in memory, there is only one page. If it is
+ * on disk, each page is read after the previous one has been consumed. That read fails if the revision has
+ * been compacted meanwhile.
  */
 export async function listInPages(operations: KeyOperations, request: RangeRequest): Promise<PagedList> {
   if (operations.isInMemory) {
@@ -55,7 +58,9 @@ async function* pagesFrom(
   }
 }
 
-/** Estimates from the previous page how many keys fit in PAGE_BYTES. */
+/**
+ * Estimates how many keys fit in the next 1 MiB page of a key listing, from the sizes in the previous page.
+ */
 function fittingKeys(kvs: readonly KeyValue[]): number {
   const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
   return Math.max(1, Math.floor((PAGE_BYTES * kvs.length) / bytes));
