@@ -8,18 +8,19 @@ import type { Logger } from "../../lib/logger.ts";
 /** Heap that one open stream with ordinary headers uses, in bytes, rounded up. */
 const STREAM_BYTES = 4_096;
 /**
- * A stream counts as one more stream toward the limit for every this many bytes of headers. Parsed headers
- * take about twice their size.
+ * Each time a request's headers grow by this many bytes, the request counts as one additional stream toward
+ * the limit on open streams. Parsed headers take about twice their size in memory.
  */
 const HEADER_BYTES_PER_STREAM = 2_048;
 /**
- * Fraction of the stream limit that one eviction tries to free, so that a flood does not cause a search for
- * every request.
+ * When the limit on open streams is reached, connections are closed until this fraction of the limit is free.
+ * Freeing many streams at once avoids searching all connections for every new request.
  */
 const EVICTED_SHARE = 1 / 16;
 /**
- * Anonymous connections are evicted first only if they hold at least this fraction of the stream limit. Every
- * connection starts out anonymous.
+ * At the limit on open streams, unauthenticated connections are closed first, but only if together they hold
+ * at least this fraction of the limit. The threshold protects new connections that have not authenticated
+ * yet.
  */
 const ANONYMOUS_SHARE = 1 / 16;
 const WARNING_INTERVAL_MS = 10_000;
@@ -29,7 +30,9 @@ export function streamsMaxOf(storeBytes: number): number {
   return Math.max(limits.streamsMin, Math.floor(storeBytes / 2 / STREAM_BYTES));
 }
 
-/** Returns how many streams a request with headers of this size counts as. */
+/**
+ * Returns how much a request counts toward the limit on open streams: 1, plus 1 for every 2 KiB of headers.
+ */
 export function streamWeightOf(headerBytes: number): number {
   return 1 + Math.floor(headerBytes / HEADER_BYTES_PER_STREAM);
 }
@@ -41,7 +44,10 @@ export interface StreamAccount {
   release(weight: number): void;
   /** Records that the connection has presented valid credentials. */
   markAuthenticated(): void;
-  /** Releases all streams of the connection from the limit. Later calls have no effect. */
+  /**
+   * Stops counting this connection's streams toward the process-wide limit on open streams. Calling it again
+   * has no effect.
+   */
   close(): void;
 }
 
@@ -57,13 +63,12 @@ interface Holder {
 /**
  * Limits the open gRPC streams and HTTP requests of all client connections together.
  *
- * Rejecting every new stream at the limit would let one anonymous client lock out all others. Instead the
- * cost falls on the host that has the most streams, and there on the connection that has the most. That
- * connection's new streams are rejected, and it is closed if any other connection needs capacity.
+ * At the limit, it finds the host with the most streams and picks that host's busiest connection. That
+ * connection may open no more streams, and is closed if another connection needs room. One client therefore
+ * cannot lock out all others.
  *
- * Connections that have authenticated are exempt unless they fill nearly the whole limit themselves.
- * Exempting them even then would let one user lock out all new connections, including logins and health
- * checks.
+ * Authenticated connections are picked only if they fill nearly the whole limit. Without that exception, one
+ * user could block all logins and health checks.
  */
 export class StreamLimit {
   readonly #streamsMax: number;
@@ -72,7 +77,7 @@ export class StreamLimit {
   readonly #holders = new IntMap<Holder>();
   #lastId = 0;
   #count = 0;
-  /** The connection that was last found to have the most streams, until another one opens a stream. */
+  /** Caches which connection has the most open streams. Cleared when another connection opens a stream. */
   #heaviest: Holder | undefined;
   #warnedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -124,7 +129,10 @@ export class StreamLimit {
     this.#holders.delete(holder.id);
   }
 
-  /** Closes the largest connections of the host that has the most streams. Returns false if `requester` is the largest. */
+  /**
+   * Makes room for a new stream by closing the busiest connections of the host that has the most streams.
+   * Returns false, and closes nothing, if the requesting connection is itself the busiest.
+   */
   #evictFor(requester: Holder): boolean {
     if (this.#heaviest === requester) return false;
     const candidates = this.#holdersOfHeaviestHost().sort((a, b) => b.count - a.count || a.id - b.id);

@@ -6,7 +6,10 @@ import { IntMap } from "../../../lib/collections/int-map.ts";
 import { limits } from "../../../lib/limits.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
-/** Minimum interval between searches for idle connections. Each search visits all connections. */
+/**
+ * Minimum interval between attempts to close idle connections when the connection limit is reached. Each
+ * attempt scans all connections.
+ */
 const RECLAIM_PERIOD_MS = 1_000;
 
 /**
@@ -18,7 +21,10 @@ export function clientConnectionsMax(descriptorsMax: number): number {
   return Math.floor(Math.max(shared, descriptorsMax / 2));
 }
 
-/** Returns the connection limit of the metrics URLs. They use at most a quarter of the descriptors that clients leave free. */
+/**
+ * Returns the maximum number of connections to `--listen-metrics-urls`. It is at most an eighth of the
+ * process's file descriptor limit.
+ */
 export function metricsConnectionsMax(descriptorsMax: number): number {
   return Math.min(limits.metricsConnectionsMax, Math.floor(descriptorsMax / 8));
 }
@@ -36,7 +42,7 @@ export class ConnectionLimiter {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #reclaimers: (() => void)[] = [];
-  /** Candidates for eviction, by connection number. See IntMap for why this is not a Map. */
+  /** Connections that may be closed to make room for a new one, by connection number. */
   readonly #silent = new IntMap<Socket>();
   #lastNumber = 0;
   #lastExaminedNumber = 0;
@@ -45,11 +51,11 @@ export class ConnectionLimiter {
   #reclaimedAtMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * Creates a limiter for `countMax` connections.
+   * Creates a limiter that allows `countMax` open connections.
    *
-   * @param evicts - Which connections a new one may replace: those that have sent nothing ("silent"), or
-   *   "any". "any" suits health probes and metric scrapes. They finish within milliseconds, so the oldest
-   *   connection is the least likely to be in use, and no connection is ever rejected.
+   * @param evicts - Which connection is closed to make room for a new one. With "silent", it is the oldest
+   *   that has sent nothing. With "any", it is simply the oldest, so no new connection is ever rejected; this
+   *   suits short-lived health probes and metric scrapes.
    */
   constructor(countMax: number, clock: Clock, log: Logger, evicts: "silent" | "any" = "silent") {
     this.#evicts = evicts;
@@ -67,8 +73,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Applies the limit to `server`. Its existing "connection" listeners then receive only the connections that
-   * are accepted.
+   * Applies the connection limit to `server`. The server's existing "connection" listeners are then called
+   * only for connections within the limit.
    */
   attach(server: Server): void {
     const listeners = server.listeners("connection");
@@ -100,8 +106,8 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Closes the oldest evictable connection and returns whether there was one. Each connection is examined
-   * only once, because a connection that has sent data stays ineligible.
+   * Makes room for a new connection by closing the oldest one that has sent nothing (in "any" mode, simply
+   * the oldest). Returns false if there is no such connection.
    */
   #closeSilent(): boolean {
     while (this.#lastExaminedNumber < this.#lastNumber) {

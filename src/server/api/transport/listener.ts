@@ -48,8 +48,8 @@ class Listener {
    */
   readonly #secure: Server | undefined;
   /**
-   * Open sockets, and those whose protocol is still unknown, by number. See IntMap for why these are not
-   * Sets.
+   * All open sockets of this listener, by connection number. `#undecided` holds those that have not yet been
+   * identified as HTTP/2 or HTTP/1.1.
    */
   readonly #sockets = new IntMap<Socket>();
   readonly #undecided = new IntMap<Socket>();
@@ -189,8 +189,7 @@ class Listener {
 }
 
 /**
- * All listeners of a transport: first the one for `host` and `port` in its options, then those for
- * `alsoListen`.
+ * The listeners of the gRPC server, one per client address: first the main address, then the additional ones.
  */
 export class Listeners {
   readonly #listeners: readonly Listener[];
@@ -246,7 +245,7 @@ export class Listeners {
 }
 
 /**
- * Detects the protocol from the bytes received so far. Returns "broken" if it is neither protocol, and
+ * Detects HTTP/2 or HTTP/1.1 from the first bytes of a connection. Returns "broken" if it is neither, and
  * undefined if more bytes are needed.
  */
 function protocolOf(seen: Buffer): "http2" | "http1" | "broken" | undefined {
@@ -261,9 +260,8 @@ function protocolOf(seen: Buffer): "http2" | "http1" | "broken" | undefined {
 }
 
 /**
- * Removes a socket's listeners when it closes. V8 keeps a closed TLS socket and its TCP socket alive until
- * the next full garbage collection. Their listeners would keep the whole HTTP/2 connection alive for just as
- * long.
+ * Removes a socket's event listeners when it closes. V8 frees a closed TLS socket only in a full garbage
+ * collection. Until then, the listeners would keep the whole HTTP/2 connection in memory.
  */
 function dropListenersOnClose(socket: Socket): void {
   socket.once("close", () => socket.removeAllListeners().on("error", ignore));

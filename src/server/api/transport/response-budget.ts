@@ -15,12 +15,15 @@ export class ResponseBudget {
     return this.#bytes;
   }
 
-  /** Whether the budget is exhausted. No large response is encoded until some bytes are read or dropped. */
+  /**
+   * Whether responses that clients have not read yet have used up their memory budget. If so, no large
+   * response is encoded until memory is freed.
+   */
   get isFull(): boolean {
     return this.#bytes >= this.#bytesMax;
   }
 
-  /** Whether at least half of the budget is in use. */
+  /** Whether responses that clients have not read yet use at least half of their memory budget. */
   get isHalfFull(): boolean {
     return this.#bytes >= this.#bytesMax / 2;
   }
@@ -43,16 +46,16 @@ export class ResponseBudget {
   }
 
   /**
-   * Runs `listener` once, at the next change that leaves capacity free. Unlike `waitForCapacity`, this does
-   * not count for `hasWaiters`.
+   * Runs `listener` once, the next time that the memory used by unread responses changes and is below its
+   * limit. The listener does not count as a waiting response in `hasWaiters`.
    */
   onCapacity(listener: () => void): void {
     this.#listeners.push(listener);
   }
 
   /**
-   * Resolves when the budget is not exhausted. Another waiter may use up the capacity before the caller
-   * continues.
+   * Resolves when the memory used by unread responses is below its limit. Nothing is reserved, so another
+   * caller may use up that memory first.
    */
   async waitForCapacity(): Promise<void> {
     while (this.isFull) await new Promise<void>((resolve) => this.#waiting.push(resolve));

@@ -7,7 +7,7 @@ import { sendQueueLimits } from "./transport.ts";
 export class SendBacklog {
   bytes = 0;
   messages = 0;
-  /** Called when the backlog has fallen to half of its limits after `hasCapacity` returned false. */
+  /** Called when a stream's send queue, after being reported as full, has shrunk to half of its limits. */
   onDrain: (() => void) | undefined;
   #isFull = false;
 
@@ -17,8 +17,8 @@ export class SendBacklog {
   }
 
   /**
-   * Returns whether the backlog is below its limits. After a false result, `onDrain` is called when it has
-   * drained.
+   * Returns whether the stream's send queue is below its byte and message limits. If it is not, `onDrain` is
+   * called once the queue has shrunk to half of them.
    */
   hasCapacity(): boolean {
     if (this.bytes < sendQueueLimits.bytesMax && this.messages < sendQueueLimits.messagesMax) return true;
@@ -26,7 +26,10 @@ export class SendBacklog {
     return false;
   }
 
-  /** Removes a sent message from the count. If `isOver`, the stream has ended and `onDrain` is not called. */
+  /**
+   * Records that a queued response message has been sent, and calls `onDrain` if a full queue has now shrunk
+   * enough. `isOver` means that the stream has ended, which suppresses that call.
+   */
   remove(messageBytes: number, isOver: boolean): void {
     this.bytes -= messageBytes;
     this.messages--;

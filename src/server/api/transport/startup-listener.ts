@@ -28,8 +28,8 @@ export class StartupListener {
   }
 
   /**
-   * Binds the port, or returns undefined if that fails. The regular listener reports the error later, unless
-   * startup fails earlier for a more important reason.
+   * Binds the client port early during startup. Returns undefined if that fails; the error is reported later,
+   * when the gRPC server tries to bind the same port.
    */
   static async open(
     { host, port }: { readonly host: string; readonly port: number },
@@ -45,7 +45,10 @@ export class StartupListener {
     }
   }
 
-  /** Transfers the port and all waiting connections to `server`. */
+  /**
+   * Hands the listening socket, and the connections accepted during startup, over to the `server` that will
+   * serve them.
+   */
   async transferTo(server: Server, onError: (error: Error) => void): Promise<void> {
     this.#isTransferred = true;
     const bound = bind(server, this.#server, onError);
@@ -56,7 +59,10 @@ export class StartupListener {
     await bound;
   }
 
-  /** Closes the port and the waiting connections, unless they have been transferred. */
+  /**
+   * Closes the port that was held open during startup, and its waiting connections. Does nothing if they have
+   * been handed over to the gRPC server.
+   */
   close(): void {
     if (this.#isTransferred) return;
     this.#server.close();

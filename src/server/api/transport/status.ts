@@ -21,7 +21,10 @@ export interface CallStatus {
   readonly isUnapplied?: true;
 }
 
-/** Errors from alarms, which reject a write before it changes anything. */
+/**
+ * The errors that an active NOSPACE or CORRUPT alarm causes. A write that fails with one of them has changed
+ * nothing.
+ */
 const alarmErrors: ReadonlySet<ErrorName> = new Set(["noSpace", "corrupt"]);
 
 export const okStatus: CallStatus = { code: grpcCode.ok, text: "" };

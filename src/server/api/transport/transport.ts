@@ -144,7 +144,10 @@ export interface ListenAddress {
   readonly startupListener?: StartupListener | undefined;
 }
 
-/** Queue size of a stream at which `send` returns false. The services' own limits are larger. */
+/**
+ * Limits on a gRPC stream's queue of unsent responses. When either is reached, `send` returns false to signal
+ * backpressure.
+ */
 export const sendQueueLimits = { bytesMax: 65_536, messagesMax: 64 } as const;
 
 /**

@@ -115,8 +115,9 @@ class Observer {
   }
 
   /**
-   * Follows the history of the election revision by revision, so that a leader that has already resigned again is reported too.
-   * Rejects when the call is cancelled or a read fails.
+   * Sends every leader of the election to the observing client. Follows the store's history revision by
+   * revision, so even a leader that resigned at once is reported. Rejects when the call is cancelled or a
+   * read fails.
    */
   async run(name: ByteString): Promise<never> {
     const { node, guard, credentials } = this.#context;
@@ -135,8 +136,9 @@ class Observer {
   }
 
   /**
-   * Sends the election's leader at `revision` and each later value of its key. Returns the revision at which
-   * the leader changes, or 0 (the current revision) if the history has been compacted.
+   * Sends the client the election's leader at `revision`, and then every new value that this leader
+   * proclaims. Returns the revision at which the leader changes. Returns 0, meaning the current revision, if
+   * the history has been compacted.
    */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
     const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);

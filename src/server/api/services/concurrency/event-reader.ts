@@ -32,7 +32,10 @@ export class EventReader {
     });
   }
 
-  /** Wakes a pending `next` so that it notices that the call was cancelled. */
+  /**
+   * Wakes the code that is waiting for the next watch event, so that it notices that the gRPC call was
+   * cancelled.
+   */
   readonly notifyCancelled = (): void => this.#wake?.();
 
   /**

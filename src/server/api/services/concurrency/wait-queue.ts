@@ -53,7 +53,7 @@ interface EnqueuedWaiter extends Waiter {
 /** The result of waiting for a lock or for leadership. */
 export interface Acquisition extends Waiter {
   readonly lease: bigint;
-  /** Response header of the transaction that created or found the waiter's key. */
+  /** Response header of the transaction that put the client's key in the queue of the lock or election. */
   readonly enqueueHeader: ResponseHeader | undefined;
   /** Response header of the request that showed that the waiter's key is the oldest in the queue. */
   readonly header: ResponseHeader | undefined;
@@ -81,10 +81,11 @@ export class WaitQueue {
   }
 
   /**
-   * Creates the client's key, or finds the existing one, and resolves when no older key is left. A call that fails removes the
-   * key, which would otherwise block the queue until its lease ends.
+   * Puts the client's key in the queue of a lock or election, and resolves when it is the oldest key there.
+   * If the call fails, the key is removed, so that it does not block the queue until its lease ends.
    *
-   * The user is identified once, so the wait may outlast the token. Permissions are checked again at every read.
+   * The user is authenticated only once, so the wait may outlast the auth token. Permissions are checked
+   * again at every read.
    */
   async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
     const { name, value } = request;
@@ -116,8 +117,8 @@ export class WaitQueue {
   }
 
   /**
-   * Creates the key of `lease`, or writes the existing one again. The second write changes the key's mod revision, which stops an
-   * earlier call with the same lease, perhaps on a stalled member, from deleting the key when that call fails.
+   * Creates the lock or election key for `lease`. If the key already exists, writes it again to change its
+   * mod revision. An earlier call with the same lease then leaves the key alone when it fails and cleans up.
    */
   async #enqueue(
     name: ByteString,
@@ -201,7 +202,10 @@ export class WaitQueue {
     return response;
   }
 
-  /** Deletes a waiter's key, if it still exists, with the permissions of the client. */
+  /**
+   * Deletes a client's lock or election key, if it still exists. The deletion needs that client's write
+   * permission.
+   */
   async withdraw(waiter: Waiter, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     return completeHeader(
@@ -268,7 +272,7 @@ export class WaitQueue {
   async #txn(request: TxnRequest, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     const neverRead = (): never => {
-      throw new AssertionError("the transaction of a wait queue must not be read-only");
+      throw new AssertionError("the transaction of a Lock or Election call must contain a write");
     };
     const response = await operations.txn(request, call, neverRead, (result: TxnResponse) => result);
     return completeHeader(response, node);
@@ -285,8 +289,10 @@ function removalOf({ key, createRevision }: Waiter): TxnRequest {
 }
 
 /**
- * Returns the transaction that deletes the key of a failed call, unless another call with the same lease may hold the lock. That is
- * possible if a later call has written the key, or if an earlier call created the key and it is now the oldest.
+ * Returns the transaction that deletes the key of a failed Lock or Campaign call.
+ *
+ * The key is kept if another call with the same lease may hold the lock. That is the case if a later call has
+ * rewritten the key, or if an earlier call created the key and it is now first in the queue.
  */
 function cleanupOf(name: ByteString, waiter: EnqueuedWaiter): TxnRequest {
   const { key, createRevision, modRevision } = waiter;

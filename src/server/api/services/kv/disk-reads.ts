@@ -26,8 +26,8 @@ const budgets = {
 
 interface DiskRead<T> {
   /**
-   * Number of keys that the read may load from disk before their sizes are known. Memory is reserved for
-   * each.
+   * Number of values that the read may load from disk before it can check their total size. Memory for a
+   * value of the maximum size is reserved for each.
    */
   readonly keyCount: number;
   /** Maximum size of a value, in bytes. */
@@ -38,13 +38,16 @@ interface DiskRead<T> {
 
 interface DiskResponse<T> extends DiskRead<T> {
   encode(response: T): MaybePromise<Buffer>;
-  /** Repeats the read without a size limit, in the queue that builds one large response at a time. */
+  /**
+   * Repeats a read whose result was too large, this time without a size limit. Such reads are queued and run
+   * one at a time.
+   */
   readAlone(): Promise<Buffer>;
 }
 
 /**
- * Reads from disk and encodes the response. A read that turns out to be large releases its reservation and is
- * repeated with `readAlone`.
+ * Reads from disk and encodes the response. If the result is too large to load alongside other reads, the
+ * read is repeated in a queue that runs one read at a time.
  */
 export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buffer> {
   const response = await readFromDisk(diskRead);
@@ -52,8 +55,8 @@ export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buf
 }
 
 /**
- * Performs a read once its worst-case size fits in the memory budget. Returns undefined if the result is too
- * large to be loaded concurrently with other reads.
+ * Reserves memory for the worst case, waiting if necessary, and then reads from disk. Returns undefined if
+ * the result is too large to load alongside other reads.
  */
 export async function readFromDisk<T>({
   keyCount,
@@ -77,14 +80,17 @@ export async function readFromDisk<T>({
   }
 }
 
-/** Returns how many keys a range request may load before their sizes are known. */
+/**
+ * Returns how many values a range request may load from disk before their total size can be checked. Memory
+ * must be reserved for that many.
+ */
 export function unseenKeys({ rangeEnd }: RangeRequest): number {
   return rangeEnd === EMPTY ? 1 : LIST_KEYS_UNSEEN;
 }
 
 /**
- * Returns how many keys a read-only transaction may load before their sizes are known, counting its
- * comparisons and both branches.
+ * Returns how many values a read-only transaction may load from disk before their total size can be checked.
+ * Counts the comparisons and both branches.
  */
 export function unseenKeysOfTxn({ compare, success, failure }: TxnRequest): number {
   let count = compare.length;

@@ -9,7 +9,8 @@ import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
 
 /**
- * A range of up to this many keys is read immediately. A longer range waits in the queue for large responses.
+ * A range request for up to this many keys is read immediately. A request for more keys is queued, so that
+ * large responses are built one at a time.
  */
 const IMMEDIATE_KEYS_MAX = 256;
 

@@ -25,8 +25,9 @@ import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 /**
  * Encodes the KV responses that can contain many keys.
  *
- * Small responses are encoded synchronously. Long ones go through the {@link LargeResponseQueue}, and so do
- * moderately large ones while the budget for unread responses is exhausted.
+ * Responses above about 1 MiB are queued and encoded one at a time, without blocking the event loop. Smaller
+ * ones are encoded synchronously. While memory for unread responses is exhausted, that threshold drops to 64
+ * KiB.
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;
@@ -63,16 +64,16 @@ export class RangeEncoder {
   }
 
   /**
-   * Queues a long range read and encodes its result. The read is deferred too, because hundreds of queued
-   * results would exhaust the memory.
+   * Queues a range read of many keys and resolves with the encoded response. The read itself waits in the
+   * queue, because hundreds of results waiting to be encoded would exhaust memory.
    */
   readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
     return this.#queue.enqueue(async () => partsOfRange(await read()), call);
   }
 
   /**
-   * Queues a large read-only transaction and encodes its result. The read is deferred too, to bound memory
-   * use.
+   * Queues a large read-only transaction and resolves with the encoded response. The read itself waits in the
+   * queue, so that results do not pile up in memory before they are encoded.
    */
   readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
     return this.#queue.enqueue(async () => partsOfTxn(await read()), call);

@@ -100,7 +100,7 @@ async function sendChunks(
     if (isFinal) return;
     sentKeys = readKeys;
     const last = read.kvs.at(-1);
-    assert(last !== undefined, "a chunk that is not the last must contain keys");
+    assert(last !== undefined, "every RangeStream message except the last must contain keys");
     key = keyAfter(last.key);
     if (message.length < requestBytesMax / 2) chunkKeys *= 2;
     else if (message.length > requestBytesMax * 2) chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
@@ -108,7 +108,10 @@ async function sendChunks(
   }
 }
 
-/** Reads one chunk. Returns undefined if the requested number of keys is too large to load together. */
+/**
+ * Reads the keys for one RangeStream message. Returns undefined if that many keys are too large to load from
+ * disk at once.
+ */
 function readChunk(
   request: RangeRequest,
   isCounted: boolean,
@@ -124,7 +127,10 @@ function readChunk(
   });
 }
 
-/** Builds the last chunk, which also carries the header, `more` and the total count. */
+/**
+ * Builds the last message of a RangeStream response. Besides keys, it carries the response header, the `more`
+ * flag and the total key count.
+ */
 function lastChunk(
   read: RangeResponse,
   keysBefore: number,
@@ -132,6 +138,6 @@ function lastChunk(
   node: ServiceContext["node"],
 ): RangeResponse {
   const { header, kvs, more, count } = completeHeader(read, node);
-  assert(header !== undefined, "completeHeader must set the header");
+  assert(header !== undefined, "the last RangeStream message must have a response header");
   return { header: { ...header, revision }, kvs, more, count: keysBefore + count };
 }

@@ -125,8 +125,8 @@ export class KeepAliveCall {
   }
 
   /**
-   * Returns whether the stream may read another renewal request. One pending renewal is always allowed, so no
-   * stream depends on another one to make progress.
+   * Returns whether this LeaseKeepAlive stream may read another renewal request. A stream without pending
+   * renewals always may, so other streams cannot starve it by using up the shared limit.
    */
   #canRead(): boolean {
     if (this.#pending.length === 0) return true;

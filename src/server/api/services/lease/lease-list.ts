@@ -7,8 +7,9 @@ import type { Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 const IDS_PER_BATCH = 2_000;
 
 /**
- * Encodes LeaseLeases responses incrementally. Calls that share one array of ids (see `ServerNode.leases`)
- * also share its encoding. This works because concatenating protobuf messages merges their fields.
+ * Encodes LeaseLeases responses without blocking the event loop. Calls that return the same array of lease
+ * ids share one encoding of that array. Each call prepends its own header, which is valid because
+ * concatenated protobuf messages merge.
  */
 export class LeaseListEncoder {
   readonly #clock: Clock;
@@ -44,8 +45,8 @@ export class LeaseListEncoder {
 }
 
 /**
- * Returns `parts` after one yield. Each of possibly hundreds of calls copies the shared encoding, so the
- * copies are spread over event-loop iterations.
+ * Yields once and then returns the encoded `parts` of a lease list. Hundreds of calls may each copy a large
+ * list, and the yield spreads those copies over event-loop iterations.
  */
 function* afterYield(parts: Buffer[]): ResponseParts {
   yield;

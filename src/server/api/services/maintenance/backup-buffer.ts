@@ -18,18 +18,18 @@ const MEMORY_BYTES = 1 << 20;
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
 /**
- * Length of the pause after each write to the spill file, as a multiple of the time spent producing and
- * writing that data.
+ * Throttles writing a backup to its temporary file. After each write, the backup pauses for this multiple of
+ * the time spent producing and writing that data.
  */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;
 
 /**
- * Buffers a backup between the store and the client.
+ * Buffers a backup between the store and the client that downloads it.
  *
- * While the store is being read, compaction cannot free space, so a slow client must not prolong the read. Once the producer has waited for
- * the client for `limits.backupHoldMsMax` in total, the rest of the backup is spilled to a file and the store
- * is released.
+ * Compaction cannot free space while a backup reads the store, so a slow client must not prolong that read.
+ * After waiting for the client for `limits.backupHoldMsMax` in total, the buffer writes the rest of the
+ * backup to a temporary file.
  */
 export class BackupBuffer {
   readonly #openFile: () => Promise<FsFile | undefined>;
@@ -44,7 +44,10 @@ export class BackupBuffer {
   #isFilled = false;
   #failure: unknown;
   #isClosed = false;
-  /** Resolved, and replaced, whenever the producer or the consumer makes progress. */
+  /**
+   * Resolves when backup data is added to the buffer or taken from it, or when the backup ends. It is then
+   * replaced with a new promise.
+   */
   #changed: Deferred<void> = createDeferred();
 
   /**
@@ -59,8 +62,8 @@ export class BackupBuffer {
   }
 
   /**
-   * Consumes `pieces` until they end or the buffer is closed. Never rejects; a failure is thrown by `read`
-   * instead.
+   * Reads the backup data from `pieces` into the buffer, until the data ends or the buffer is closed. Never
+   * rejects; `read` throws the error instead.
    */
   async fill(pieces: AsyncIterable<Uint8Array>): Promise<void> {
     try {
@@ -91,7 +94,7 @@ export class BackupBuffer {
     }
   }
 
-  /** Yields the data passed to `fill`, in order. */
+  /** Yields the buffered backup data in order, from memory or from the temporary file. */
   async *read(): AsyncGenerator<Uint8Array> {
     for (;;) {
       const changed = this.#changed.promise;
@@ -103,13 +106,16 @@ export class BackupBuffer {
     }
   }
 
-  /** Signals that the consumer has stopped reading, which makes `fill` return. */
+  /** Signals that the client's download has ended, so that no more backup data is read from the store. */
   close(): void {
     this.#isClosed = true;
     this.#notify();
   }
 
-  /** Closes the spill file. Call this after `fill` has returned. */
+  /**
+   * Closes the temporary file that buffers the backup, if there is one. Call this only after `fill` has
+   * stopped writing to it.
+   */
   async release(): Promise<void> {
     await this.#file?.close();
   }

@@ -131,8 +131,8 @@ function handleDowngrade({ action, version }: DowngradeRequest, node: ServerNode
 }
 
 /**
- * Throws unless the alarm's type and member exist. etcd, in contrast, stores any alarm permanently. Member id
- * 0 is allowed; it means that members disagree and the faulty one is unknown.
+ * Throws if a request to raise an alarm names an unknown alarm type or an unknown member. (etcd accepts
+ * both.) Member id 0 is allowed: it means that the members' data differs and the corrupt member is unknown.
  */
 function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): void {
   if (!Object.values<number>(alarmType).includes(alarm)) throw new RequestError("alarmTypeUnknown");

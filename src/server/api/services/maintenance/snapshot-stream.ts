@@ -112,8 +112,8 @@ function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext):
 }
 
 /**
- * Regroups `pieces` into blobs of `limits.backupMessageBytes`. The trailing digest is always a blob of its
- * own.
+ * Splits the backup data into message payloads of `limits.backupMessageBytes` each. The SHA-256 digest at the
+ * end of the backup always gets a message of its own.
  */
 async function* blobs(
   pieces: AsyncIterable<Uint8Array>,

@@ -20,29 +20,33 @@ import {
 import type { Steps } from "../../../../lib/async/time-slicing.ts";
 import type { ByteString } from "../../../../lib/bytes.ts";
 
-/** Approximate number of bytes encoded per batch, which takes a few milliseconds. */
+/**
+ * Approximate number of bytes of a large response that are encoded before yielding to the event loop. This
+ * takes a few milliseconds.
+ */
 export const BATCH_BYTES = 1 << 20;
 /** Number of bytes copied per event-loop iteration when the encoded parts of a response are joined. */
 const COPIED_BYTES = 16 << 20;
-/**
- * Estimated encoding cost of a key-value pair, in bytes, in addition to the bytes of the key and its value.
- */
+/** Estimated size that each key-value pair adds to a response beyond the bytes of its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
 /**
- * Size from which a response counts as large, in bytes. Smaller responses are cheap enough to leave unread on
- * thousands of connections. A large result within a transaction also ends the current batch.
+ * A response of at least this many bytes counts as large, and is delayed while memory for unread responses is
+ * exhausted. Smaller responses are cheap enough to leave unread on thousands of connections.
  */
 export const LARGE_BYTES = 1 << 16;
 
 /**
- * Protobuf tags of the length-delimited fields that are framed by hand: the range in a RangeStream message,
- * the results in a TxnResponse, and each kind of result in a ResponseOp.
+ * Protobuf tags of the fields that this file encodes by hand: the range in a RangeStream message, the results
+ * in a TxnResponse, and each kind of result in a ResponseOp.
  */
 const rangeResponseTag = 0x0a;
 const responsesTag = 0x1a;
 const operationTags = { range: 0x0a, deleteRange: 0x1a, txn: 0x22 } as const;
 
-/** A generator that encodes a response in batches and returns the encoded parts. */
+/**
+ * A generator that encodes a response, yielding whenever the event loop should run. It returns the buffers
+ * that together form the encoded message.
+ */
 export type ResponseParts = Steps<Buffer[]>;
 
 export function* partsOfRange({ header, kvs, more, count }: RangeResponse): ResponseParts {
@@ -96,32 +100,41 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Resp
   return parts;
 }
 
-/** Returns whether the key-value pairs need more than one batch to encode. */
+/**
+ * Returns whether the key-value pairs are too large (above about 1 MiB) to encode without yielding to the
+ * event loop.
+ */
 export function isLong(kvs: readonly KeyValue[]): boolean {
   return batchEnd(kvs, 0, bytesOf) < kvs.length;
 }
 
-/** Returns whether the keys, without values, need more than one batch to encode. */
+/**
+ * Returns whether a list of keys is too large (above about 1 MiB) to encode without yielding to the event
+ * loop.
+ */
 export function areLongKeys(keys: readonly ByteString[]): boolean {
   return batchEnd(keys, 0, bytesOfKey) < keys.length;
 }
 
 /**
- * Returns whether the key-value pairs are large enough to be deferred while the budget for unread responses
- * is exhausted.
+ * Returns whether the key-value pairs take at least 64 KiB. A response of that size is delayed while memory
+ * for unread responses is exhausted.
  */
 export function isLarge(kvs: readonly KeyValue[]): boolean {
   return kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) >= LARGE_BYTES;
 }
 
-/** Returns whether the results of a transaction together need more than one batch to encode. */
+/**
+ * Returns whether a transaction's results are too large (about 1 MiB or more) to encode without yielding to
+ * the event loop.
+ */
 export function isLongTxn(response: TxnResponse): boolean {
   return bytesOfTxn(response, BATCH_BYTES) >= BATCH_BYTES;
 }
 
 /**
- * Returns whether the results of a transaction together are large enough to be deferred while the budget for
- * unread responses is exhausted.
+ * Returns whether a transaction's results take at least 64 KiB. A response of that size is delayed while
+ * memory for unread responses is exhausted.
  */
 export function isLargeTxn(response: TxnResponse): boolean {
   return bytesOfTxn(response, LARGE_BYTES) >= LARGE_BYTES;
@@ -171,7 +184,10 @@ function* inBatches<T>(
   }
 }
 
-/** Returns the end index of the batch that starts at `from`. A batch contains at least one item. */
+/**
+ * Returns the end index (exclusive) of a run of items that starts at `from` and holds about 1 MiB. The run
+ * contains at least one item.
+ */
 function batchEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number): number {
   let bytes = 0;
   for (let i = from; i < items.length; i++) {
@@ -189,7 +205,10 @@ function bytesOf({ key, value }: KeyValue): number {
   return key.length + value.length + KEY_OVERHEAD_BYTES;
 }
 
-/** Runs `parts` and concatenates the result into one message. */
+/**
+ * Runs a generator that encodes a response in parts, and joins those parts into one buffer. Yields regularly
+ * so that the event loop can run.
+ */
 export function* joinParts(parts: ResponseParts): Steps<Buffer> {
   const encoded = yield* parts;
   const whole = Buffer.allocUnsafeSlow(lengthOf(encoded));

@@ -23,8 +23,8 @@ export class LargeResponseQueue {
   }
 
   /**
-   * Queues a response and resolves with its encoding. If the call is cancelled meanwhile, resolves with an
-   * empty buffer.
+   * Queues the building of a large response and resolves with the encoded bytes. If the gRPC call is
+   * cancelled meanwhile, resolves with an empty buffer.
    */
   enqueue(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
     const response = this.#tail.then(() => this.#build(begin, call));

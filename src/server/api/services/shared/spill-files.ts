@@ -12,7 +12,7 @@ export class SpillFiles {
   readonly #directory: string;
   readonly #freeBytes: (path: string) => Promise<number>;
   readonly #log: Logger;
-  /** Disk space reserved for the open files, in bytes. */
+  /** Disk space reserved for the temporary files of backup downloads in progress, in bytes. */
   #reservedBytes = 0;
   #lastNumber = 0;
 

@@ -8,7 +8,10 @@ export interface WritableWaiter {
   wait(): Promise<void>;
 }
 
-/** Creates a waiter for `stream`. It replaces the stream's `onDrain` callback. */
+/**
+ * Returns an object whose `wait` method resolves when the gRPC stream can accept more messages or is
+ * cancelled. Replaces the stream's `onDrain` callback.
+ */
 export function createWritableWaiter(stream: ServerStream): WritableWaiter {
   let waiting: Deferred<void> | undefined;
   const wake = (): void => {

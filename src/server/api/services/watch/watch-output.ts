@@ -29,8 +29,8 @@ export class LongWatchResponseQueue {
   }
 
   /**
-   * Queues a long watch response. Resolves when all its messages have been passed to `send`, or when
-   * `isWanted` returns false.
+   * Queues a large watch response for incremental encoding. Resolves when all its messages have been passed
+   * to `send`, or earlier if `isWanted` returns false.
    */
   enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#tail = this.#tail.then(async () => {
@@ -58,7 +58,10 @@ export class WatchOutput {
   readonly #onWritable: () => void;
   #waiting: WatchDelivery[] = [];
   #waitingBytes = 0;
-  /** Resolves when the stream drains. Only set while the queue is waiting for that. */
+  /**
+   * Resolves when the gRPC stream can accept more messages. Only set while queued watch responses are waiting
+   * for that.
+   */
   #drained: Deferred<void> | undefined;
 
   /**
@@ -82,8 +85,8 @@ export class WatchOutput {
   }
 
   /**
-   * True if the unsent responses have reached a limit. The watch hub should then stop sending events and the call should
-   * stop reading requests.
+   * True if this Watch call has too many unsent responses. No more events should then be delivered to it, and
+   * it should stop reading requests.
    */
   get isFull(): boolean {
     const { queuedBytes, queuedMessages } = this.#stream;
@@ -93,7 +96,10 @@ export class WatchOutput {
     );
   }
 
-  /** Sends or queues a watch response; it is never dropped. Returns false if the output is now full. */
+  /**
+   * Sends a watch response, or queues it if it cannot be sent now. Returns false if too many responses are
+   * now unsent, in which case the caller should pause.
+   */
   send(delivery: WatchDelivery): boolean {
     if (this.#waiting.length === 0) {
       const messages = this.#encodeNow(delivery);
@@ -113,8 +119,9 @@ export class WatchOutput {
   }
 
   /**
-   * Encodes a watch response synchronously. Returns undefined if it must be queued, either because it needs
-   * incremental encoding or because it is large and the budget for unread responses is exhausted.
+   * Encodes a watch response synchronously, or returns undefined if the response must be queued. A very large
+   * response is always queued. One of 64 KiB or more is queued while memory for unread responses is
+   * exhausted.
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;

@@ -11,7 +11,7 @@ const REVIEW_DELAY_MS = 100;
 /** Number of Watch calls whose permissions are rechecked per event-loop iteration. */
 const CALLS_PER_BATCH = 100;
 
-/** A long-lived call whose user can lose a permission while it runs. */
+/** An open Watch call whose read permissions must be rechecked when users or roles change. */
 export interface PermittedCall {
   /** Cancels the watchers that are no longer permitted. Never rejects. */
   review(): Promise<void>;
@@ -45,8 +45,8 @@ export class WatchPermissions {
   }
 
   /**
-   * Rechecks the permissions of all Watch calls. The calls of a batch are checked concurrently, because there
-   * may be thousands and identifying a user can require a read barrier.
+   * Rechecks the permissions of all open Watch calls, 100 at a time. Checking them one by one would be slow,
+   * because there may be thousands and each check can require a read barrier.
    */
   async #review(): Promise<void> {
     const calls = [...this.#calls];

@@ -1,7 +1,4 @@
-/**
- * Encodes what the watch hub delivers (events, acknowledgements, progress notifications) as WatchResponse
- * messages.
- */
+/** Encodes watch events, acknowledgements and progress notifications as WatchResponse messages. */
 
 import { type Event, encodeEvent, encodeWatchResponse, type WatchResponse } from "../../../../codec/index.ts";
 import type { WatchDelivery, WatchEvent } from "../../../mvcc/index.ts";
@@ -17,8 +14,8 @@ const SYNC_BYTES_MAX = 4 << 20;
 /** Number of bytes encoded per batch of a watch response that is too large to encode synchronously. */
 const BATCH_BYTES = 1 << 20;
 /**
- * Estimated cost of an event in addition to its keys and values. It is larger than the overhead of the
- * encoding.
+ * Estimated bytes that a watch event takes beyond its keys and values. This deliberately exceeds the protobuf
+ * overhead.
  */
 const EVENT_OVERHEAD_BYTES = 256;
 const NOTHING: WatchResponse = {
@@ -39,10 +36,11 @@ interface LastDelivery {
 }
 
 /**
- * Encodes each event once for all its watchers, and splits large responses into fragments.
+ * Encodes watch responses, and splits large ones into fragments. Each event is encoded only once, however
+ * many watchers receive it.
  *
- * The hub passes the same array of events to consecutive watchers that see the same events. Most watchers
- * have the first id on their stream, so the whole message is often identical and is reused too.
+ * Consecutive watchers often receive the same events under the same watch id. The whole encoded message is
+ * then reused.
  */
 export class WatchResponseEncoder {
   readonly #member: HeaderSource;
@@ -60,7 +58,7 @@ export class WatchResponseEncoder {
 
   /**
    * Encodes a watch response as one message or a sequence of fragments. Returns undefined if the response is
-   * so long that it needs `encodeInBatches`.
+   * too large to encode synchronously; use `encodeInBatches` then.
    */
   encode(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (delivery.events.length === 0) return this.#messagesOf(delivery, []);
@@ -74,8 +72,8 @@ export class WatchResponseEncoder {
   }
 
   /**
-   * Encodes a long watch response incrementally. Yields each message once it is complete, and yields
-   * undefined when the caller should only let the event loop run.
+   * Encodes a large watch response incrementally. Yields each finished message. In between, it yields
+   * undefined so that the caller can let the event loop run.
    */
   *encodeInBatches(delivery: WatchDelivery): Generator<Buffer | undefined, void, void> {
     const response = this.#responseOf(delivery);
@@ -115,8 +113,8 @@ export class WatchResponseEncoder {
   }
 
   /**
-   * Splits a response greedily. A fragment has at least one event and exceeds the limit only if it has
-   * exactly one. All but the last set `fragment`.
+   * Splits a watch response into fragments that each hold as many events as fit in the size limit. An event
+   * above the limit gets a fragment of its own. All messages but the last have the `fragment` flag set.
    */
   #split(response: WatchResponse, events: readonly Uint8Array[]): Buffer[] {
     const fragment = { ...response, fragment: true };
@@ -143,7 +141,10 @@ function isSameMessage(a: WatchDelivery, b: WatchDelivery): boolean {
   return a.watchId === b.watchId && a.revision === b.revision && a.fragment === b.fragment;
 }
 
-/** Encodes a response as parts. Concatenating protobuf messages merges their fields. */
+/**
+ * Encodes a watch response as several buffers, yielding after each batch of events. The concatenated buffers
+ * form one valid protobuf message.
+ */
 function* partsOf(response: WatchResponse, events: readonly WatchEvent[]): ResponseParts {
   const parts = [encodeWatchResponse(response, [])];
   for (const batch of inBatches(events, BATCH_BYTES)) {
@@ -161,7 +162,10 @@ function* inBatches(events: readonly WatchEvent[], batchBytes: number) {
   }
 }
 
-/** Returns the end index of the batch that starts at `from`. A batch contains at least one event. */
+/**
+ * Returns the end index (exclusive) of the watch events, starting at `from`, that fit in `batchBytes`. At
+ * least one event is always included.
+ */
 function batchEnd(events: readonly WatchEvent[], from: number, batchBytes: number): number {
   let bytes = 0;
   for (let i = from; i < events.length; i++) {
@@ -172,8 +176,8 @@ function batchEnd(events: readonly WatchEvent[], from: number, batchBytes: numbe
 }
 
 /**
- * Estimates the memory that the events occupy until they are sent. Counting stops soon after SYNC_BYTES_MAX
- * is reached.
+ * Estimates the memory that watch events occupy until they are sent, in bytes. Stops counting once the total
+ * reaches 4 MiB.
  */
 export function sizeOf(events: readonly WatchEvent[]): number {
   let bytes = 0;

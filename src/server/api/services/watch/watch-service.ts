@@ -35,9 +35,8 @@ export function createWatchService(context: ServiceContext): Record<string, Meth
 /**
  * Serves one Watch call, processing requests and sending responses in order.
  *
- * The response to a request is never dropped. Instead, reading pauses while the client is not reading its
- * responses. Undelivered events stay in the store's history, because `send` signals the hub to stop when the
- * output is full.
+ * Nothing is dropped if the client reads slowly. Instead, the call stops reading requests and event delivery
+ * pauses. The undelivered events stay in the store's history.
  */
 class WatchCall implements WatchSink, PermittedCall {
   readonly #stream: DuplexStream;
@@ -47,7 +46,10 @@ class WatchCall implements WatchSink, PermittedCall {
   #watchers: WatchStream | undefined;
   /** The user that created the most recent watcher. */
   #caller: Caller | undefined;
-  /** True while a create request is being authorized. Later requests wait for the outcome. */
+  /**
+   * True while the permissions for creating a watcher are being checked. Later requests on the Watch stream
+   * wait for the outcome.
+   */
   #isAuthorizing = false;
   #stopRequiringLeader: (() => void) | undefined;
   #isOutputFull = false;
@@ -107,7 +109,10 @@ class WatchCall implements WatchSink, PermittedCall {
     }
   }
 
-  /** Dispatches a request. As in etcd, an empty request is ignored. */
+  /**
+   * Handles one request on a Watch stream: create, cancel or progress. As in etcd, a request that is none of
+   * these is ignored.
+   */
   #route(request: WatchRequest, watchers: WatchStream): void {
     switch (request.case) {
       case "create":
@@ -155,8 +160,8 @@ class WatchCall implements WatchSink, PermittedCall {
   }
 
   /**
-   * Rejects a create request. After a RequestError the call stays open, because its other watchers may be
-   * permitted.
+   * Tells the client that its watcher could not be created. After an expected error, such as a denied
+   * permission, the Watch stream stays open for its other watchers. Any other error ends the stream.
    */
   #reject(error: unknown): void {
     if (this.#watchers === undefined) return;
@@ -220,7 +225,10 @@ class WatchCall implements WatchSink, PermittedCall {
   }
 }
 
-/** Replaces an empty key with the smallest possible key, as etcd does. */
+/**
+ * Returns the start key of a watch. As in etcd, an empty key is replaced with the smallest possible key, a
+ * single zero byte.
+ */
 function firstKey(key: ByteString): ByteString {
   return key === EMPTY ? ("\0" as ByteString) : key;
 }
