@@ -294,8 +294,9 @@ export class AuthStore {
   }
 
   /**
-   * Grants a permission to a role. As in etcd, it replaces an existing permission only if the first one at or
-   * after its key has the same range.
+   * Grants a permission to a role. As in etcd, only one existing permission is considered for replacement:
+   * the first whose key is not less than the new one's. It is replaced if both cover the same range.
+   * Otherwise the new permission is added.
    */
   #grantPermission(name: string, permission: Permission | undefined): void {
     if (permission === undefined) throw new RequestError("permissionNotGiven");

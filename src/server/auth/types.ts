@@ -36,5 +36,8 @@ export interface Caller {
   readonly checkedAt: number;
 }
 
-/** The caller of commands that a member issues on its own behalf. No user can have an empty name. */
+/**
+ * The identity under which a member issues its own commands, rather than a client's. The user name is empty,
+ * which no real user's can be.
+ */
 export const memberItself: Caller = { user: "", checkedAt: 0 };

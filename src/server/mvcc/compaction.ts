@@ -35,7 +35,10 @@ export interface CompactionHash {
 
 /** Receives the progress of compactions, for metrics and logging. */
 export interface CompactionObserver {
-  /** Called at the start of each batch. The time that this call takes counts towards the batch. */
+  /**
+   * Called at the start of each compaction batch. Time spent in this callback is included in the batch's
+   * measured duration.
+   */
   compactionBatchStarted?(): void;
   /** Called with the time for which a batch blocked the event loop. */
   compactionPaused(durationMs: number): void;
@@ -49,16 +52,18 @@ export interface CompactionObserver {
 export interface CompactorOptions {
   readonly engine: Engine;
   /**
-   * Returns the running total of appended records, so that concurrent writes do not distort the number of
-   * removed records.
+   * Returns how many records have been appended to the store so far. Compaction uses this to count the
+   * records that it removed, even while writes continue.
    */
   readonly recordsWritten: () => number;
   /** Yields to the event loop. */
   readonly yieldControl: () => Promise<void>;
   /**
-   * Pauses after a compaction batch that took `batchMs` (0 if `observed` is not set). `isBehind` is true if
-   * the next compaction already spans more than half as many revisions as the running one; long pauses would
-   * then let the backlog grow.
+   * Pauses between two batches of a compaction.
+   *
+   * @param batchMs - How long the last batch took, or 0 if batches are not timed.
+   * @param isBehind - True if the next compaction already covers more than half as many revisions as the
+   *   running one. Long pauses would then let the backlog grow.
    */
   readonly pause: (batchMs: number, isBehind: boolean) => Promise<void>;
   /** Maximum number of records per compaction batch. It can only lower the default. */
@@ -78,8 +83,8 @@ export class Compactor {
   #scheduledRevision: number;
   #finishedRevision: number;
   /**
-   * False if a compaction may have been interrupted by a restart or restore. A hash of the partly removed
-   * history would be meaningless.
+   * False if a restart or restore may have interrupted a compaction. The history is then partly removed, so
+   * the next compaction computes no hash of it.
    */
   #isHistoryIntact = true;
   /** Incremented when the store is restored, which cancels work on the previous contents. */
@@ -87,9 +92,9 @@ export class Compactor {
   #isRunning = false;
   #finished: Deferred<void> | undefined = undefined;
   #unpinned: Deferred<void> | undefined = undefined;
-  /** Number of readers that block all removal (see hold). */
+  /** Number of readers that currently keep compaction from removing any record. */
   #holds = 0;
-  /** Resolves when the most recently started batch has ended. Never rejects. */
+  /** Resolves when the most recently started compaction batch has ended. Never rejects. */
   #lastBatch: Promise<void> = Promise.resolve();
   #hashes: CompactionHash[] = [];
 
@@ -119,8 +124,8 @@ export class Compactor {
   }
 
   /**
-   * Delays compactions above `compactRevision` until the returned function is called. For readers of history
-   * that span several time slices.
+   * Delays compactions at revisions above `compactRevision` until the returned function is called. Use this
+   * when a read of the history yields to the event loop.
    */
   pin(compactRevision: number): () => void {
     const pin = { compactRevision };
@@ -133,10 +138,11 @@ export class Compactor {
   }
 
   /**
-   * Blocks all removal until `release` is called, for readers that copy the stored records as they are.
+   * Keeps compaction from removing any record until the returned `release` is called. This is for readers
+   * that copy the stored records as they are.
    *
-   * Such a reader must wait for `begun`, which resolves when the batch in flight has ended. Otherwise it
-   * could read a key's put from before the batch and miss the tombstone that the batch removes.
+   * The reader must first await the returned `begun`, which resolves when the running compaction batch has
+   * ended. Otherwise the reader could see a key's put but miss the later tombstone, which that batch removes.
    */
   hold(): { readonly begun: Promise<void>; readonly release: () => void } {
     this.#holds++;
@@ -162,9 +168,9 @@ export class Compactor {
   }
 
   /**
-   * Cancels all work because the store's contents are being replaced. In the new contents, compaction is
-   * complete up to `finishedRevision` and may have partly progressed beyond. If their compact revision is
-   * higher, call schedule() once they are in place.
+   * Cancels all compactions, because a snapshot is replacing the store's contents. `finishedRevision` is the
+   * revision of the snapshot's last completed compaction. If the snapshot's compact revision is higher, call
+   * schedule() after the snapshot is installed.
    */
   reset(finishedRevision: number): void {
     this.#epoch++;
@@ -247,7 +253,10 @@ export class Compactor {
     }
   }
 
-  /** Stored records minus records ever written. This changes only when records are removed. */
+  /**
+   * The number of stored records minus the number of records ever written. Writes leave it unchanged, so a
+   * decrease shows how many records compaction has removed.
+   */
   get #unremoved(): number {
     const { engine, recordsWritten } = this.#options;
     return engine.stats().records - recordsWritten();

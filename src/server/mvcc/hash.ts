@@ -11,7 +11,10 @@ import { encodedBytesMax, encodeRecord } from "./storage-encoding.ts";
 const BUFFER_BYTES = 65_536;
 const SLICE_RECORDS_MAX = 256;
 const SLICE_BYTES_MAX = 262_144;
-/** etcd hashes the name of its bbolt bucket before the records. */
+/**
+ * Name of the bbolt bucket that holds etcd's keys. etcd hashes this name before the records, so MetaStore
+ * does too.
+ */
 const BUCKET_NAME = "key";
 
 /**
@@ -21,8 +24,8 @@ export interface HashScope {
   readonly compactRevision: number;
   readonly revision: number;
   /**
-   * Which tombstones count as kept if they are their key's newest record: "none" for HashKV, and "recent"
-   * (those at `revision` itself) for the hash of a compaction.
+   * Selects which tombstones the hash treats as surviving a compaction at `revision`. HashKV uses "none". The
+   * hash that a compaction computes uses "recent", which means the tombstones written at `revision` itself.
    */
   readonly keptTombstones: "none" | "recent";
 }
@@ -87,7 +90,7 @@ export async function hashRecords(
   return hash.digest();
 }
 
-/** Counts the work done since the last yield to the event loop. */
+/** Counts the records and bytes hashed since the last yield to the event loop. */
 class TimeSlice {
   readonly #yieldControl: () => Promise<void>;
   #records = 0;
@@ -112,12 +115,16 @@ class TimeSlice {
 
 interface ViewedPage {
   readonly records: RecordPage;
-  /** Serves newest() for each record's key, at the revision that `lookupRevision` returned for the record. */
+  /**
+   * Looks up the keys of this page's records, each at the revision that `lookupRevision` chose for the
+   * record.
+   */
   readonly view: EngineView;
 }
 
 /**
- * Yields the records with revisions from `from` to `to` in pages, each with a view for looking up their keys.
+ * Yields the records with revisions from `from` to `to` in pages. Each page comes with a reader that can look
+ * up the records' keys synchronously.
  */
 async function* viewedPages(
   engine: Engine,
@@ -145,8 +152,9 @@ async function* viewedPages(
 }
 
 /**
- * Returns whether a compaction at `scope.revision` would keep any record. If it would not, etcd filters
- * nothing. Searches backwards, because recent records are the most likely to be the newest of their keys.
+ * Returns whether a compaction at `scope.revision` would keep any record. This matters because etcd's hash
+ * skips compacted records only if at least one record is kept. The search runs backwards, because recent
+ * records are the most likely to be kept.
  */
 async function keepsAnyRecord(engine: Engine, scope: HashScope, timeSlice: TimeSlice): Promise<boolean> {
   let to = scope.revision;

@@ -2,10 +2,9 @@
  * Computes the read set of a request: the keys and ranges that the disk engine must prefetch before the
  * request runs (see EngineLoader).
  *
- * A transaction's read set covers both branches, because the branch is chosen only when it runs. Rejections
- * are not anticipated, so a read set may name a future revision, whose data is then never read. The exception
- * is a range at a compacted revision. It is left out, because its records could be removed while they are
- * loaded.
+ * A transaction's read set covers both branches, because the branch is chosen only when the transaction runs.
+ * A read set may include data for a request that will be rejected, such as a range at a future revision.
+ * Ranges at compacted revisions are left out, because their records could be removed during the prefetch.
  */
 
 import {
@@ -21,7 +20,7 @@ import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { KeyInterval, PrefetchRequest } from "../storage/index.ts";
 import { fetchLimit } from "./range/range-read.ts";
 
-/** Returns the read set of a put. */
+/** Returns what the disk engine must prefetch for a put: the current record of its key. */
 
 export function readSetOfPut(request: Pick<PutRequest, "key">): PrefetchRequest[] {
   return [keyPrefetch(request.key, undefined)];
@@ -36,8 +35,8 @@ export function prefetchAtRevision(key: ByteString, revision: number): PrefetchR
 }
 
 /**
- * Returns the read set for the first page of a delete, of at most `keysMax` keys. The delete loads later
- * pages itself.
+ * Returns what the disk engine must prefetch before a DeleteRange starts: the first `keysMax` keys of the
+ * range. The delete loads the remaining keys as it runs.
  */
 export function readSetOfDeleteRange(
   { key: start, rangeEnd: end }: Pick<DeleteRangeRequest, "key" | "rangeEnd">,
@@ -51,24 +50,24 @@ export function readSetOfPage(interval: KeyInterval, keysMax: number): PrefetchR
   return [{ kind: "page", interval, revision: undefined, limit: keysMax }];
 }
 
-/** Returns the read set for the current records of individually named keys. */
+/** Returns a prefetch request for the current record of each key. */
 export function readSetOfKeys(keys: Iterable<ByteString>): PrefetchRequest[] {
   return Array.from(keys, (key) => keyPrefetch(key, undefined));
 }
 
 /**
- * Returns the read set of a range request. Use it only for a view, or if the range is read before anything is
- * appended.
+ * Returns what the disk engine must prefetch for a Range request. Values may be omitted, so no write may come
+ * between the prefetch and the read.
  *
- * @param now - The revision to treat as current while an incremental write is in progress, otherwise
- *   undefined.
+ * @param now - The revision to treat as current while a large write is being applied in time slices,
+ *   otherwise undefined.
  */
 export function readSetOfRange(request: RangeRequest, now?: number, isCounted = true): PrefetchRequest[] {
   const prefetch = rangePrefetch(request, now, true);
   return [prefetch.kind === "range" ? { ...prefetch, isCounted } : prefetch];
 }
 
-/** Selects what a transaction's read set includes in addition to the keys that it writes. */
+/** Selects what is prefetched for a transaction in addition to the keys that it writes. */
 interface TxnReadSetOptions {
   /**
    * The store's compact revision. Ranges below it are not prefetched, because the transaction is rejected if
@@ -80,20 +79,26 @@ interface TxnReadSetOptions {
    * out.
    */
   readonly isAwaited?: boolean;
-  /** Includes the key counts that KvWriter.isAffordable needs. */
+  /**
+   * If true, also prefetches the number of keys in each range, to check the limit on how many keys a
+   * transaction may examine.
+   */
   readonly isCounted?: boolean;
   /**
    * The revision to treat as current while a large write is being applied in time slices, otherwise
    * undefined.
    */
   readonly now?: number | undefined;
-  /** True if the read set is for a view, which may omit values that are not needed. */
+  /**
+   * True if the data is prefetched for a read-only request. Values that the request does not need may then be
+   * omitted.
+   */
   readonly isView?: boolean;
 }
 
 /**
- * Returns the read set of a transaction, including a read-only one. Validation has already limited the
- * nesting depth.
+ * Returns the keys and ranges that the disk engine must prefetch for a transaction, read-only or not. The
+ * caller must have validated the nesting depth.
  */
 export function readSetOfTxn(request: TxnRequest, options: TxnReadSetOptions): PrefetchRequest[] {
   const readSet = new TxnReadSet(options);
@@ -102,8 +107,8 @@ export function readSetOfTxn(request: TxnRequest, options: TxnReadSetOptions): P
 }
 
 /**
- * Returns whether the read set consists only of single keys at the current revision. Any number of such read
- * sets can be loaded together.
+ * Returns whether a list of prefetch requests names only single keys at the current revision. Any number of
+ * such lists can be loaded together.
  */
 export function hasOnlyCurrentKeys(readSet: readonly PrefetchRequest[]): boolean {
   return readSet.every((prefetch) => prefetch.kind === "key" && prefetch.revision === undefined);
@@ -200,7 +205,7 @@ function intervalPrefetch(
   return { kind: "range", interval: { start, end }, revision: now, limit: 0, isKeysOnly };
 }
 
-/** Requests the data that readRange reads for `request`. */
+/** Returns the prefetch request that loads the data for a Range request. */
 function rangePrefetch(
   request: RangeRequest,
   now: number | undefined,

@@ -1,4 +1,6 @@
-/** Estimates how much a request adds to the store's size, for the check against the storage quota. */
+/**
+ * Estimates how many bytes a request adds to the store. The estimate is checked against the storage quota.
+ */
 
 import type { PutRequest, RequestOp, TxnRequest } from "../../codec/index.ts";
 import { limits } from "../../lib/limits.ts";

@@ -8,9 +8,12 @@ import type { ContentHash } from "./types.ts";
 export interface StoreHasherOptions {
   readonly engine: Engine;
   readonly compactor: Compactor;
-  /** The store's current and compact revisions. They are read again for each attempt to compute a hash. */
+  /**
+   * Supplies the store's current revision and compact revision. Both are read anew each time a hash
+   * computation starts.
+   */
   readonly store: RevisionWindow;
-  /** Returns a number that changes whenever the store is restored. */
+  /** Returns a number that changes whenever the store is restored from a snapshot. */
   readonly epochOf: () => number;
   readonly yieldControl: () => Promise<void>;
   readonly observed:
@@ -31,8 +34,8 @@ interface RunningHash {
 }
 
 /**
- * Serves a store's HashKV requests. It returns the hash that a compaction has left if there is one, and
- * otherwise computes the hash (hash.ts).
+ * Serves HashKV requests. If a compaction has already computed the hash for the requested revision, that hash
+ * is returned. Otherwise the hash is computed from the history.
  */
 export class StoreHasher {
   readonly #engine: Engine;

@@ -48,8 +48,8 @@ export interface StoreRestore {
 }
 
 /**
- * Opens a snapshot of the records after `afterRevision`, and holds back compaction until it is closed.
- * `check` is called for each page and may throw to abort the read.
+ * Opens a snapshot of the records after `afterRevision`. Compaction removes none of them until the snapshot
+ * is closed. `check` is called for each page of records and may throw to abort the read.
  */
 export function openStoreSnapshot(
   engine: Engine,
@@ -67,7 +67,7 @@ export function openStoreSnapshot(
   // loaded and removed again on restore, and the running compaction can continue.
   const omitsCompacted = isInMemory && finishedRevision < compactRevision;
   const kept = omitsCompacted ? engine.kept?.(from, currentRevision, compactRevision) : undefined;
-  assert(!omitsCompacted || kept !== undefined, "an engine without a loader must implement kept()");
+  assert(!omitsCompacted || kept !== undefined, "an in-memory storage engine must implement kept()");
   const hold = isInMemory ? undefined : compactor.hold();
   const release = hold?.release ?? compactor.pin(compactRevision);
   if (kept !== undefined) {

@@ -113,8 +113,8 @@ export class Store implements KvReader, KvWriter {
   #epoch = 0;
   #recordsWritten = 0;
   /**
-   * Queue in which long reads wait for their next slice. If a hundred reads each ran a slice per event-loop
-   * iteration, they would block the loop as one long read does.
+   * Queue in which long reads wait for their next time slice. Without it, a hundred reads could each run a
+   * time slice in the same event-loop iteration and block the loop.
    */
   #readQueue: Promise<void> = Promise.resolve();
 
@@ -256,8 +256,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Returns whether deleteKeys() prefetches `count` keys itself, in batches, so that the caller need not
-   * prefetch them.
+   * Returns true if a deleteKeys() call with `count` keys would load them from disk itself, in batches. The
+   * caller then need not prefetch them.
    */
   loadsKeys(count: number): boolean {
     return this.loader !== undefined && count > this.#keysPerSlice;
@@ -340,7 +340,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Adopts the revisions that belong to the records already in the engine. Call this before any other method.
+   * Sets the current and compact revisions at startup, when the storage engine already holds records. Call
+   * this before any other method.
    */
   recover(state: StoreState): void {
     this.#compactor.reset(state.finishedCompactRevision);
@@ -358,8 +359,8 @@ export class Store implements KvReader, KvWriter {
   // ---- Reads. Each captures its view and the store's revisions before its first await.
 
   /**
-   * The revision that reads must treat as current during an incremental write, whose records are not visible
-   * yet. Otherwise undefined.
+   * While a large write is being applied in time slices, this is the revision before that write, which reads
+   * must treat as current. Otherwise undefined.
    */
   get #now(): number | undefined {
     return this.#isWriting ? this.#currentRevision : undefined;
@@ -483,8 +484,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Runs a write and ends it in the same time slice as its last change, so that no other code sees one
-   * without the other.
+   * Runs all steps of a write and then marks the write as ended, without yielding after the last change.
+   * Other code therefore never sees a fully applied write that is still marked as running.
    */
   *#runToEnd<T>(steps: WriteSteps<T>, writeOf: () => IncrementalWrite | undefined): WriteSteps<T> {
     try {

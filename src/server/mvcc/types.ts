@@ -67,7 +67,8 @@ export interface KvReader {
    */
   range(request: RangeRequest, isCounted?: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse>;
   /**
-   * Executes a transaction that contains only ranges (see isReadOnlyTxn). `loadedBytesMax` is as in range().
+   * Executes a transaction that contains only Range operations. It is rejected if it would load more than
+   * `loadedBytesMax` bytes from disk.
    */
   readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse>;
   /**
@@ -105,8 +106,9 @@ export interface KvWriter {
    * Executes a transaction.
    *
    * @param isAwaited - False if no client is waiting. The response then omits the results of ranges.
-   * @param isLoaded - False if the read set did not fit in memory and must be loaded step by step. If the
-   *   response does not fit either, a RequestError says so after the transaction has been applied.
+   * @param isLoaded - False if the transaction's data was too large to prefetch and must be loaded operation
+   *   by operation. If the response is too large as well, the transaction is still applied, and a
+   *   RequestError is thrown afterwards.
    */
   txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): MaybePromise<TxnResponse>;
   /**
@@ -141,7 +143,7 @@ export interface WatchSink {
   readonly isInternal?: boolean;
 }
 
-/** One watch response, as the hub passes it to a sink. */
+/** One watch response, as it is passed to the code that sends it to the client. */
 export interface WatchDelivery {
   readonly watchId: WatchId;
   /** The revision for the response header. It is 0 if the watcher is canceled because of a compaction. */

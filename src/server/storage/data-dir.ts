@@ -11,8 +11,9 @@ import { recoveryHint } from "./recovery-hint.ts";
 import { removeTempSnapshots } from "./snapshot/index.ts";
 
 /**
- * The range of data directory formats that this build reads. There is one format for each cluster version, so that a
- * build rejects a directory whose log it would apply under the wrong rules. Formats 1 to 3 belonged to unreleased builds.
+ * The oldest and newest data directory format that this build reads. Each cluster version has its own format,
+ * so that a build rejects a directory whose Raft log it would apply incorrectly. Formats 1 to 3 were used
+ * only by unreleased builds.
  */
 export const dataDirFormats = { first: 4, last: 4 } as const;
 

@@ -18,10 +18,13 @@ import type {
 export type RecordPage = readonly VersionedRecord[];
 
 const PAGE_RECORDS = 256;
-/** Number of records that pagesKept scans per page. Each takes a fraction of a microsecond. */
+/**
+ * Number of history records that are scanned per page when compacted records are being skipped. Each takes a
+ * fraction of a microsecond.
+ */
 const SCANNED_RECORDS = 1_024;
 
-/** Wraps `cursor` so that its first read waits for `begun`. */
+/** Wraps `cursor` so that its first read waits for the promise `begun`. */
 export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCursor {
   let hasBegun = false;
   return {
@@ -35,8 +38,8 @@ export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCu
 }
 
 /**
- * A view for looking up the keys of the first `count` records of a page. `view` is undefined if no record
- * needs a lookup.
+ * Prefetched data for looking up the keys of the first `count` records in a page of history. `view` is
+ * undefined if no record needs a lookup.
  */
 export interface PageView {
   readonly view: EngineView | undefined;
@@ -44,9 +47,9 @@ export interface PageView {
 }
 
 /**
- * Prefetches each record's key at the revision that `lookupRevision` returns for it, if any. A small record
- * can refer to a very large value, so the view may cover only the start of the page. It covers at least one
- * record.
+ * For each record in a page of history, prefetches the record's key at the revision that `lookupRevision`
+ * returns, if it returns one. The prefetched values can be very large, so the result may cover only the start
+ * of the page. It covers at least one record.
  */
 export function viewOf(
   loader: EngineLoader,
@@ -113,8 +116,8 @@ export function pagesOf(
 }
 
 /**
- * Iterates over the records that survive a compaction, calling `check` before each page. Yields to the event
- * loop after an empty page, because millions of consecutive records may be skipped.
+ * Yields, in pages, the records that survive a compaction, and calls `check` before each page. Millions of
+ * consecutive records may be skipped, so the event loop gets a turn after each empty page.
  */
 export async function* pagesKept(
   cursor: KeptCursor,
@@ -134,7 +137,10 @@ function* pagesSync(reader: PageReader, check: () => void): Generator<RecordPage
   try {
     for (;;) {
       const page = reader.next(PAGE_RECORDS);
-      assert(!(page instanceof Promise), "an engine without a loader must return pages synchronously");
+      assert(
+        !(page instanceof Promise),
+        "an in-memory storage engine must return pages of history synchronously",
+      );
       check();
       if (page.length === 0) return;
       yield page;

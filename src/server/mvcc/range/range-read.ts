@@ -38,7 +38,10 @@ export function* readRange(
   return { header, kvs: records, more, count: fetched.count };
 }
 
-/** Reads a range as EngineView.range does, in time slices if the engine supports them. */
+/**
+ * Reads up to `limit` live keys of a range at `revision`, and the range's total key count. Works in time
+ * slices if the storage engine supports that.
+ */
 export function* fetch(
   engine: EngineView,
   interval: KeyInterval,

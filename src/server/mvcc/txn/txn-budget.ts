@@ -8,10 +8,16 @@ import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import type { KeyInterval } from "../../storage/index.ts";
 import { fetchLimit } from "../range/range-read.ts";
 
-/** Cost of locating the ends of an interval, expressed as a number of keys. */
+/**
+ * Fixed cost of each key range in a transaction, counted as this many examined keys. It pays for finding the
+ * ends of the range.
+ */
 const INTERVAL_KEYS = 10;
 
-/** Returns the number of keys in an interval, or the number that a read at a past revision would visit. */
+/**
+ * Returns the number of live keys in a range or, if `isHistorical` is set, the number of keys that a read of
+ * the range at a past revision would visit.
+ */
 export type KeyCount = (interval: KeyInterval, isHistorical: boolean) => number;
 
 /**
@@ -23,7 +29,7 @@ export function isAffordable(request: TxnRequest, keysMax: number, countKeys: Ke
   return new TxnBudget(keysMax, countKeys).coversTxn(request);
 }
 
-/** Returns how many of the `count` keys in its interval a range request examines. */
+/** Returns how many keys a Range request examines, given that its range holds `count` keys. */
 export function keysVisited(request: RangeRequest, count: number): number {
   if (request.revision > 0) return count;
   const limit = request.countOnly ? 1 : fetchLimit(request);
@@ -33,7 +39,10 @@ export function keysVisited(request: RangeRequest, count: number): number {
 class TxnBudget {
   readonly #countKeys: KeyCount;
   #keysLeft: number;
-  /** Number of puts so far. Any interval may have gained that many keys. */
+  /**
+   * Number of puts counted so far in the transaction. Each may have added a key to a range that is read
+   * later.
+   */
   #keysPut = 0;
 
   constructor(keysMax: number, countKeys: KeyCount) {
@@ -42,8 +51,8 @@ class TxnBudget {
   }
 
   /**
-   * Charges a transaction to the budget and returns whether it fits. Validation has already limited the
-   * nesting depth.
+   * Subtracts the keys that a transaction examines from the remaining allowance, and returns false if the
+   * allowance is exceeded. The caller must have validated the nesting depth.
    */
   coversTxn({ compare, success, failure }: TxnRequest): boolean {
     return (
@@ -77,8 +86,8 @@ class TxnBudget {
   }
 
   /**
-   * Charges all keys of an interval. A delete also sees the keys that the transaction has put, but a compare
-   * does not.
+   * Counts all keys of a range against the transaction's limit on examined keys. For a delete this includes
+   * the keys that the transaction has put. For a compare it does not.
    */
   #coversAll(start: ByteString, end: ByteString, isAfterPuts: boolean): boolean {
     if (end === EMPTY) return this.#spend(1);

@@ -15,7 +15,7 @@ import { headerAt } from "../revision.ts";
 import { holds } from "./compare.ts";
 import type { WriteSteps, WriteTransaction } from "./write-transaction.ts";
 
-/** The part of a chosen operation that the prefetcher needs. */
+/** The fields of a transaction's operation that are needed to prefetch its data. */
 type Operation =
   | { readonly case: "put"; readonly request: PutRequest }
   | { readonly case: "range" | "deleteRange" | "txn" };
@@ -29,9 +29,9 @@ export interface TxnPrefetcherOptions {
 }
 
 /**
- * Runs the operations of a transaction whose read set does not fit in memory. It prefetches each step's data
- * just before the step, and truncates the response at the size limit. Neither affects what the transaction
- * writes.
+ * Runs a transaction whose data is too large to prefetch at once. The data for each operation is loaded just
+ * before that operation, and the response is truncated at its size limit. Neither affects what the
+ * transaction writes.
  */
 export class TxnPrefetcher {
   readonly #options: TxnPrefetcherOptions;
@@ -62,14 +62,14 @@ export class TxnPrefetcher {
   }
 
   /**
-   * Prefetches a put's key if the put has ignore_value or ignore_lease, because assertPuttable then checks
-   * that the key exists.
+   * Prefetches the key of a put that has ignore_value or ignore_lease, because such a put is first checked
+   * for whether its key exists.
    */
   *beforeChecking({ key, ignoreValue, ignoreLease }: PutRequest): WriteSteps<void> {
     if (ignoreValue || ignoreLease) yield* this.#options.writes.prefetch(readSetOfKeys([key]));
   }
 
-  /** Runs the put at index `at` of `operations`. */
+  /** Runs the put at index `at` of a transaction's `operations`, after prefetching its key if necessary. */
   *put(operations: readonly Operation[], at: number, request: PutRequest): WriteSteps<PutResponse> {
     const { writes } = this.#options;
     if (this.#putsLoaded === 0) {
@@ -109,7 +109,8 @@ export class TxnPrefetcher {
 }
 
 /**
- * Returns the keys of the consecutive puts starting at index `at`, up to the number that are loaded together.
+ * Returns the keys of the consecutive puts that start at index `at` of `operations`, but no more than one
+ * prefetch is guaranteed to load.
  */
 function keysOfPuts(operations: readonly Operation[], at: number): ByteString[] {
   const keys: ByteString[] = [];

@@ -17,8 +17,8 @@ import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /**
- * How many times more keys a transaction may examine per time slice than a range request reads. A transaction
- * copies little of what it examines.
+ * Per time slice, a transaction may examine this many times as many keys as a Range request reads. Examining
+ * is cheaper, because few of the keys are copied.
  */
 const VISITS_PER_READ = 2;
 /** Deleting a key costs as much as examining this many keys. */
@@ -29,7 +29,10 @@ export class TxnTimeSlice {
   readonly #keysMax: number;
   #keys = 0;
 
-  /** Creates the tracker. `keysPerSlice` is the number of keys that a range request reads per time slice. */
+  /**
+   * Starts tracking a transaction's work per time slice. `keysPerSlice` is the number of keys that a Range
+   * request reads in one time slice.
+   */
   constructor(keysPerSlice: number) {
     this.#keysMax = VISITS_PER_READ * keysPerSlice;
   }
@@ -42,7 +45,10 @@ export class TxnTimeSlice {
     this.#keys += keys * KEYS_PER_DELETE;
   }
 
-  /** Returns whether the slice is used up, and starts a new one if so. The caller must then yield. */
+  /**
+   * Returns whether the transaction has used up its time slice. If so, the count is reset and the caller must
+   * yield to the event loop.
+   */
   isUsedUp(): boolean {
     if (this.#keys < this.#keysMax) return false;
     this.#keys = 0;
@@ -88,7 +94,10 @@ function* choose(
   prefetcher: TxnPrefetcher | undefined,
   depth: number,
 ): WriteSteps<ChosenTxn> {
-  assert(depth <= limits.txnDepthMax, "validation must reject a transaction that is nested too deeply");
+  assert(
+    depth <= limits.txnDepthMax,
+    "a transaction that is nested too deeply should have been rejected by request validation",
+  );
   let comparesDone = 0;
   let succeeded = true;
   for (const condition of request.compare) {
@@ -104,7 +113,10 @@ function* choose(
   }
   const operations: ChosenOperation[] = [];
   for (const operation of succeeded ? request.success : request.failure) {
-    assert(operation.case !== undefined, "validation must reject an empty operation");
+    assert(
+      operation.case !== undefined,
+      "a transaction with an empty operation should have been rejected by request validation",
+    );
     if (operation.case === "txn") {
       const chosen = yield* choose(operation.request, engine, revision, timeSlice, prefetcher, depth + 1);
       operations.push({ case: "txn", chosen });

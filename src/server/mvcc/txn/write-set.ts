@@ -6,9 +6,9 @@ import { RequestError } from "../../../lib/errors.ts";
  * Throws the RequestError duplicateKey if a transaction could write a key twice. This is etcd's rule, applied
  * to the success and failure branches separately.
  *
- * As in etcd, deletes may overlap, and a delete with an open end does not conflict with a put, because the
- * rule takes the end "\0" literally. The exception is a put with ignore_value or ignore_lease. It is
- * rejected, because the delete would leave nothing to keep (etcd panics in that case).
+ * As in etcd, deletes may overlap each other, and a delete without an upper bound (range end "\0") may
+ * overlap a put. Unlike in etcd, which panics, such a delete may not overlap a put with ignore_value or
+ * ignore_lease: the put would have no value or lease left to keep.
  */
 export function assertNoDuplicates(request: TxnRequest): void {
   collect(request.success);
@@ -23,9 +23,9 @@ interface WriteSet {
 }
 
 /**
- * Returns the write set of `operations`, and throws on a duplicate. Validation has already limited the
- * nesting depth. The smaller set is always merged into the larger, so that a deep transaction does not copy
- * its keys at every level.
+ * Returns the keys that `operations` may put or delete, and throws if a key could be written twice. The
+ * caller must have validated the nesting depth. Smaller key sets are merged into larger ones, so that a
+ * deeply nested transaction does not copy its keys at every level.
  */
 function collect(operations: readonly RequestOp[]): WriteSet {
   const all: WriteSet = { puts: new Map(), deletes: new DeletedKeys() };
@@ -79,7 +79,7 @@ class DeletedKeys {
   #intervals: Interval[] = [];
   /** True if the intervals are sorted and disjoint. */
   #isOrdered = true;
-  /** The lowest start of a delete with an open end. */
+  /** The lowest start key among the deletes that have no upper bound. */
   #openStart: ByteString | undefined = undefined;
 
   get isEmpty(): boolean {
@@ -97,7 +97,7 @@ class DeletedKeys {
     }
   }
 
-  /** Merges the smaller set into the larger and returns the larger. */
+  /** Combines two sets of deleted keys by adding the smaller set to the larger, and returns the larger. */
   union(other: DeletedKeys): DeletedKeys {
     const [smaller, larger] =
       this.#points.size + this.#intervals.length < other.#points.size + other.#intervals.length
@@ -109,7 +109,7 @@ class DeletedKeys {
     return larger;
   }
 
-  /** Returns whether a put of `key` conflicts with these deletes. */
+  /** Returns whether a put of `key` conflicts with the deletes of the same transaction. */
   forbids(key: ByteString, isKeeping: boolean): boolean {
     if (this.#points.has(key)) return true;
     if (isKeeping && this.#openStart !== undefined && key >= this.#openStart) return true;

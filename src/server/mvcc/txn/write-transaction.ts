@@ -36,8 +36,8 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
 }
 
 /**
- * A time-sliced write. Each slice yields the read set of the next slice, which is prefetched if the engine
- * has a loader.
+ * A write that runs as a generator, one time slice per step. Each step yields the keys and ranges that the
+ * disk engine must prefetch for the next step.
  */
 export type WriteSteps<T> = Steps<T, readonly PrefetchRequest[] | undefined>;
 
@@ -55,8 +55,8 @@ export class WriteTransaction {
   #count = 0;
 
   /**
-   * Begins a write on top of `beginRevision`. A `deletesPerSliceMax` of 0 means that everything the write
-   * reads is already prefetched, so ranges are deleted without paging.
+   * Begins a write transaction on the state at `beginRevision`. Pass 0 as `deletesPerSliceMax` if all data is
+   * already prefetched. Each range is then deleted in one step instead of page by page.
    */
   constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
     this.#engine = engine;
@@ -118,7 +118,10 @@ export class WriteTransaction {
     };
   }
 
-  /** Ends the time slice and has `readSet` prefetched. */
+  /**
+   * Ends the write's current time slice. The keys and ranges in `readSet` are prefetched before the write
+   * continues.
+   */
   *prefetch(readSet: readonly PrefetchRequest[]): WriteSteps<void> {
     yield this.#endSlice(readSet);
   }
@@ -200,8 +203,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Prepares to end the time slice. With a loader, the next load replaces the loaded data, so the records are
-   * no longer collected.
+   * Prepares the write for the end of a time slice. With the disk engine, the write stops collecting its
+   * records in memory, because the next prefetch discards the data loaded so far.
    */
   #endSlice(readSet: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
     if (this.#engine.loader !== undefined) this.#records = undefined;

@@ -10,11 +10,11 @@ import { type DiskLayout, decodeGarbage, garbageKind, space } from "./layout.ts"
 /** Appending this byte to a key gives the smallest greater key. */
 const NUL = Buffer.alloc(1);
 
-/** One batch of records to remove. */
+/** One batch of records that a compaction removes from the database. */
 export interface GarbageBatch {
   /**
-   * The database deletes for the records and their index entries. The last one deletes an entry of the
-   * compaction index.
+   * The database operations that delete the compacted records and their index entries. The last operation
+   * always deletes an entry of the index that lists the removable records.
    */
   readonly operations: readonly DiskOperation[];
   readonly records: number;
@@ -25,8 +25,8 @@ export interface GarbageBatch {
 }
 
 /**
- * Collects up to `recordsMax` records that a compaction at `revision` removes. Starts at the index key `from`,
- * or at the beginning of the index. Writes nothing.
+ * Collects up to `recordsMax` records that a compaction at `revision` removes, without changing the database.
+ * Reads the index of removable records from the key `from`, or from the beginning if `from` is undefined.
  */
 export async function collectGarbage(
   database: DiskDatabase,
@@ -62,7 +62,10 @@ export async function collectGarbage(
   return { operations, records, sizeBytes, isFinished };
 }
 
-/** Returns the index key at which the batch after `batch` starts. `batch` must not be empty. */
+/**
+ * Returns the key in the index of removable records at which compaction continues after `batch`. `batch` must
+ * not be empty.
+ */
 export function nextBatchStart({ operations }: GarbageBatch): Buffer {
   return Buffer.concat([operations.at(-1)!.key, NUL]);
 }

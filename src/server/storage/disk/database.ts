@@ -73,6 +73,9 @@ export interface DiskDatabaseOptions {
   readonly cacheSizeBytes: number;
   /** Size of a write buffer (memtable), in bytes. Two or three write buffers may exist at a time. */
   readonly writeBufferSizeBytes: number;
-  /** Trades read speed for memory: the database has no block cache, and iterators do not read large values ahead. */
+  /**
+   * If true, the database saves memory at the cost of slower reads: it has no block cache, and iterators do
+   * not read large values ahead.
+   */
   readonly isMemoryLow?: boolean;
 }

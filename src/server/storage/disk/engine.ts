@@ -31,9 +31,9 @@ import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
 import { undoAfter } from "./undo.ts";
 
 /**
- * The database files are rewritten once compactions have removed this many records, as a fraction of those
- * that remain. A rewrite copies all remaining data, so it must not follow each of the small removals that
- * automatic compaction makes.
+ * The database files are rewritten when the records that compactions have removed reach this fraction of the
+ * remaining records. A rewrite copies all remaining data, so it is too expensive to run after every small
+ * compaction.
  */
 const REWRITE_SHARE = 0.3;
 /**
@@ -61,11 +61,16 @@ export interface SideChange {
  */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
-  /** Changes to the side data since the previous checkpoint. */
+  /**
+   * Changes since the previous checkpoint to the named entries that the state machine stores alongside the
+   * key-value records.
+   */
   readonly changes: readonly SideChange[];
 }
 
-/** The state machine's data that the database contained when it was opened. */
+/**
+ * The state machine's data, other than key-value records, that was found in the database when it was opened.
+ */
 export interface RecoveredEngine {
   /** Metadata of the last durable checkpoint, or undefined for a new database. */
   readonly meta: Buffer | undefined;
@@ -116,14 +121,12 @@ export class DiskEngine implements Engine {
    * replaced.
    */
   #retired: Promise<unknown> = Promise.resolve();
-  /**
-   * Resolves when the generations of the data that a snapshot has replaced have been deleted from the
-   * database.
-   */
+  /** Resolves when the old data that a snapshot replaced has been deleted from the database. */
   #clearing: Promise<void> = Promise.resolve();
   #hasFailed = false;
   /**
-   * Set by close(). A running compaction may still finish a batch, but must not start a rewrite of the files.
+   * True once close() has been called. A running compaction may still finish its batch, but must not start
+   * rewriting the database files.
    */
   #isClosing = false;
 
@@ -304,7 +307,10 @@ export class DiskEngine implements Engine {
       },
       prepare: () => next.flush(false),
       commit: () => {
-        if (isCommitted) throw new Error("the replacement is already committed");
+        if (isCommitted)
+          throw new Error(
+            "the snapshot has already replaced the engine's contents; commit() must be called only once",
+          );
         isCommitted = true;
         this.#retired = Promise.all([this.#retired, this.#store.retire()]);
         this.#store = next;
@@ -313,7 +319,10 @@ export class DiskEngine implements Engine {
     };
   }
 
-  /** Deletes all generations before `generation` once their last reads have finished. */
+  /**
+   * Deletes the old data that snapshots have replaced, once all reads of it have finished. Old data is
+   * everything stored under a generation number below `generation`.
+   */
   #clearBefore(generation: number): void {
     this.#clearing = this.#retired
       .then(() => clearAll(this.#options.database, generationStart(0), generationStart(generation)))

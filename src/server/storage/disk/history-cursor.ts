@@ -8,7 +8,10 @@ import { isBefore } from "./scan.ts";
 
 const PAGE_BYTES = 1_048_576;
 
-/** What a HistoryCursor needs from the record store. The store keeps changing while the cursor is open. */
+/**
+ * The interface through which a cursor over the history reads the disk engine's records. The records keep
+ * changing while the cursor is open.
+ */
 export interface History {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
@@ -17,11 +20,14 @@ export interface History {
   /** Returns the position of the last record in the database. */
   written(): RecordPosition;
   /**
-   * Returns why the store is no longer in use, or undefined if it still is. The cursor ends normally if the
-   * store was replaced, and fails if it was closed.
+   * Returns why the record store is no longer in use: "replaced" by a snapshot, or "closed". Returns
+   * undefined while it is in use. A cursor ends normally in the first case and fails in the second.
    */
   end(): "replaced" | "closed" | undefined;
-  /** Runs `work` as a tracked read, which the store waits for before it is closed or deleted. */
+  /**
+   * Runs the read `work`, and keeps the record store from being closed or deleted until the read has
+   * finished.
+   */
   whileReading<T>(work: () => Promise<T>): Promise<T>;
 }
 

@@ -1,17 +1,29 @@
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 
-/** A bucket with more keys than this is split into buckets of half this size. */
+/**
+ * Keys are counted in buckets of adjacent keys. A bucket with more keys than this is split into buckets of
+ * half this size.
+ */
 const BUCKET_KEYS_MAX = 512;
-/** Two adjacent buckets are merged if together they hold at most this many keys. */
+/**
+ * Keys are counted in buckets of adjacent keys. Two neighbouring buckets are merged if together they hold at
+ * most this many keys.
+ */
 const MERGED_KEYS_MAX = BUCKET_KEYS_MAX / 2;
-/** Maximum number of merges per takeChanges() call. Each merge shifts all later buckets in the array. */
+/**
+ * Maximum number of key-count buckets that one takeChanges() call merges. Merging is slow, because it shifts
+ * all later buckets in the array.
+ */
 const MERGES_PER_CALL_MAX = 64;
 
 interface Bucket {
   readonly start: ByteString;
   count: number;
-  /** The changes made to the bucket since a split began. Undefined if no split is in progress. */
+  /**
+   * The keys created or deleted in this bucket's key range while the bucket is being split. Undefined if no
+   * split is in progress.
+   */
   changesDuringSplit: { readonly key: ByteString; readonly change: number }[] | undefined;
 }
 
@@ -27,13 +39,16 @@ export interface Uncounted {
  * scanned.
  */
 export class KeyCounts {
-  /** Buckets in ascending order of `start`. The first one starts at the empty key. */
+  /**
+   * The buckets in which keys are counted, in ascending order of their start keys. The first one starts at
+   * the empty key.
+   */
   #buckets: Bucket[] = [{ start: EMPTY, count: 0, changesDuringSplit: undefined }];
-  /** Buckets that have changed since the last takeChanges() call. */
+  /** The key-count buckets whose counts have changed since the last takeChanges() call. */
   readonly #changed = new Set<Bucket>();
-  /** Buckets that exceeded the maximum size and are candidates for a split. */
+  /** The key-count buckets that have grown too large and may need to be split. */
   readonly #full = new Set<Bucket>();
-  /** Buckets with few keys, which are candidates for a merge with a neighbour. */
+  /** The key-count buckets that hold so few keys that they may be merged with a neighbour. */
   readonly #sparse = new Set<Bucket>();
   #total = 0;
 
@@ -67,8 +82,8 @@ export class KeyCounts {
   }
 
   /**
-   * Returns the number of keys in the buckets that lie entirely within [start, end), and the remaining ranges
-   * to scan.
+   * Counts the keys in [start, end) as far as the stored per-bucket counts allow. Returns the total of the
+   * buckets that lie entirely inside the range, and the leftover ranges that the caller must scan.
    */
   count(start: ByteString, end: ByteString): { readonly count: number; readonly rest: readonly Uncounted[] } {
     const from = start === OPEN_END ? EMPTY : start;
@@ -90,8 +105,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges sparse buckets and returns the counts that have changed since the last call. `count` is undefined
-   * for a bucket that no longer exists. The changes must be written atomically, or the keys of merged buckets
+   * Merges small key-count buckets, and returns the counts that have changed since the last call. `count` is
+   * undefined for a bucket that no longer exists. Write the changes atomically, or the keys of merged buckets
    * would be counted twice.
    */
   takeChanges(): { readonly start: ByteString; readonly count: number | undefined }[] {
@@ -102,8 +117,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges sparse buckets, so that deleted keys do not leave empty buckets behind. Returns the start keys of
-   * the removed buckets.
+   * Merges key-count buckets that hold few keys, so that deletes do not leave empty buckets behind. Returns
+   * the start keys of the removed buckets.
    */
   #mergeSparse(): ByteString[] {
     const removed: ByteString[] = [];
@@ -120,8 +135,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges the next bucket into the bucket at `index` if possible, and returns the start key of the removed
-   * bucket.
+   * Merges the key-count bucket at `index` with the next one, if possible. Returns the start key of the
+   * removed bucket, or undefined if nothing was merged.
    */
   #mergeWithNext(index: number): ByteString | undefined {
     const [bucket, next] = [this.#buckets[index], this.#buckets[index + 1]];
@@ -138,8 +153,8 @@ export class KeyCounts {
   }
 
   /**
-   * Returns the range of a bucket that needs splitting, or undefined if there is none. Changes to the bucket
-   * are tracked until endSplit().
+   * Starts splitting a key-count bucket that has grown too large, and returns its key range. Returns
+   * undefined if no bucket is too large. Changes to the bucket are tracked until endSplit().
    */
   beginSplit(): Uncounted | undefined {
     for (const bucket of this.#full) {
@@ -152,7 +167,8 @@ export class KeyCounts {
   }
 
   /**
-   * Completes a split. `keys` are the keys that were live in the bucket at beginSplit(), in ascending order.
+   * Completes the split of a key-count bucket. `keys` are the keys that were live in the bucket when
+   * beginSplit() was called, in ascending order.
    */
   endSplit({ start }: Uncounted, keys: readonly ByteString[]): void {
     const index = this.#indexOf(start);
@@ -176,7 +192,10 @@ export class KeyCounts {
     for (const { key, change } of changesDuringSplit)
       this.#count(this.#buckets[this.#indexOf(key)] as Bucket, change);
     const counted = parts.reduce((sum, part) => sum + part.count, 0);
-    assert(counted === count, `the bucket's count is ${count}, but the split found ${counted} keys`);
+    assert(
+      counted === count,
+      `the stored count of a key range is ${count}, but a scan of the range found ${counted} keys`,
+    );
   }
 
   #count(bucket: Bucket, change: number): void {
@@ -189,7 +208,7 @@ export class KeyCounts {
     return this.#buckets[index]?.start ?? EMPTY;
   }
 
-  /** Returns the index of the bucket that contains `key`. */
+  /** Returns the index of the key-count bucket whose range contains `key`. */
   #indexOf(key: ByteString): number {
     let low = 0;
     let high = this.#buckets.length;

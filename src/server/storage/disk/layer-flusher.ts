@@ -1,6 +1,7 @@
 /**
- * The steps of a flush that do not depend on the record store's state: encoding a closed layer and the key
- * counts as database operations, and splitting count buckets afterwards. RecordStore decides when they run.
+ * Helpers for flushing the disk engine's in-memory records to the database. They encode the records and the
+ * key counts as database operations, and split key-count buckets that have grown too large. RecordStore
+ * decides when they run.
  */
 
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
@@ -20,13 +21,16 @@ const ENCODE_RECORDS = 256;
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
   /**
-   * Returns the operation that updates the database's root entry, or undefined if the checkpoint belongs to a
-   * generation of the data other than the current one.
+   * Returns the operation that writes the root entry, which describes the database as a whole. Returns
+   * undefined if this checkpoint does not belong to the data in use, as while a snapshot is being loaded.
    */
   root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }
 
-/** Adds the operations that store a closed layer to `operations`, in time slices. */
+/**
+ * Encodes an in-memory batch of records as database operations and adds them to `operations`. Yields to the
+ * event loop as it goes.
+ */
 export async function encodeLayer(
   layer: DiskLayer,
   layout: DiskLayout,
@@ -44,7 +48,7 @@ export async function encodeLayer(
   }
 }
 
-/** Adds the operations that store the changed key counts to `operations`. */
+/** Encodes the key counts that have changed as database operations, and adds them to `operations`. */
 export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operations: DiskOperation[]): void {
   for (const { start, count } of counts.takeChanges())
     operations.push({

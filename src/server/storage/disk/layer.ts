@@ -14,15 +14,18 @@ import {
 
 /** The changes to one key within a layer (an in-memory batch of records). */
 interface LayerKey {
-  /** The key's newest record before this layer, or undefined if the key did not exist then. */
+  /**
+   * The key's newest record before this in-memory batch of records began, or undefined if the key did not
+   * exist then.
+   */
   readonly base: VersionedRecord | undefined;
-  /** The key's records in this layer, oldest first. Never empty. */
+  /** The key's records in this in-memory batch, oldest first. Never empty. */
   readonly history: VersionedRecord[];
 }
 
 /**
- * Result of looking up a key in a layer. Undefined if the layer has no information; `record` is undefined if
- * the key is known not to have existed.
+ * Result of looking up a key in an in-memory batch of records. It is undefined if the batch knows nothing
+ * about the key. Its `record` is undefined if the batch knows that the key did not exist.
  */
 export type LayerLookup = { readonly record: VersionedRecord | undefined } | undefined;
 
@@ -37,15 +40,18 @@ export interface LayerEntry {
  * consult the layer before the database.
  */
 export class DiskLayer {
-  /** The newest revision at the time the layer was created. */
+  /** The store's newest revision when this in-memory batch of records was started. */
   readonly baseRevision: number;
   readonly #records: VersionedRecord[] = [];
   /** For each entry of #records, the live record of the same key that it superseded, if any. */
   readonly #superseded: (VersionedRecord | undefined)[] = [];
-  /** Maps a tombstone to the put that superseded it within the same revision. */
+  /** For each key that was deleted and then put again within one revision, maps the tombstone to that put. */
   readonly #supersededTombstones = new Map<VersionedRecord, VersionedRecord>();
   readonly #keys = new SortedMap<LayerKey>();
-  /** Approximate memory use of the layer, including the superseded records that it references. */
+  /**
+   * Approximate memory use of this batch of records in bytes, including the older records that they
+   * supersede.
+   */
   sizeBytes = 0;
 
   constructor(baseRevision: number) {
@@ -73,15 +79,17 @@ export class DiskLayer {
     known.history.push(record);
   }
 
-  /** Returns the newest record of `key` at or before `revision`, if this layer knows it. */
+  /**
+   * Returns the newest record of `key` at or before `revision`, if this in-memory batch of records can tell.
+   */
   newest(key: ByteString, revision: number): LayerLookup {
     const known = this.#keys.get(key);
     return known === undefined ? undefined : this.#lookup(known, revision);
   }
 
   /**
-   * Yields the keys in `interval` whose state at `revision` this layer knows, in key order. Consume the
-   * result before the next append.
+   * Yields, in key order, the keys in `interval` whose state at `revision` is known from this in-memory batch
+   * of records. Finish iterating before the next append.
    */
   *entries(interval: KeyInterval, revision: number): Generator<LayerEntry, undefined> {
     const cursor = this.#keys.seek(interval.start);
@@ -128,8 +136,8 @@ export class DiskLayer {
   }
 
   /**
-   * Yields the database operations that store each key's newest record and lease attachment. Call this only
-   * once.
+   * Yields the database operations that store, for each key changed in this batch of records, its newest
+   * record and its lease. Call this only once.
    */
   *encodeKeys(layout: DiskLayout): Generator<DiskOperation> {
     const cursor = this.#keys.seek("" as ByteString);

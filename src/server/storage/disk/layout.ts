@@ -53,7 +53,10 @@ export interface RecordPosition {
   readonly sub: number;
 }
 
-/** Builds and parses the database keys of one generation. */
+/**
+ * Builds and parses database keys that start with one generation number. Each restored snapshot is stored
+ * under a new generation number.
+ */
 export class DiskLayout {
   readonly generation: number;
   readonly #prefix: string;
@@ -145,7 +148,10 @@ export class DiskLayout {
     return Buffer.concat([this.start(space.side), name]);
   }
 
-  /** Returns the part of a database key that follows the generation and the key space letter. */
+  /**
+   * Returns a database key without its prefix, which consists of a 4-byte generation number and one letter
+   * for the kind of entry.
+   */
   nameOf(bytes: Buffer): Buffer {
     return bytes.subarray(PREFIX_BYTES);
   }
@@ -298,7 +304,7 @@ export function decodeGarbage(bytes: Buffer): Garbage {
   };
 }
 
-/** Encodes the number of live keys in a bucket (key space C). */
+/** Encodes the number of live keys in one key range, as the database stores it (key space C). */
 export function encodeCount(count: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   writeNumber(bytes, 0, count);
@@ -311,13 +317,16 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * Format numbers of the database's root entry. `inParts` means that a large command has only been partly
- * written, so recovery must undo all records after `last`.
+ * The formats that the database's top-level metadata entry can declare. `inParts` means that a large command
+ * is only partly written, so recovery must roll that command back.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
 
-/** Record count and sizes as in EngineStats, and the position of the last record. */
+/**
+ * The number of stored records, their total and live sizes in bytes, and the position of the last record in
+ * the history.
+ */
 export interface StoreTotals {
   readonly records: number;
   readonly sizeBytes: number;
@@ -332,20 +341,26 @@ export const emptyTotals: StoreTotals = {
   last: { modRevision: 0, sub: 0 },
 };
 
-/** The root entry, which describes the database as a whole. It is stored as JSON under rootKey. */
+/**
+ * The database's root entry: metadata that describes the database as a whole. It is stored as JSON under a
+ * fixed key.
+ */
 export interface DiskRoot {
   readonly format: RootFormat;
   readonly generation: number;
   readonly records: number;
   readonly sizeBytes: number;
   readonly sizeInUseBytes: number;
-  /** Position of the last record of the state that this entry describes. */
+  /** Revision and sub-revision of the last record that belongs to a completely written command. */
   readonly last: RecordPosition;
   /** The metadata of the state machine's checkpoint, in base64. */
   readonly side: string;
 }
 
-/** The root entry as it is stored, with `modRevision` named `main`. */
+/**
+ * The database's top-level metadata entry in its stored JSON form, where the field `modRevision` is named
+ * `main`.
+ */
 interface StoredRoot extends Omit<DiskRoot, "last"> {
   readonly last: { readonly main: number; readonly sub: number };
 }
@@ -356,7 +371,10 @@ export function encodeRoot(root: DiskRoot): Buffer {
   return Buffer.from(JSON.stringify(stored), "utf8");
 }
 
-/** Decodes the root entry. Throws StorageFailure if it is corrupt or has an unknown format. */
+/**
+ * Decodes the database's top-level metadata entry. Throws StorageFailure if it is corrupt or has an unknown
+ * format.
+ */
 export function decodeRoot(bytes: Buffer): DiskRoot {
   const root = parsedRoot(bytes);
   if (root.format !== undefined && !isFormat(root.format)) {

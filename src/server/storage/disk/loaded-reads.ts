@@ -13,8 +13,8 @@ import {
 } from "../engine.ts";
 
 /**
- * The records appended for a key since the reads were loaded, oldest first, and whether the key existed at
- * load time.
+ * The records appended for a key since the last prefetch from disk, oldest first, and whether the key existed
+ * at the time of that prefetch.
  */
 interface Change {
   readonly wasAlive: boolean;
@@ -22,31 +22,28 @@ interface Change {
 }
 
 /**
- * The prefetched results of a read set at one revision, which the disk engine serves synchronously. When it
- * serves commands, records appended since the load are merged into range results and counts. Reading anything
- * that was not prefetched is a programming error (guarantee E5 of Engine).
+ * Data that the disk engine has prefetched at one revision, so that it can be read synchronously. Records
+ * that commands append after the prefetch are merged into range results and counts. Reading anything that was
+ * not prefetched is a programming error.
  */
 export class LoadedReads implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
-  /** The newest revision at the time of the load. */
+  /** The store's newest revision when this data was prefetched. */
   readonly revision: number;
   /**
-   * The newest record of each key at `revision`. Includes tombstones if the key was requested at an explicit
+   * The newest record of each prefetched key. It can be a tombstone if the key was requested at an explicit
    * revision.
    */
   readonly #newest = new Map<ByteString, VersionedRecord | undefined>();
-  /**
-   * Records at earlier revisions, indexed by keyName(). The maps of ranges, counts and pages are indexed by
-   * rangeName().
-   */
+  /** Prefetched records at past revisions, indexed by a string made of the revision and the key. */
   readonly #historical = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
   readonly #keyRanges = new Map<string, RangeRead>();
   readonly #counts = new Map<string, number>();
   readonly #pages = new Map<string, KeyPage>();
   /**
-   * Records appended since the prefetch. They are tracked only if ranges or counts were prefetched, because
-   * reads of single keys do not need them.
+   * The records appended since the data was prefetched from disk. They are tracked only if ranges or counts
+   * were prefetched, because reads of single keys do not need them.
    */
   #changes: SortedMap<Change> | undefined;
 
@@ -54,7 +51,7 @@ export class LoadedReads implements EngineView {
     this.revision = revision;
   }
 
-  /** Stores the record of `key` at `revision`, or its current record if `revision` is undefined. */
+  /** Adds the prefetched record of `key` at `revision`. An undefined `revision` means the current state. */
   addKey(key: ByteString, revision: number | undefined, record: VersionedRecord | undefined): void {
     if (revision === undefined || revision >= this.revision) this.#newest.set(key, record);
     else this.#historical.set(keyName(key, revision), record);
@@ -65,7 +62,7 @@ export class LoadedReads implements EngineView {
     this.#ranges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), tooLarge);
   }
 
-  /** Stores a range that was loaded without values. */
+  /** Adds a prefetched range that has only keys, without their values. */
   addKeysOfRange(interval: KeyInterval, revision: number | undefined, read: RangeRead): void {
     this.#keyRanges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), read);
   }
@@ -90,7 +87,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Tracks a record appended after the load. `previous` is the key's newest record so far, if the key exists.
+   * Notes a record that was appended after the prefetch, so that range reads include it. `previous` is the
+   * key's preceding record, if the key existed.
    */
   append(record: VersionedRecord, previous: VersionedRecord | undefined): void {
     const change = this.#changes?.get(record.key);
@@ -114,14 +112,14 @@ export class LoadedReads implements EngineView {
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
     const record = this.#newest.get(key);
     if (revision >= this.revision || (record !== undefined && record.modRevision <= revision)) {
-      assert(record !== undefined || this.#newest.has(key), "E5: the key was not loaded");
+      assert(record !== undefined || this.#newest.has(key), "the key was read without being prefetched");
       return record;
     }
     const name = keyName(key, revision);
     const historical = this.#historical.get(name);
     assert(
       historical !== undefined || this.#historical.has(name),
-      "E5: the key was not loaded at the requested revision",
+      "the key was read at a revision for which it was not prefetched",
     );
     return historical;
   }
@@ -135,7 +133,10 @@ export class LoadedReads implements EngineView {
     const withValues = this.#ranges.get(name);
     const read = hasUpTo(withValues, limit) ? withValues : (this.#keyRanges.get(name) ?? withValues);
     if (read === tooLarge) throw new RequestError("responseTooLarge");
-    assert(hasUpTo(read, limit), "E5: the range was not loaded, or was loaded with a lower limit");
+    assert(
+      hasUpTo(read, limit),
+      "the range was read without being prefetched, or with a higher limit than it was prefetched with",
+    );
     const isComplete = read.records.length === read.count;
     if (revision <= this.revision || this.#changes === undefined || this.#changes.size === 0) {
       // Return a copy, because the caller may sort it in place.
@@ -145,18 +146,19 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Returns the page as it was loaded. The caller must not have changed any key in `interval` since the load.
+   * Returns the prefetched page of keys for `interval`. The caller must not have changed any key in
+   * `interval` since the prefetch.
    */
   page(interval: KeyInterval): KeyPage {
     const page = this.#pages.get(rangeName(interval, undefined));
-    assert(page !== undefined, "E5: the page was not loaded");
+    assert(page !== undefined, "a page of keys was read without being prefetched");
     return page;
   }
 
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
     const count = this.#counts.get(rangeName(interval, this.#isCurrent(revision) ? undefined : revision));
-    assert(count !== undefined, "E5: the count was not loaded");
+    assert(count !== undefined, "the key count of a range was read without being prefetched");
     return revision <= this.revision ? count : count + this.#countChange(interval, revision);
   }
 
@@ -172,7 +174,7 @@ export class LoadedReads implements EngineView {
     return change;
   }
 
-  /** Merges a loaded range with the records appended since the load, up to `revision`. */
+  /** Merges a prefetched range with the records that were appended after the prefetch, up to `revision`. */
   #mergeChanges(
     interval: KeyInterval,
     revision: number,
@@ -198,7 +200,10 @@ export class LoadedReads implements EngineView {
         if (!change.newest.tombstone) records.push(change.newest);
       }
     }
-    assert(isComplete || isFull(), "E5: too few keys of the range were loaded to replace the deleted ones");
+    assert(
+      isComplete || isFull(),
+      "too few keys of the range were prefetched to fill the limit after some were deleted",
+    );
     for (; next < changes.length && !isFull(); next++) {
       const { newest } = changes[next] as { newest: VersionedRecord };
       if (!newest.tombstone) records.push(newest);
@@ -207,8 +212,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Calls `visit` for each key in `interval` that changed after the load and up to `revision`, with its
-   * newest such record.
+   * Calls `visit` for each key in `interval` that changed between the prefetch and `revision`. Passes the
+   * key's newest record at `revision`.
    */
   #visitChanges(
     interval: KeyInterval,

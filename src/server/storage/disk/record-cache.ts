@@ -7,10 +7,9 @@ const OVERHEAD_BYTES = 256;
 /**
  * A size-limited cache of the newest records of recently used keys.
  *
- * It approximates LRU with two generations. Used records go into the young generation. When that reaches half
- * the size limit, the old generation is dropped and the young one becomes old. Evicting entries one by one
- * from the front of a Map would be slow, because each eviction iterates over the slots of the entries deleted
- * before it.
+ * It approximates LRU with two maps, young and old. Used records go into the young map. When that map reaches
+ * half the size limit, it replaces the old map and a new young map is started. Evicting single entries from
+ * the front of a Map would be slow, because V8 steps over all previously deleted slots each time.
  */
 export class RecordCache {
   readonly #sizeBytesMax: number;

@@ -34,22 +34,22 @@ import { isBefore, type ReadPoint } from "./scan.ts";
 import { ReadBudget, ViewReader } from "./view-reader.ts";
 
 /**
- * Once the active layer exceeds this size in bytes, load() waits for it to be written to the database
- * (backpressure).
+ * Once the records waiting in memory exceed this many bytes, the next prefetch waits until they are written
+ * to the database (backpressure).
  */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
- * Maximum size of a layer of unwritten records, as a fraction of `readBytesMax`. Writing a layer takes about
- * ten times its size in memory: each value is stored twice, and is copied into a buffer, into a write batch
- * that grows by doubling, and into the database's write buffer.
+ * Maximum size of an in-memory batch of unwritten records, as a fraction of the memory limit for one read. It
+ * is small because writing a batch takes about ten times the batch's size in memory: each value is stored
+ * twice and copied several times on its way into the database.
  */
 const LAYER_SHARE = 1 / 16;
 /**
- * Maximum amount of data that one load() prefetches, as a multiple of `partBytesMax`. A larger command needs
- * several loads.
+ * Maximum amount of data in one prefetch, as a multiple of the size of the parts in which large commands are
+ * written. A command that reads more needs several prefetches.
  */
 const LOADED_PARTS_MAX = 4;
-/** Default for RecordStoreOptions.partBytesMax. */
+/** Default size, in bytes, of the parts in which a very large command is written to the database. */
 export const PART_BYTES_MAX = 4 * 1_048_576;
 
 export interface RecordStoreOptions {
@@ -71,17 +71,17 @@ export interface RecordStoreOptions {
 }
 
 /**
- * Holds the records of one generation of the disk engine: the database, plus in-memory layers of records that
- * have not been written to it yet. A read sees the state at the time of the call, even if the database
- * advances meanwhile.
+ * Holds the disk engine's records: those in the database, plus in-memory batches ("layers") that have not
+ * been written to it yet. A restored snapshot gets a new instance. A read sees the state at the time of the
+ * call, even if the database changes meanwhile.
  *
  * Invariants:
  * - I1: A record stays in its layer until the write that contains it has completed, so no read can miss it.
- * - I2: Only one write is in flight at a time. The root entry in a write describes the database after that
- *   write.
- * - I3: A checkpoint is taken only between two commands, so it covers whole revisions. A command that may not
- *   fit in memory is written in parts. The root entry flags this until the last part, and recovery undoes an
- *   incomplete sequence.
+ * - I2: Only one write is in flight at a time. It includes the root entry, the metadata that describes the
+ *   database after that write.
+ * - I3: The state machine's checkpoint is taken only between two commands, so it covers whole revisions. A
+ *   command that may not fit in memory is written in parts. The root entry says so until the last part, and
+ *   recovery rolls back an incomplete command.
  * - I4: Compaction removes nothing that a read in flight can see.
  */
 export class RecordStore {
@@ -101,8 +101,8 @@ export class RecordStore {
   #stored: StoreTotals;
   #storedCheckpoint: Checkpoint;
   /**
-   * Position of the last record in the database. It is ahead of `#stored.last` while a command is written in
-   * parts.
+   * Revision and sub-revision of the last record in the database, including the records of a command that is
+   * only partly written.
    */
   #written: RecordPosition;
   /** Number of incremental writes in progress. #incrementalWritesEnded resolves when it drops to zero. */
@@ -115,19 +115,18 @@ export class RecordStore {
   #appends = 0;
   readonly #reads = new Set<{ readonly revision: number }>();
   #readsEnded: (() => void)[] = [];
-  /** Tail of the queue of operations that need exclusive write access to the database. */
+  /** Resolves when all queued operations that need exclusive write access to the database have ended. */
   #exclusive: Promise<void> = Promise.resolve();
   #isFlushing = false;
   /**
-   * The key in the compaction index at which the next batch starts; all earlier entries are gone for good.
-   * RocksDB keeps tombstones for deleted entries, and starting from the beginning would scan all of them in
-   * every batch.
+   * The key at which the next compaction batch continues in the index of removable records. All earlier index
+   * entries are deleted. Starting from the beginning would be slow, because RocksDB would scan its tombstones
+   * for those entries in every batch.
    */
   #garbageFrom: Buffer | undefined;
   /**
-   * The highest compact revision for which a flush has been done. That flush writes the records to be removed
-   * and a checkpoint with the compact revision, so a crash cannot leave a state that lacks records without
-   * being marked as compacted.
+   * The highest compact revision that has been flushed to the database. Compaction flushes before it removes
+   * anything. Otherwise a crash could leave a database that lacks records but is not marked as compacted.
    */
   #flushedCompactRevision = -1;
   readonly #rootWritten = createDeferred<void>();
@@ -154,7 +153,10 @@ export class RecordStore {
     return this.#totals;
   }
 
-  /** Resolves when the database's root entry first names this store's generation as the current one. */
+  /**
+   * Resolves when the database's metadata first names this store's data as the current data. After that, the
+   * data that a snapshot replaced can be deleted.
+   */
   get rootWritten(): Promise<void> {
     return this.#rootWritten.promise;
   }
@@ -250,7 +252,7 @@ export class RecordStore {
 
   #newestNow(key: ByteString): VersionedRecord | undefined {
     const loaded = this.#loadedReads();
-    assert(loaded.has(key), "E5: the key was not loaded");
+    assert(loaded.has(key), "the key was read without being prefetched");
     for (let i = this.#layers.length - 1; i >= 0; i--) {
       const found = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
       if (found !== undefined) return alive(found.record);
@@ -295,7 +297,7 @@ export class RecordStore {
   }
 
   #loadedReads(): LoadedReads {
-    assert(this.#loaded !== undefined, "E5: nothing was loaded");
+    assert(this.#loaded !== undefined, "the disk engine was read before anything was prefetched");
     return this.#loaded;
   }
 
@@ -319,15 +321,18 @@ export class RecordStore {
     return { view, count };
   }
 
-  /** Captures the current state for a read. Call this before the read's first await. */
+  /**
+   * Captures the current revision and the records still in memory, so that a read sees one point in time.
+   * Call this before the read's first await.
+   */
   #readPoint(): ReadPoint {
     const { database, layout } = this.#options;
     return { database, layout, layers: [...this.#layers], revision: this.#totals.last.modRevision };
   }
 
   /**
-   * Prefetches `readSet` at the current state. The returned `count` is the number of leading requests that
-   * were loaded.
+   * Prefetches the keys and ranges in `readSet` from the current state. The returned `count` says how many
+   * entries of `readSet` were loaded, starting from the first.
    */
   async #read(
     readSet: readonly PrefetchRequest[],
@@ -385,7 +390,8 @@ export class RecordStore {
   }
 
   /**
-   * Starts a background flush unless one is running. Flushes are repeated until the active layer is empty.
+   * Starts writing the in-memory records to the database in the background, unless that is already happening.
+   * Continues until no unwritten records are left.
    */
   flushSoon(): void {
     if (this.#isFlushing || this.#isRetired || this.#failure !== undefined) return;
@@ -400,8 +406,8 @@ export class RecordStore {
   }
 
   /**
-   * Writes everything appended so far to the database, durably if `isSynced` is set. First waits for any
-   * incremental write to end.
+   * Writes all appended records to the database, durably if `isSynced` is set. If a large command is being
+   * applied in time slices, waits for it to end first.
    */
   async flush(isSynced: boolean): Promise<void> {
     for (let isDone = false; !isDone; ) {
@@ -435,8 +441,8 @@ export class RecordStore {
   }
 
   /**
-   * Writes what an incremental write has appended so far. The root entry still describes the state before
-   * that command.
+   * Writes the records that a large, unfinished command has appended so far. The database's metadata still
+   * describes the state before that command, so that recovery can roll the command back.
    */
   async #writePart(): Promise<void> {
     const { last } = this.#totals;
@@ -450,7 +456,10 @@ export class RecordStore {
     this.#layers.shift();
   }
 
-  /** Starts a new active layer, and adds the operations that store the previous one to `operations`. */
+  /**
+   * Starts a new in-memory batch for appended records. Encodes the previous batch as database operations and
+   * adds them to `operations`.
+   */
   #closeLayer(operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;
     const layer = this.#active;
@@ -506,8 +515,8 @@ export class RecordStore {
   }
 
   /**
-   * Stops all writes, because another generation has replaced this one. Resolves when the reads and writes in
-   * flight have finished. The generation's data must not be deleted before then.
+   * Stops all writes, because a snapshot has replaced this store's data. Resolves when the reads and writes
+   * in flight have finished. The data must not be deleted before then.
    */
   async retire(): Promise<void> {
     this.#isRetired = true;

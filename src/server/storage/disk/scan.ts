@@ -21,8 +21,8 @@ import {
 } from "./layout.ts";
 
 /**
- * Number of keys in the first page of a scan without a limit. Later pages double in size, up to
- * PAGE_KEYS_MAX.
+ * Number of keys that a range scan without a limit reads from the database in its first page. Later pages
+ * double in size, up to a maximum.
  */
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
@@ -31,21 +31,22 @@ const PAGE_BYTES = 1_048_576;
 const UNSIZED_KEYS_MAX = 16;
 
 /**
- * The state of a record store at one point in time. The layers are those of that time; the database may have
- * advanced.
+ * The disk engine's state when a read began: the revision, and the batches of records that were still in
+ * memory. The database itself may have received newer records since.
  */
 export interface ReadPoint {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
   /** The layers (in-memory batches of records not yet in the database), oldest first. */
   readonly layers: readonly DiskLayer[];
-  /** The store's newest revision at the read point. */
+  /** The store's newest revision when the read began. */
   readonly revision: number;
 }
 
 /**
- * Looks up the newest record of `key` at or before `revision` in the layers. If `needsTombstone` is set, a
- * layer that knows that the key did not exist but has no tombstone for it is skipped.
+ * Looks up the newest record of `key` at or before `revision` in the batches of records that are still in
+ * memory. If `needsTombstone` is set, it is not enough to learn that the key did not exist: the search
+ * continues for an actual record.
  */
 export function newestInLayers(
   { layers }: ReadPoint,
@@ -61,8 +62,8 @@ export function newestInLayers(
 }
 
 /**
- * Returns the newest superseded record or tombstone of `key` at or before `revision`. Reads only the
- * database.
+ * Returns the newest record of `key` at or before `revision` among the database's old versions, which are the
+ * superseded records and tombstones. Records that are still in memory are ignored.
  */
 export async function newestOldVersion(
   { database, layout }: ReadPoint,
@@ -92,8 +93,8 @@ export async function newestOldVersion(
 }
 
 /**
- * Returns the layers' entries for `interval` in key order. If `limit` is not 0, stops after `limit + 1` live
- * keys: a scan with that limit cannot get further, whatever keys the database has in between.
+ * Returns, in key order, the entries for `interval` from the batches of records that are still in memory. If
+ * `limit` is not 0, stops after `limit + 1` live keys, because a scan with that limit never needs more.
  */
 function layerEntries(
   point: ReadPoint,
@@ -134,9 +135,9 @@ export interface ScanOptions {
 }
 
 /**
- * Visits the keys that were live at `revision`. Call this before anything is appended after the read point;
- * the iterators are created synchronously. The promise does not wait for the iterators to close, which would
- * only delay the response.
+ * Visits the keys that were live at `revision`. Nothing may be appended between capturing `point` and this
+ * call. The promise resolves without waiting for the database iterators to close, which would only delay the
+ * response.
  */
 export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   if (isEmpty(options.interval)) return Promise.resolve();
@@ -144,15 +145,18 @@ export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord)
   return scanHistorical(point, options, false, (key, record) => visit(key, record as VersionedRecord));
 }
 
-/** A scan of keys whose snapshot is taken but not yet read. The caller must call either visit() or drop(). */
+/**
+ * A prepared scan of the keys in a range, which has not read anything yet. The caller must either run it with
+ * visit() or cancel it with drop().
+ */
 export interface KeyScan {
   visit(take: (key: ByteString) => void): Promise<void>;
   drop(): void;
 }
 
 /**
- * Prepares a scan of the keys that were live at `revision`. Call this before anything is appended after the
- * read point.
+ * Prepares a scan of the keys that were live at `revision`. Nothing may be appended between capturing `point`
+ * and this call.
  */
 export function scanKeys(point: ReadPoint, interval: KeyInterval, revision: number): KeyScan {
   const drop = (): void => {};
@@ -171,9 +175,8 @@ function isEmpty({ start, end }: KeyInterval): boolean {
 }
 
 /**
- * Prepares a scan of the current keys. The iterator sees nothing newer than the read point (invariant I1 of
- * RecordStore, guarantee D3 of DiskDatabase), so every key that it returns was live unless an in-memory layer
- * overrides it.
+ * Prepares a scan of the keys that are live at `point`. The database iterator sees nothing newer than
+ * `point`, so each key that it returns is live unless a record in memory overrides it.
  */
 function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
   const bounds = boundsOf(point.layout, interval);
@@ -206,15 +209,18 @@ function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord):
   };
   const take = (key: ByteString, value: Buffer): boolean => {
     const record = decodeNewest(key, value);
-    assert(record.modRevision <= revision, "D3: the iterator returned a record newer than its snapshot");
+    assert(
+      record.modRevision <= revision,
+      "the database iterator returned a record that was written after the iterator was created",
+    );
     return visit(key, record);
   };
   return merge(layout, next, fromLayers, visit, take).finally(() => void iterator.close());
 }
 
 /**
- * Merges pages of the database's newest records with the layers' entries, which take precedence. Stops when a
- * callback returns false.
+ * Merges the current records from the database with the records that are still in memory, in key order. For
+ * the same key, the record in memory wins. Stops when a callback returns false.
  */
 async function merge(
   layout: DiskLayout,
@@ -224,7 +230,7 @@ async function merge(
   take: (key: ByteString, value: Buffer) => boolean,
 ): Promise<void> {
   let at = 0;
-  /** Visits the layers' entries before the key `until`. Returns false if the scan should stop. */
+  /** Visits the in-memory records whose keys sort before `until`. Returns false if the scan should stop. */
   const visitLayers = (until: ByteString | undefined): boolean => {
     for (; at < fromLayers.length; at++) {
       const { key, record } = fromLayers[at] as LayerEntry;
@@ -252,8 +258,8 @@ async function merge(
 }
 
 /**
- * A candidate for a key's newest record at the scan's revision. `record` is undefined if it has not been
- * fetched.
+ * A version of a key that may be the one visible at the revision being scanned. `record` is undefined until
+ * the version has been fetched from the database.
  */
 interface Candidate {
   readonly position: RecordPosition;
@@ -261,7 +267,10 @@ interface Candidate {
   readonly record: VersionedRecord | undefined;
 }
 
-/** The three inputs of a historical scan, each in key order. */
+/**
+ * The inputs of a scan at a past revision, each in key order: the database's current records, its old
+ * versions, and the records still in memory.
+ */
 interface Sources {
   readonly newest: Pages;
   readonly oldVersions: Pages;
@@ -290,7 +299,8 @@ function scanHistorical(
 }
 
 /**
- * Merges the newest records, the old versions and the layers key by key. Stops when `visit` returns false.
+ * Scans a past revision by merging, key by key, the database's current records, its old versions and the
+ * records still in memory. Stops when `visit` returns false.
  */
 async function mergeHistorical(
   point: ReadPoint,
@@ -338,7 +348,10 @@ async function mergeHistorical(
   await visitWaiting(point, waiting, isCountOnly, visit);
 }
 
-/** Returns the key's newest record as a candidate, or undefined if it is newer than `revision`. */
+/**
+ * Decodes a key's newest record for a scan at `revision`. Returns undefined if the record is newer than
+ * `revision`.
+ */
 function candidateOfNewest(
   key: ByteString,
   value: Buffer,
@@ -350,14 +363,18 @@ function candidateOfNewest(
   return { position, isTombstone: false, record: isCountOnly ? undefined : decodeNewest(key, value) };
 }
 
-/** A key that is waiting to be visited, possibly after its record has been fetched. */
+/**
+ * A key that a range scan has found but not yet visited. Its record may still have to be fetched from the
+ * database.
+ */
 interface Waiting {
   readonly key: ByteString;
   readonly candidate: Candidate;
 }
 
 /**
- * Fetches the missing records of the waiting keys and visits the keys. Returns false if the scan should stop.
+ * Visits the keys that a range scan has collected, first fetching any of their records that are not loaded.
+ * Returns false if the scan should stop.
  */
 async function visitWaiting(
   { database, layout }: ReadPoint,

@@ -59,7 +59,7 @@ export async function undoAfter(
   }
 }
 
-/** Divides the steps into batches whose restored values take about PAGE_BYTES at most. */
+/** Divides the records to roll back into batches. Each batch restores about PAGE_BYTES of values at most. */
 function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
   let batch: Step[] = [];
   let sizeBytes = 0;
@@ -75,8 +75,8 @@ function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
 }
 
 /**
- * Rolls back one batch, oldest record first. A key's first change identifies the record to restore; its later
- * changes are only removed.
+ * Rolls back one batch of records of a partly written command, oldest first. For each key, the first record
+ * tells which earlier version to restore. Later records of that key are simply removed.
  */
 async function undo(
   database: DiskDatabase,
@@ -90,7 +90,7 @@ async function undo(
   );
   const operations: DiskOperation[] = [];
   const remove = (key: Buffer): void => void operations.push({ key, value: undefined });
-  /** Each key's record as of `last`, once it is known. */
+  /** For each key handled so far, its record from before the command that is being rolled back. */
   const settled = new Map<string, VersionedRecord | undefined>();
   let next = 0;
   for (const [i, { record, before }] of steps.entries()) {
@@ -120,8 +120,8 @@ async function undo(
 }
 
 /**
- * Returns whether `position` is defined and not after `last`, that is, whether its record precedes the
- * command being rolled back.
+ * Returns whether `position` refers to a record from before the command that is being rolled back. `last` is
+ * the position of the last such record.
  */
 function existedAt<T extends RecordPosition>(position: T | undefined, last: RecordPosition): position is T {
   return position !== undefined && !isBefore(last, position);

@@ -49,7 +49,7 @@ export interface RocksIteratorOptions {
 
 /** A readable stream of key-value pairs. It fetches more once the buffered pairs have been read. */
 export interface RocksStream {
-  /** Returns the next buffered pair, or null if the buffer is empty. */
+  /** Returns the next buffered key-value pair, or null if the buffer is empty. */
   read(): { key: Buffer; value: Buffer | null } | null;
   destroy(): void;
   on(event: "readable", listener: () => void): void;

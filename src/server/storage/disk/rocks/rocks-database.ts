@@ -152,7 +152,7 @@ class RocksDatabase implements DiskDatabase {
   #written: Promise<void> = Promise.resolve();
   /** Resolves when the running memtable flush has finished. */
   #flushed: Promise<void> = Promise.resolve();
-  /** The flush that starts when the running one has finished. */
+  /** The queued memtable flush, which starts when the running flush has finished. */
   #nextFlush: Promise<void> | undefined;
   /** Whether something was written since the last flush began. */
   #isUnflushed = false;

@@ -29,7 +29,10 @@ export class RocksIterator implements DiskIterator {
   #lastKey: Buffer | undefined;
   #pagePairs: number;
   #isAtEnd: boolean;
-  /** The read-ahead stream. It is used only for reads with a byte limit, from their second page on. */
+  /**
+   * A RocksDB stream that reads key-value pairs ahead. It is used only for reads with a byte limit, and only
+   * after their first page.
+   */
   #stream: PairStream | undefined;
   /** Resolves when all discarded native iterators are closed. */
   #discarded: Promise<void> = Promise.resolve();
@@ -146,8 +149,8 @@ export class RocksIterator implements DiskIterator {
   }
 
   /**
-   * Adapts the page size to the size of recent pairs. A stream's page size is fixed, so a large change
-   * discards the stream.
+   * Adapts the number of key-value pairs per page to the size of the pairs just read. An open RocksDB stream
+   * has a fixed page size, so the stream is discarded if the number changes a lot.
    */
   #resizePages(page: readonly DiskPair[]): void {
     const sizeBytes = page.reduce((sum, pair) => sum + sizeBytesOf(pair), 0);
@@ -162,8 +165,8 @@ export class RocksIterator implements DiskIterator {
   }
 
   /**
-   * Opens a native iterator on the rest of the range. With `capacity` above `limit`, the binding needs no
-   * second read to find the end.
+   * Opens a RocksDB iterator on the unread part of the range. It returns at most `limit` pairs and fetches
+   * `capacity` pairs per read. If `capacity` exceeds `limit`, one read also detects the end.
    */
   #open(limit: number, capacity: number): PairStream {
     const { isReverse = false, isKeysOnly = false } = this.#range;
