@@ -32,7 +32,10 @@ export interface RangeRead {
   readonly count: number;
 }
 
-/** The first live keys of an interval in the current state. Empty only if the interval has no keys. */
+/**
+ * A page with the first live keys of a key range at the current revision. It is empty only if the range has
+ * no keys.
+ */
 export interface KeyPage {
   readonly records: readonly VersionedRecord[];
   /** True if the interval has no further keys. */
@@ -76,9 +79,10 @@ export interface EngineView {
   /** Returns the number of live keys in the interval at `revision`. */
   count(interval: KeyInterval, revision: number): number;
   /**
-   * Time-sliced versions of range() and count(). They read the state as of the first slice and ignore later
-   * appends. The caller must prevent compactions above `revision` meanwhile. Only an engine without a loader
-   * has them, since prefetched data is already limited in size. For `isCounted`, see PrefetchRequest.
+   * Versions of range() and count() that yield to the event loop as they work. They ignore records appended
+   * after they start. The caller must prevent compactions above `revision` until they finish. Only the memory
+   * engine has them, because the disk engine's prefetched data is already limited in size. Pass false as
+   * `isCounted` if the total key count is not needed.
    */
   rangeSliced?(interval: KeyInterval, revision: number, limit: number, isCounted?: boolean): Steps<RangeRead>;
   countSliced?(interval: KeyInterval, revision: number): Steps<number>;
@@ -87,8 +91,8 @@ export interface EngineView {
 /**
  * Describes a read in advance, so that its data can be prefetched. A list of these is called a read set.
  *
- * An undefined `revision` means the current state; newest() may then return undefined instead of a deleted
- * key's tombstone. `limit` is as in EngineView.range.
+ * An undefined `revision` means the current state, and the tombstones of deleted keys may then be left out. A
+ * `limit` is a maximum number of keys, where 0 means all.
  */
 export type PrefetchRequest =
   | { readonly kind: "key"; readonly key: ByteString; readonly revision: number | undefined }
@@ -98,18 +102,18 @@ export type PrefetchRequest =
       readonly revision: number | undefined;
       readonly limit: number;
       /**
-       * Allows the range's values to be left empty. Valid only for EngineLoader.view, or if nothing is
-       * appended before the range is read.
+       * If true, the range may be prefetched without its values. Use this only for read-only requests, or if
+       * nothing is written before the range is read.
        */
       readonly isKeysOnly?: boolean;
       /**
-       * False if the caller does not need the total number of keys beyond the limit. Valid only for
-       * EngineLoader.view.
+       * False if the caller does not need the range's total key count when it exceeds the limit. Use this
+       * only for read-only requests.
        */
       readonly isCounted?: boolean;
     }
   | { readonly kind: "count"; readonly interval: KeyInterval; readonly revision: number | undefined }
-  /** A page for Engine.page, with at most `limit` keys, or fewer if they are large. */
+  /** Requests the first `limit` live keys of a range, or fewer if their values are large. */
   | {
       readonly kind: "page";
       readonly interval: KeyInterval;
@@ -119,18 +123,21 @@ export type PrefetchRequest =
 
 export type KeyPrefetchRequest = PrefetchRequest & { readonly kind: "key" };
 
-/** Number of single keys that a load always prefetches, even if their values exceed its memory budget. */
+/**
+ * When single keys are prefetched, at least this many are loaded, even if their values exceed the memory
+ * limit.
+ */
 export const keysLoadedMin = 32;
 
 /** Prefetches data for an engine that does not keep everything in memory. */
 export interface EngineLoader {
   /**
-   * Makes the read set available to the engine's synchronous reads until the next load(). This is for
-   * commands, which mix reads and appends. Every key that will be appended must be in the read set: as a
-   * single key, in a page, or in an unlimited range.
+   * Prefetches the keys and ranges that commands will use, so that the engine can read them synchronously
+   * until the next load(). `readSet` must include every key that will be written: as a single key, in a page
+   * of keys, or in a range without a limit.
    *
-   * @returns How many entries were loaded, counted from the first. If the data does not fit in memory, that
-   *   is at least keysLoadedMin for a read set of single keys, and 0 for any other.
+   * @returns How many entries of `readSet` were loaded, starting from the first. If the data does not fit in
+   *   memory, the result is 0, or at least keysLoadedMin if all entries are single keys.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
   /**
@@ -140,15 +147,16 @@ export interface EngineLoader {
   /** Maximum number of bytes that one response may load into memory. */
   readonly responseBytesMax: number;
   /**
-   * Returns a view of the current state that serves only the given read set.
+   * Prefetches the keys and ranges in `readSet` from the current state, and returns a reader for exactly that
+   * data.
    *
-   * Rejects with a RequestError if the ranges exceed `bytesMax`, whose default and upper bound is
-   * responseBytesMax. With `isForResponse`, single keys count towards that limit too.
+   * Rejects with a RequestError if the ranges are larger than `bytesMax`, which defaults to responseBytesMax
+   * and cannot exceed it. If `isForResponse` is set, single keys also count towards that size.
    */
   view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;
   /**
-   * Like view(), for callers that page through history. Loads as many keys as load() would, and returns their
-   * number as `count`.
+   * Prefetches as many of the requested keys as fit in memory, for callers that read the history page by
+   * page. Returns a reader for those keys, and their number as `count`.
    */
   viewKeys(
     readSet: readonly KeyPrefetchRequest[],
@@ -156,13 +164,13 @@ export interface EngineLoader {
 }
 
 /**
- * A command of any size that alternates between loading and appending. A crash before end() leaves none of
- * its changes.
+ * A write of any size that alternates between prefetching data and appending records. After a crash before
+ * end(), none of its changes remain.
  */
 export interface IncrementalWrite {
   /**
-   * Prefetches the data for the next slice: a page, a range, or at most keysLoadedMin keys. If a range
-   * exceeds responseBytesMax, reading it throws a RequestError.
+   * Prefetches the data for the write's next time slice: a page of keys, a range, or at most keysLoadedMin
+   * single keys. If a range is larger than responseBytesMax, reading it later throws a RequestError.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<void>;
   /**
@@ -187,7 +195,10 @@ export interface RecordCursor {
 
 /** Reads, in batches, the records that survive a compaction. */
 export interface KeptCursor {
-  /** Scans up to `scannedMax` records and returns those that survive. Call this until `isLast` is true. */
+  /**
+   * Scans up to `scannedMax` records and returns those that the compaction keeps. Call this until `isLast` is
+   * true.
+   */
   next(scannedMax: number): { readonly records: readonly VersionedRecord[]; readonly isLast: boolean };
 }
 
@@ -229,8 +240,8 @@ export interface Engine extends EngineView {
    */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * Like records(), but omits the records that a compaction at `revision` removes. That compaction may run
-   * concurrently. Only an engine without a loader has this method.
+   * Returns a cursor over the records from `fromRevision` to `toRevision` that a compaction at `revision`
+   * keeps. That compaction may run concurrently. Only the memory engine has this method.
    */
   kept?(fromRevision: number, toRevision: number, revision: number): KeptCursor;
   /**
@@ -251,8 +262,8 @@ export interface Engine extends EngineView {
 }
 
 /**
- * Receives the records of a snapshot that will replace the engine's contents. They are discarded unless
- * commit() is called.
+ * Receives the records of a snapshot that will replace the storage engine's contents. The received records
+ * are discarded unless commit() is called.
  */
 export interface EngineReplacement {
   /**

@@ -47,8 +47,9 @@ export class KeyHistory {
   }
 
   /**
-   * Drops the records that a compaction at `revision` removes: everything before the newest record at that
-   * revision, and that record too if it is a tombstone below `revision`. Returns false if no record is left.
+   * Drops this key's records that a compaction at `revision` removes. The record visible at `revision` and
+   * all later ones are kept, except for a tombstone older than `revision`. Returns false if no record is
+   * left.
    */
   compact(revision: number): boolean {
     if (this.#latest.modRevision <= revision) {

@@ -7,7 +7,7 @@ import { costOf } from "./record-cost.ts";
 /** Number of key histories that are sorted or merged in one time slice, which takes a few milliseconds. */
 const RUN_HISTORIES = 8_192;
 
-/** The histories of live keys and of deleted keys, each in key order. */
+/** The version history of every key, in two sorted maps: one for live keys and one for deleted keys. */
 export interface OrderedHistories {
   readonly live: SortedMap<KeyHistory>;
   readonly dead: SortedMap<KeyHistory>;
@@ -28,20 +28,26 @@ export class KeyOrder {
   readonly #onJoined: (record: VersionedRecord, history: KeyHistory) => void;
 
   /**
-   * Creates an empty index builder. `onJoined` is called when a record is merged into the history of an older
-   * record of the same key.
+   * Creates an empty builder for the sorted key index. `onJoined` is called when a record is added to a key
+   * that already has an older record.
    */
   constructor(onJoined: (record: VersionedRecord, history: KeyHistory) => void) {
     this.#onJoined = onJoined;
   }
 
-  /** Adds a history that holds a single record. Records of the same key must be added in revision order. */
+  /**
+   * Adds one record of a snapshot, wrapped in a KeyHistory of its own. Records of the same key must be added
+   * in revision order.
+   */
   add(history: KeyHistory): void {
     this.#gathered.push(history);
     if (this.#gathered.length === RUN_HISTORIES) this.#endRun();
   }
 
-  /** Merges all runs. Call this only once, and do not modify the histories until it resolves. */
+  /**
+   * Finishes the merge sort and returns all keys in order. Call this only once, and do not modify the added
+   * key histories until it resolves.
+   */
   async order(yieldControl: () => Promise<void>): Promise<OrderedHistories> {
     if (this.#gathered.length > 0) this.#endRun();
     const live = new SortedMapBuilder<KeyHistory>();
@@ -84,15 +90,19 @@ export class KeyOrder {
 
 const keyOf = (history: KeyHistory): ByteString => history.latest.key;
 
-/** A sorted run of histories and the merge's position in it. */
+/**
+ * One sorted run of the merge sort of a snapshot's keys, and the position that the merge has reached in it.
+ */
 class Run {
   readonly #histories: readonly KeyHistory[];
   #index = 0;
   readonly number: number;
-  /** Key of the next history. It is cached because it is compared more often than the run advances. */
+  /**
+   * The next key in this sorted run. It is cached, because the merge compares it many times before moving on.
+   */
   key: ByteString;
 
-  /** Creates a run from sorted key histories, of which there must be at least one. */
+  /** Creates one run of the merge sort. `histories` must be sorted by key and must not be empty. */
   constructor(histories: readonly KeyHistory[], number: number) {
     this.number = number;
     this.#histories = histories;
@@ -103,7 +113,7 @@ class Run {
     return this.#histories[this.#index] as KeyHistory;
   }
 
-  /** Moves to the next history. Returns false if the run is exhausted. */
+  /** Moves to the next key in this sorted run. Returns false if there is none. */
   advance(): boolean {
     this.#index++;
     const next = this.#histories[this.#index];
@@ -113,7 +123,10 @@ class Run {
   }
 }
 
-/** Orders runs by their next key. For equal keys the earlier run, which has the older record, comes first. */
+/**
+ * Returns whether the merge sort takes its next key from the run `left` rather than `right`. For equal keys
+ * the earlier run comes first, because it has the older record.
+ */
 function isFirst(left: Run, right: Run): boolean {
   return left.key < right.key || (left.key === right.key && left.number < right.number);
 }

@@ -31,9 +31,9 @@ export function pathsIn(member: string): MemberPaths {
 }
 
 /**
- * Returns whether the directory of a member without snapshots contains files that MetaStore did not create.
- * Check this before removing the directory. The database directory is not inspected, because only the engine
- * uses it.
+ * Returns whether a member's directory contains files that MetaStore did not create. Check this before
+ * removing the directory. It is meant for members that have no snapshots, so any snapshot file counts as
+ * foreign. The RocksDB directory is not inspected.
  */
 export async function holdsForeignFiles(fs: Fs, paths: MemberPaths): Promise<boolean> {
   const own = new Set(["metadata", ...Object.values(paths).map((path: string) => basename(path))]);

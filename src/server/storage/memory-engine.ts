@@ -30,12 +30,15 @@ import { RecordLog } from "./record-log.ts";
 const COMPARED_KEYS_MAX = 64;
 
 /**
- * Number of records whose keys each append() adds to the hash table after a restore. This takes a few
- * microseconds.
+ * After a restore from a snapshot, the hash table of keys is filled gradually: each append() adds the keys of
+ * this many records. That takes a few microseconds.
  */
 const BACKFILL_KEYS = 2;
 
-/** Progress of filling the hash table after a restore. */
+/**
+ * Tracks which keys have been added to the hash table of keys, which is filled gradually after a restore from
+ * a snapshot.
+ */
 interface TableBackfill {
   readonly newestRevision: number;
   after: VersionedRecord | undefined;
@@ -259,7 +262,10 @@ export class MemoryEngine implements Engine {
     if (backfill.after === undefined) this.#backfill = undefined;
   }
 
-  /** Adds a record of a snapshot. Records of the same key are joined later, when the keys are sorted. */
+  /**
+   * Adds a record from a snapshot. Records of the same key are combined into one version history later, when
+   * the keys are sorted.
+   */
   #load(record: VersionedRecord, order: KeyOrder): void {
     const history = new KeyHistory(record);
     this.#log.append(record, history, costOf(record));
@@ -304,8 +310,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Continues #latestRange for a long range. `records` holds the keys so far, and `cursor` is at the next
-   * key.
+   * Finishes reading a long range at the current revision. `records` holds the records read so far, and
+   * `cursor` is at the next key.
    */
   #longRange(
     interval: KeyInterval,
@@ -339,8 +345,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Runs one slice of #visit, merging the live keys and, for a past revision, the deleted keys. Returns the
-   * key at which to continue, or undefined at the end.
+   * Visits the keys of a range at `revision` for one time slice. For a past revision, this includes keys that
+   * have been deleted since. Returns the key at which to continue, or undefined at the end.
    */
   #visitSlice(
     { start, end }: KeyInterval,
@@ -360,7 +366,10 @@ export class MemoryEngine implements Engine {
     }
   }
 
-  /** Compacts the key's history at `revision`, and returns whether `record` survives. */
+  /**
+   * Removes the versions of `record`'s key that a compaction at `revision` discards, and returns whether
+   * `record` is kept.
+   */
   #survives(record: VersionedRecord, history: KeyHistory, revision: number): boolean {
     if (!history.compact(revision) && this.#find(record.key) === history) {
       // The comparison with #find excludes a key that was already removed, and may have been recreated with a

@@ -5,17 +5,17 @@ import type { KeyHistory } from "./key-history.ts";
 const CHUNK_RECORDS_MAX = 512;
 
 /**
- * Consecutive records, stored as parallel arrays. Only the last chunk grows, up to the capacity of its typed
- * arrays.
+ * A chunk of consecutive records in the memory engine's history, stored as parallel arrays. Only the last
+ * chunk receives new records, until it is full.
  */
 interface Chunk {
   /** The records, with undefined in the slots of removed ones. */
   readonly records: (VersionedRecord | undefined)[];
-  /** The history of each record's key. */
+  /** For each record in this chunk, the object that holds all versions of the record's key. */
   readonly histories: (KeyHistory | undefined)[];
   /**
-   * The modRevision of each slot, including removed ones. Searching this and `subs` is faster than reading
-   * the records.
+   * The modRevision of each record in this chunk, including removed records. Searching this array is faster
+   * than reading the records.
    */
   readonly revisions: Float64Array;
   readonly subs: Uint32Array;
@@ -31,8 +31,8 @@ interface Chunk {
  */
 export class RecordLog {
   /**
-   * The chunks of records, in order. In each, more than half of the slots hold a record. replaceBy() swaps
-   * the array, which is how cursors detect a replacement.
+   * All records in revision order, divided into chunks that are each more than half full. A restore replaces
+   * this array, which is how open cursors detect the restore.
    */
   #chunks: Chunk[] = [];
   #count = 0;
@@ -47,7 +47,10 @@ export class RecordLog {
     return this.#sizeBytes;
   }
 
-  /** The revision in the log's last slot, or -1 if the log is empty. */
+  /**
+   * The modRevision at the end of the record log, or -1 if the log is empty. The record with that revision
+   * may have been removed.
+   */
   get newestRevision(): number {
     const last = this.#chunks.at(-1);
     return last === undefined ? -1 : (last.revisions[last.records.length - 1] as number);
@@ -69,7 +72,7 @@ export class RecordLog {
     this.#sizeBytes += sizeBytes;
   }
 
-  /** Replaces this log's contents with those of `other`, which must not be used afterwards. */
+  /** Replaces all records with those of `other`, which must not be used afterwards. */
   replaceBy(other: RecordLog): void {
     this.#chunks = other.#chunks;
     this.#count = other.#count;
@@ -129,17 +132,17 @@ export class RecordLog {
     return after;
   }
 
-  /** Replaces the key history that is stored with `record`. */
+  /** Links the stored `record` to `history`, the object that holds all versions of the record's key. */
   setHistory(record: VersionedRecord, history: KeyHistory): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     (this.#chunks[chunkIndex] as Chunk).histories[index] = history;
   }
 
-  /** Removes a record, which must be in the log. */
+  /** Removes a record from the memory engine's history. The record must be present. */
   remove(record: VersionedRecord): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     const chunk = this.#chunks[chunkIndex];
-    assert(chunk?.records[index] === record, "the record to remove is not in the log");
+    assert(chunk?.records[index] === record, "the record to remove is not in the memory engine's history");
     chunk.records[index] = undefined;
     chunk.histories[index] = undefined;
     chunk.count--;
@@ -148,7 +151,10 @@ export class RecordLog {
     if (2 * chunk.count <= chunk.records.length) this.#pack(chunkIndex);
   }
 
-  /** Removes the empty slots from a chunk, and merges it with an adjacent chunk if the two fit in one. */
+  /**
+   * Closes the gaps that removed records have left in a chunk of the history. Also merges the chunk with a
+   * neighbour if their records fit in one chunk.
+   */
   #pack(chunkIndex: number): void {
     const { count } = this.#chunks[chunkIndex] as Chunk;
     const canMergeWith = (neighbour: Chunk | undefined): boolean =>
@@ -168,7 +174,8 @@ export class RecordLog {
   }
 
   /**
-   * Returns the chunk and index of the first slot at or after (modRevision, sub), or a position past the end.
+   * Finds the first position at or after (modRevision, sub) in the chunked list of records. Returns the
+   * chunk's index and the index within that chunk, or a position past the end.
    */
   #locate(modRevision: number, sub: number): [chunkIndex: number, index: number] {
     let low = 0;

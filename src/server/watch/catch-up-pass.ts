@@ -64,13 +64,14 @@ export interface PassLimits {
 }
 
 /**
- * Reads a stretch of history once for several unsynced watchers. Each record is matched like a live commit,
- * and watchers that see the same events share one batch.
+ * A catch-up pass reads a stretch of history once on behalf of several lagging watchers. Watchers that see
+ * the same events share one batch of them.
  *
- * The pass runs in time slices. Commits and compactions can happen between slices and while a page is
- * loading.
+ * The pass runs in time slices. Commits and compactions can happen between time slices and while history is
+ * loading from disk.
  *
- * - P1: Every revision below `#revision` is completely matched, and its events are sent or in a batch.
+ * Invariants:
+ * - P1: For every revision below `#revision`, all matching events have been sent or added to a batch.
  * - P2: A watcher's `nextRevision` only advances past events that were sent to it or did not match.
  */
 export class CatchUpPass {
@@ -80,14 +81,14 @@ export class CatchUpPass {
   readonly #watchers: Set<Watcher>;
   readonly #index: WatcherIndex;
   /**
-   * Watchers whose batch of events is full or has been sent to another watcher. They receive it once its last
-   * revision is complete.
+   * Watchers whose batch of events must be sent as soon as the current revision has been read. A batch is due
+   * when it is full, or when another watcher that shares it has received it.
    */
   readonly #overdue: Watcher[] = [];
   readonly #found: WatchGroup[] = [];
   /**
-   * The event batches that start with the current history record, for the watchers of one key range. Indexed
-   * by the variant of the watch options.
+   * The event batches that were started for the current history record and the watchers of one key range.
+   * There is one for each combination of `prev_kv` and filters.
    */
   readonly #newBatches: (WatchBatch<Watcher> | undefined)[] = [];
   #reader: PageReader;
@@ -99,19 +100,25 @@ export class CatchUpPass {
    */
   #page: RecordPage = [];
   #matched = 0;
-  /** Records that were read after `#page` but whose previous values are not loaded yet. */
+  /**
+   * History records that have been read but cannot be processed yet, because their previous values
+   * (`prev_kv`) are not loaded.
+   */
   #rest: RecordPage = [];
-  /** The events for the records of `#page`, if they were built in advance. */
+  /**
+   * The watch events for the current page of history records, if they were already built when the records
+   * were committed.
+   */
   #events: readonly RecordEvents[] | undefined = undefined;
-  /** The view from which the previous values (`prev_kv`) of the records in `#page` are read. */
+  /** Prefetched data that holds the previous values (`prev_kv`) for the current page of history records. */
   #view: EngineView | undefined = undefined;
   readonly #previous: PreviousValues;
   readonly #isPreviousWanted: boolean;
   #arrival: Promise<void> | undefined = undefined;
   #isOver = false;
   /**
-   * Matching records that were committed after `#revisionMax` while the pass was reading history. Undefined
-   * if they are not being buffered or the buffer overflowed.
+   * Watched records that were committed while lagging watchers were reading older history. Undefined if such
+   * records are not being buffered or the buffer overflowed.
    */
   #tail: RecordEvents[] | undefined = undefined;
   #tailBytes = 0;
@@ -123,7 +130,10 @@ export class CatchUpPass {
   #isScanFinished = false;
   #compactRevision: number;
 
-  /** Creates a catch-up pass. `watchers` must not be empty, and no watcher may need compacted revisions. */
+  /**
+   * Prepares one read of the history for lagging `watchers`. There must be at least one, and none may need a
+   * compacted revision.
+   */
   constructor(
     source: WatchSource,
     watchers: readonly Watcher[],
@@ -162,7 +172,7 @@ export class CatchUpPass {
     return count;
   }
 
-  /** True if all watchers have left the pass. */
+  /** True if no watcher is left that needs this read of the history. */
   get isEmpty(): boolean {
     return this.#watchers.size === 0;
   }
@@ -176,8 +186,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Runs the pass until it is finished, `isTimeUp` returns true, or it must wait for `arrival`. Returns true
-   * if it is finished. Every call makes progress.
+   * Sends history to the lagging watchers until the work is finished, `isTimeUp` returns true, or a page must
+   * be loaded from disk. Returns true if the work is finished. Every call makes progress.
    */
   run(isTimeUp: () => boolean): boolean {
     this.#dropCompacted();
@@ -186,7 +196,7 @@ export class CatchUpPass {
     return true;
   }
 
-  /** Removes a watcher from the pass. Does nothing if the watcher is not in it. */
+  /** Stops reading history for a watcher. Does nothing if the watcher was already removed. */
   remove(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher)) return;
     this.#index.remove(watcher);
@@ -194,8 +204,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Buffers the matching records of a new commit. With a disk engine, commits can arrive as fast as pages are
-   * read, and without this buffer the pass would never reach the current revision.
+   * Buffers the records of a new commit that the lagging watchers need. With the disk engine, commits can
+   * arrive as fast as history is read, so without this buffer the watchers might never catch up.
    */
   committed(records: readonly VersionedRecord[] | undefined): void {
     if (records === undefined || records.length > this.#limits.scanRecordsMax) {
@@ -218,8 +228,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Aborts the pass and returns its remaining watchers. Unsent batches are discarded, so these events will be
-   * read again.
+   * Stops reading history and returns the watchers that have not caught up. Their unsent events are discarded
+   * and will be read again later.
    */
   abort(): Watcher[] {
     const watchers = [...this.#watchers];
@@ -246,8 +256,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Reads history until the current revision or the record limit of a pass is reached. Returns false if it
-   * was interrupted.
+   * Reads history for the lagging watchers, up to the current revision or the maximum number of records.
+   * Returns false if it had to pause before that.
    */
   #scan(isTimeUp: () => boolean): boolean {
     while (!this.#isScanFinished && this.#watchers.size > 0) {
@@ -279,8 +289,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Ensures that `#page` contains the next record, unless the reader has ended. Returns false if a page is
-   * still loading.
+   * Makes the next history record available in `#page`, unless no records are left. Returns false if the page
+   * is still loading from disk.
    */
   #fill(): boolean {
     if (this.#arrival !== undefined) return false;
@@ -314,8 +324,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Loads a view with the previous values of these records. Returns undefined if no watcher wants them or the
-   * engine has them in memory.
+   * Prefetches the previous values (`prev_kv`) for a page of history records. Returns undefined if no watcher
+   * wants them or the engine has them in memory.
    */
   #viewFor(page: RecordPage): MaybePromise<PageView | undefined> {
     const { loader } = this.#source;
@@ -328,7 +338,10 @@ export class CatchUpPass {
     });
   }
 
-  /** Extends the pass to the revisions committed since it began. Returns false if there are none. */
+  /**
+   * Extends this read of the history to the revisions that were committed in the meantime. Returns false if
+   * there are none.
+   */
   #extend(): boolean {
     const { currentRevision } = this.#source;
     if (currentRevision <= this.#revisionMax) return false;
@@ -378,7 +391,10 @@ export class CatchUpPass {
     if (batch.revisionCount >= batchRevisionsMax || batch.sizeBytes >= batchBytesMax) this.#finish(batch);
   }
 
-  /** Marks a batch as complete, so that all its watchers receive it before the next revision is matched. */
+  /**
+   * Marks a batch of events as complete. All watchers that share the batch receive it before the next
+   * revision is read.
+   */
   #finish(batch: WatchBatch<Watcher>): void {
     if (batch.isOverdue) return;
     batch.isOverdue = true;
@@ -418,7 +434,10 @@ export class CatchUpPass {
     }
   }
 
-  /** Sends the watcher's batch. Returns false if the watcher left the pass because its stream is full. */
+  /**
+   * Sends a watcher the events collected for it. If its stream applies backpressure, suspends the watcher
+   * instead and returns false.
+   */
   #send(watcher: Watcher): boolean {
     const { batch } = watcher;
     if (batch === undefined) return true;
@@ -441,7 +460,10 @@ export class CatchUpPass {
     this.#outcome.behind(watcher);
   }
 
-  /** Sends the remaining batches and releases the watchers one by one. Returns true once none is left. */
+  /**
+   * Ends a read of the history: sends each watcher its remaining events and reports whether that watcher has
+   * caught up. Returns false if time ran out before all watchers were handled.
+   */
   #settle(isTimeUp: () => boolean): boolean {
     for (const watcher of this.#watchers) {
       // Check that the watcher is still in the pass, because the receiver of a response may have closed the

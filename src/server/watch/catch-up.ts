@@ -29,13 +29,13 @@ export interface CatchUpLimits extends PassLimits {
    */
   readonly dispatchRecordsMax: number;
   /**
-   * A commit is matched against the watchers incrementally if it has produced more matches than this, over
-   * all watched ranges, and has further records.
+   * Limit on the (record, watched range) matches that are found for one commit without yielding to the event
+   * loop. Beyond it, the commit is matched in time slices.
    */
   readonly dispatchMatchesMax: number;
   /**
-   * Watchers that lag by fewer revisions than this get separate catch-up passes, so that they do not wait for
-   * watchers that read long histories.
+   * Watchers that lag by fewer revisions than this catch up separately, so that they do not wait for watchers
+   * that must read a long history.
    */
   readonly nearRevisions: number;
 }
@@ -62,7 +62,10 @@ export interface CatchUpTargets {
   tooLarge(watcher: Watcher, revision: number): void;
 }
 
-/** Holds the unsynced watchers and runs passes over history for them. */
+/**
+ * Holds the watchers that lag behind the current revision, and reads history for them until they have caught
+ * up.
+ */
 export class CatchUp {
   readonly #source: WatchSource;
   readonly #clock: Clock;
@@ -78,8 +81,8 @@ export class CatchUp {
   #isStopped = false;
   #timer: Timer | undefined;
   /**
-   * The pending disk read of history that the catch-up pass is waiting for. Nothing is scheduled until it
-   * completes.
+   * The disk read of history that lagging watchers are waiting for. No further catch-up work is scheduled
+   * until it completes.
    */
   #awaited: Promise<void> | undefined;
   #passAtMs: number;
@@ -126,8 +129,8 @@ export class CatchUp {
   }
 
   /**
-   * Aborts the running pass and requeues its watchers, for example because a snapshot has replaced the
-   * history.
+   * Aborts the running read of the history and queues its watchers again, for example because a snapshot has
+   * replaced the history.
    */
   restart(): void {
     for (const watcher of this.#pass?.abort() ?? []) this.#waiting.add(watcher);
@@ -170,10 +173,11 @@ export class CatchUp {
   }
 
   /**
-   * Resumes the pass when the page arrives. The wait counts toward the pause between time slices.
+   * Continues catching up watchers once a page of history has loaded from disk. The wait counts toward the
+   * pause between time slices.
    *
-   * A read failure is fatal and is left as an unhandled rejection. The exceptions are a closed engine and a
-   * storage failure that the engine has reported, because the member is then shutting down anyway.
+   * A failed read is left as an unhandled rejection, which ends the process. It is ignored if the engine is
+   * closed or has reported a storage failure, because the member is then shutting down anyway.
    */
   #await(arrival: Promise<void>, pauseEndMs: number): void {
     this.#awaited = arrival;
@@ -192,8 +196,8 @@ export class CatchUp {
   }
 
   /**
-   * Chooses the watchers for the next pass, alternating between those that lag a little and those that lag a
-   * lot. Returns undefined if none of them can proceed.
+   * Chooses the watchers for the next read of the history, alternating between those that lag a little and
+   * those that lag a lot. Returns undefined if no watcher can proceed.
    */
   #begin(): CatchUpPass | undefined {
     this.#passAtMs = this.#clock.nowMs();

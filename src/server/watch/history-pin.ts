@@ -1,5 +1,5 @@
 /**
- * The part of a watcher that references a history pin, which protects the watcher's history from compaction.
+ * A watcher, reduced to the field through which it keeps compaction from removing the history that it needs.
  */
 interface PinUser {
   pin: HistoryPin | undefined;
@@ -8,15 +8,21 @@ interface PinUser {
 /**
  * A reference-counted pin that keeps compaction from removing history.
  *
- * The hub sometimes makes up-to-date watchers read a commit from history. They are not at fault, so a
- * compaction must not cancel them. The pin is released once each of them is synced again or has been suspended
- * because its client is slow.
+ * The server sometimes makes up-to-date watchers read a commit from history, for example a very large one. A
+ * compaction must not cancel these watchers, because they did not fall behind themselves. The pin is released
+ * once each of them has caught up or has been suspended because its client is slow.
  */
 export class HistoryPin {
-  /** The compact revision when the pin was taken. All later history is retained. */
+  /**
+   * The store's compact revision when this pin was created. Compaction removes no later history until the pin
+   * is released.
+   */
   readonly compactRevision: number;
   readonly #unpin: () => void;
-  /** Reference count: the watchers plus the creator of the pin. */
+  /**
+   * Number of holders that keep compaction from removing the history: one for each watcher, plus one for the
+   * code that created this object.
+   */
   #referenceCount = 1;
 
   constructor(compactRevision: number, unpin: () => void) {

@@ -51,7 +51,7 @@ export interface WatchMetrics {
   readonly slow: number;
   /** Number of events read from history but not yet passed to a watch stream. */
   readonly pendingEvents: number;
-  /** Number of events passed to watch streams since the hub was created. */
+  /** Total number of events passed to watch streams so far. */
   readonly eventsTotal: number;
 }
 
@@ -125,11 +125,14 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Dispatches one write transaction. Call this in revision order, once the records are visible in the
-   * source.
+   * Delivers the changes of one write transaction to the watchers. Call this in revision order, once the
+   * records are visible in the store.
    */
   readonly notify: CommitListener = (revision, records) => {
-    assert(revision > this.#notifiedRevision, "W2: commits must arrive in ascending revision order");
+    assert(
+      revision > this.#notifiedRevision,
+      "commits must be reported to the watchers in ascending revision order",
+    );
     this.#notifiedRevision = revision;
     this.#catchUp.committed(records);
     if (this.#synced.size === 0) return;
@@ -143,8 +146,9 @@ export class WatchHub implements WatchHubContract {
   };
 
   /**
-   * Handles the replacement of the store by a snapshot. Every watcher continues from its next revision in the
-   * new history, or waits for that revision if the snapshot does not reach it.
+   * Updates the watchers after a snapshot has replaced the store's contents. Each watcher continues at the
+   * first revision that it has not received. If the snapshot ends before that revision, the watcher waits for
+   * it.
    */
   storeReplaced(): void {
     this.#catchUp.restart();
@@ -185,8 +189,9 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Returns the groups of watchers whose key range matches the records of a commit, each with its events in
-   * `matched`. Returns undefined if matching would take too long for one event-loop iteration.
+   * Matches the records of a commit against the watched key ranges. Returns one group of watchers per
+   * matching range, with the group's events in its `matched` field. Returns undefined if matching would take
+   * too long for one event-loop iteration.
    */
   #match(records: readonly VersionedRecord[]): WatchGroup[] | undefined {
     if (records.length > this.#limits.dispatchRecordsMax) return undefined;
@@ -260,7 +265,10 @@ export class WatchHub implements WatchHubContract {
     pin.release();
   }
 
-  /** Makes a synced watcher, which has received everything before `revision`, continue from history. */
+  /**
+   * Switches a watcher from receiving live commits to reading history, starting at `revision`. The watcher
+   * must have received all earlier events.
+   */
   #readHistory(watcher: Watcher, revision: number): void {
     this.#synced.remove(watcher);
     watcher.nextRevision = Math.max(watcher.nextRevision, revision);

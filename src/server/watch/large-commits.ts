@@ -7,13 +7,13 @@ import type { HistoryPin } from "./history-pin.ts";
 import { isDropped, type Watcher } from "./watcher.ts";
 import type { WatcherIndex, WatchGroup } from "./watcher-index.ts";
 
-/** A commit whose records have not all been matched yet. */
+/** A large commit whose records are still being matched against the watchers. */
 interface LargeCommit {
   readonly revision: number;
   readonly records: readonly VersionedRecord[];
   /**
-   * Protects history from compaction. The pin of the oldest pending commit retains all history that a synced
-   * watcher may have missed.
+   * Keeps compaction from removing this commit and later ones, because watchers may still have to read them
+   * from history.
    */
   pin: HistoryPin;
 }
@@ -25,8 +25,8 @@ export interface LargeCommitsOptions {
   readonly limits: Pick<CatchUpLimits, "timeSliceMs" | "stepsPerTimeCheck">;
   readonly pinHistory: () => HistoryPin;
   /**
-   * Makes a watcher that has received everything before `revision` continue from history, which `pin`
-   * retains.
+   * Switches a watcher to reading history, starting at `revision`. `pin` keeps compaction from removing that
+   * history.
    */
   readonly readHistory: (watcher: Watcher, revision: number, pin: HistoryPin) => void;
 }
@@ -39,19 +39,23 @@ export interface LargeCommitsOptions {
 export class LargeCommits {
   readonly #options: LargeCommitsOptions;
   /**
-   * Pending commits, oldest first. The first is being matched, and `#matchedCount` of its records are done.
+   * The large commits that still have to be matched against the watchers, oldest first. The first
+   * `#matchedCount` records of the oldest are done.
    */
   #commits: LargeCommit[] = [];
   #matchedCount = 0;
   /**
-   * Groups of watchers that have already been handled for a put, or for a delete, of the oldest pending
-   * commit.
+   * The groups of watchers that a put has already matched in the large commit being processed. A second set
+   * does the same for deletes.
    */
   readonly #donePuts = new Set<WatchGroup>();
   readonly #doneDeletes = new Set<WatchGroup>();
-  /** Number of records, groups and watchers visited since the last check of the clock. */
+  /** Number of records and watchers visited since the last check of whether the time slice is over. */
   #steps = 0;
-  /** Synced watchers whose events wait behind a large commit, each with its first deferred revision. */
+  /**
+   * Watchers whose events are held back until an earlier large commit has been processed. Maps each watcher
+   * to the first revision that was held back.
+   */
   readonly #deferred = new Map<Watcher, number>();
   readonly #found: WatchGroup[] = [];
   #timer: Timer | undefined;
@@ -65,8 +69,8 @@ export class LargeCommits {
   }
 
   /**
-   * The pin that retains all history a synced watcher may have missed. Undefined if no large commit is
-   * pending.
+   * The pin that keeps compaction from removing the large commits that watchers may not have received yet.
+   * Undefined if there are no such commits.
    */
   get pin(): HistoryPin | undefined {
     return this.#commits[0]?.pin;
@@ -78,8 +82,8 @@ export class LargeCommits {
   }
 
   /**
-   * Returns true, and records the deferral, if the watcher's events of `revision` must wait because an
-   * earlier large commit may also match it.
+   * Returns whether the watcher's events of `revision` must be held back, because an earlier large commit may
+   * also have events for this watcher. If so, remembers that they were held back.
    */
   defers(watcher: Watcher, revision: number): boolean {
     const last = this.#commits[this.#commits.length - 1];
@@ -106,7 +110,10 @@ export class LargeCommits {
       : Math.min(pending, deferred);
   }
 
-  /** Drops all pending commits, because the history was replaced or the hub is closing. */
+  /**
+   * Drops all large commits that are still being matched against the watchers. Called when a snapshot
+   * replaces the history, and at shutdown.
+   */
   clear(): void {
     this.#timer?.cancel();
     for (const { pin } of this.#commits) pin.release();

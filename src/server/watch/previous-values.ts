@@ -25,8 +25,8 @@ export class PreviousValues implements PreviousSource {
   }
 
   /**
-   * Returns whether the size limit for `revision` has been exceeded, so that further values need not be
-   * loaded.
+   * Returns whether the previous values (`prev_kv`) read at `revision` have exceeded their size limit, so
+   * that no more need to be loaded.
    */
   isOverLimit(revision: number): boolean {
     return revision === this.#revision && this.#bytes > this.#bytesMax;

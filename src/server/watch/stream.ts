@@ -1,4 +1,4 @@
-/** The hub's side of one watch stream, following the semantics of etcd's Watch API. */
+/** The server side of one watch stream, following the semantics of etcd's Watch API. */
 
 import type { WatchCreateRequest, WatchId } from "../../codec/index.ts";
 import { watchFilter } from "../../codec/index.ts";
@@ -26,7 +26,7 @@ const FEW_WATCHERS = 100;
 const WATCHER_BYTES = 512;
 const ENDED_ID_BYTES = 64;
 
-/** The part of the hub that a stream uses. */
+/** What a watch stream needs from the component that dispatches events to all streams. */
 export interface StreamHost {
   readonly clock: Clock;
   readonly prng: Prng;
@@ -158,8 +158,9 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   /**
-   * Sends a progress notification if all watchers are synced. Checking very many watchers is slow, so all
-   * requests after the first in an event-loop iteration share one check.
+   * Handles a client's progress request: sends a progress notification if all watchers of the stream are up
+   * to date. With many watchers that check is slow, so repeated requests in one event-loop iteration share a
+   * check.
    */
   requestProgress(): void {
     if (this.#isFull || this.#watchers.size === 0) return;
@@ -259,7 +260,10 @@ export class HubStream implements WatchStream, WatcherStream {
     this.deliver({ ...response, revision, compactRevision: 0, events: [], fragment: false });
   }
 
-  /** Returns whether a progress notification sent now would be correct for this watcher (invariant W6). */
+  /**
+   * Returns whether the watcher has received all events so far, so that a progress notification would be
+   * correct.
+   */
   #hasProgress(watcher: Watcher): boolean {
     if (this.#host.hasPendingLargeCommit) return false;
     return watcher.state === "synced" && watcher.startRevision <= this.#host.notifiedRevision;

@@ -12,14 +12,17 @@ const EVENT_OVERHEAD_BYTES = 256;
 export class WatchBatch<Watcher> {
   readonly firstRevision: number;
   readonly events: WatchEvent[] = [];
-  /** The watchers that share this batch of events. Some may have left the catch-up pass since. */
+  /**
+   * The watchers that share this batch of events. The list may include watchers that have since been
+   * cancelled or suspended.
+   */
   readonly watchers: Watcher[] = [];
   lastRevision = 0;
   revisionCount = 0;
   sizeBytes = 0;
   /**
-   * True once the batch is full or one watcher has received it. All watchers then receive it as soon as its
-   * last revision is complete.
+   * True once this batch of events is full or has been sent to one of its watchers. The remaining watchers
+   * then receive it as soon as all events of its last revision are added.
    */
   isOverdue = false;
   /** Index in `events` of the first event that belongs to the batch's last revision. */
@@ -29,7 +32,7 @@ export class WatchBatch<Watcher> {
     this.firstRevision = firstRevision;
   }
 
-  /** Appends an event, unless another watcher of this batch has just added it. */
+  /** Appends an event to the batch, unless it was just appended for another watcher that shares the batch. */
   add(event: WatchEvent): void {
     if (this.events.at(-1) === event) return;
     const { kv, prevKv } = event.event;

@@ -15,7 +15,7 @@ import type { WatchBatch } from "./watch-batch.ts";
  */
 export type WatcherState = "synced" | "unsynced" | "behind";
 
-/** The part of a watcher's stream that the hub uses. */
+/** The operations on a watcher's stream that are needed to deliver events to the watcher. */
 export interface WatcherStream {
   /** True while the watch stream applies backpressure. No events or progress notifications are sent then. */
   readonly isFull: boolean;
@@ -34,8 +34,8 @@ export interface WatchOptions {
   readonly isDeleteDropped: boolean;
   readonly fragment: boolean;
   /**
-   * Identifies the combination of `prev_kv` and filters, as a number below `watchVariantCount`. Watchers of
-   * one range with the same variant receive the same events.
+   * A small number that encodes the watcher's `prev_kv` and filter options. Watchers with the same key range
+   * and the same number receive the same events.
    */
   readonly variant: number;
 }
@@ -63,8 +63,8 @@ export interface Watcher {
    */
   nextRevision: number;
   /**
-   * Protects the history that the watcher needs from compaction. Only set if the hub made an up-to-date
-   * watcher read from history.
+   * Keeps compaction from removing the history that the watcher needs. It is set only if the watcher was up
+   * to date and the server made it read a commit from history.
    */
   pin: HistoryPin | undefined;
   /** Events collected but not yet sent. Only set during a catch-up pass. */

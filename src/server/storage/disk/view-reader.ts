@@ -20,8 +20,8 @@ const LOOKUP_KEYS_MAX = 128;
 const PAGE_BYTES_MAX = 1_048_576;
 
 /**
- * Prefetches a read set for a RecordStore. It reads keys, ranges, pages and counts as of one point in time
- * from the layers, the cache and the database, within a memory budget.
+ * Prefetches keys, ranges and key counts for the disk engine, all as of one point in time and within a memory
+ * limit. The data comes from the unwritten records in memory, the cache and the database.
  */
 export class ViewReader {
   readonly #cache: RecordCache;
@@ -36,11 +36,12 @@ export class ViewReader {
   }
 
   /**
-   * Prefetches `readSet` into `loaded`. Call this before anything is appended after `point`. The returned
-   * `count` is the number of leading requests that were loaded (see EngineLoader.load).
+   * Prefetches the keys and ranges in `readSet` into `loaded`. Nothing may be appended between capturing
+   * `point` and this call. The returned `count` says how many entries of `readSet` were loaded, starting from
+   * the first.
    *
-   * @param isForCommands - True if commands will change the data before they read it.
-   * @param areKeysBounded - True if single keys count against the memory budget.
+   * @param isForCommands - True if commands may change the data before they read it.
+   * @param areKeysBounded - True if single keys count against the memory limit, as ranges do.
    */
   async read(
     point: ReadPoint,
@@ -72,8 +73,9 @@ export class ViewReader {
   }
 
   /**
-   * Reads the ranges that have no limit, for commands. Returns how many extra keys the limited ranges must
-   * load, because the command may delete that many keys before it reads one of those ranges.
+   * Prefetches those of a command's ranges that have no limit. Returns the maximum number of keys that the
+   * command could delete. Each range with a limit must prefetch that many extra keys, so that it can still
+   * fill its limit.
    */
   async #readUnlimitedRanges(
     point: ReadPoint,
@@ -90,8 +92,8 @@ export class ViewReader {
   }
 
   /**
-   * Reads single keys and returns how many were read, counted from the first. Stops when the budget is spent,
-   * but not before keysLoadedMin keys.
+   * Prefetches single keys in order and returns how many were loaded. Stops when the memory limit is reached,
+   * but not before `keysLoadedMin` keys are loaded.
    */
   async #readKeys(
     point: ReadPoint,
@@ -128,8 +130,10 @@ export class ViewReader {
   }
 
   /**
-   * Returns the record of a key at the requested revision. `value` is the key's newest record as stored in
-   * the database. `isCurrent` is true if nothing has been appended since the read began.
+   * Returns the record of a key at the requested revision.
+   *
+   * @param value - The key's newest record, encoded as in the database.
+   * @param isCurrent - True if nothing has been appended since the read began.
    */
   #recordOf(
     point: ReadPoint,
@@ -153,7 +157,7 @@ export class ViewReader {
     { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
     extra: number,
     loaded: LoadedReads,
-    /** The memory budget shared by all parts of the read. */
+    /** Tracks the memory that this prefetch may still use, across all of its keys and ranges. */
     budget: ReadBudget,
   ): Promise<number> {
     const records: VersionedRecord[] = [];
@@ -217,12 +221,12 @@ export class ViewReader {
   }
 
   /**
-   * Starts counting the keys in `interval` at `revision`. Call this before anything is appended after the
-   * read point.
+   * Starts counting the keys in `interval` at `revision`. Nothing may be appended between capturing `point`
+   * and this call.
    *
-   * The caller must call one of the two returned functions. `end` completes the count by scanning what whole
-   * buckets do not cover; it skips the part that `first`, the already loaded first records of the interval,
-   * covers. `drop` cancels the count.
+   * The caller must call one of the two returned functions. `drop` cancels the count. `end` finishes it by
+   * scanning the keys that the stored counts do not cover. If the first records of the interval are already
+   * loaded, pass them to `end`, so that they are not scanned again.
    */
   #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
     const isNewest = revision >= point.revision;

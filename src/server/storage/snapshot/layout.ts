@@ -29,7 +29,10 @@ export const chunkHeaderBytes = 8;
 export const footerBytes = 24 + digestBytes;
 /** Offset of the digest within the footer. */
 export const footerDigestAt = 24;
-/** Size of the magic, version and header size fields. They have the same position in all format versions. */
+/**
+ * Combined size of the first three fields of a snapshot file: magic number, format version and header size.
+ * They have the same offsets in all format versions.
+ */
 export const preambleBytes = 16;
 
 const MAGIC = Buffer.from("MSTOSNAP", "latin1");

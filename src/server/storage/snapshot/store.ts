@@ -146,7 +146,10 @@ export class FileSnapshotStore {
     return join(this.#options.directory, `${hex(index)}-${hex(term)}.snap`);
   }
 
-  /** Returns a temporary name that is unique to this write: a counter takes the place of the term. */
+  /**
+   * Returns a unique temporary path for writing a snapshot file. The name has a counter where the final name
+   * has the Raft term.
+   */
   #tempPath({ index }: SnapshotMetadata): string {
     const write = (this.#writes++).toString(16).padStart(15, "0");
     return join(this.#options.directory, `${hex(index)}-f${write}.snap.tmp`);

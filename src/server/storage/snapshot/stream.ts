@@ -26,9 +26,9 @@ import {
 } from "./layout.ts";
 
 /**
- * Maximum size of a chunk, which a reader must hold in memory. A value is never split across chunks, and
- * --max-request-bytes allows values of up to half the proposal budget; the extra 8 MiB is for the rest of the
- * chunk. Peers accept frames of this size (peer/limits.ts).
+ * Maximum size of one chunk of a snapshot, which a reader must hold in memory. A value is never split across
+ * chunks, so this is the highest allowed --max-request-bytes plus 8 MiB for the chunk's other records. Peer
+ * connections accept messages of this size (peer/limits.ts).
  */
 export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1024 * 1024;
 

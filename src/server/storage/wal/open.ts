@@ -133,8 +133,8 @@ async function makeDurable(options: WalOptions, recovered: RecoveredLog, file: F
 }
 
 /**
- * Makes the directory's entries durable. After a failed sync the kernel may consider them clean too, so a
- * file is created and removed to force the directory to be written again.
+ * Makes the file names in the log's directory durable. After a failed fsync, the kernel may wrongly consider
+ * the directory written. A file is therefore created and removed first, which forces a new write.
  */
 async function syncDirectoryEntries({ fs, directory }: WalOptions): Promise<void> {
   const path = join(directory, "names.tmp");

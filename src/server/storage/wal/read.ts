@@ -25,7 +25,10 @@ export async function readWal(options: RecoveryOptions): Promise<WalContents> {
   };
 }
 
-/** A replay that also keeps the entries that snapshots cover. */
+/**
+ * Replays the write-ahead log, but also keeps the entries that a normal replay drops because a snapshot
+ * covers them.
+ */
 class RetainingReplay extends LogReplay {
   readonly covered: Entry[][] = [];
 

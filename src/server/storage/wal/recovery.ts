@@ -38,7 +38,10 @@ export interface RecoveredLog<Replay = LogReplay> {
   readonly header: SegmentHeader;
   readonly seed: number;
   readonly scan: SegmentScan;
-  /** The raw bytes of the frames from `scan.durableOffset` on, which are not known to be durable. */
+  /**
+   * The raw bytes of the last frames in the write-ahead log, which may not have reached the disk yet. They
+   * start at `scan.durableOffset`.
+   */
   readonly unsyncedFrames: Buffer;
   readonly replay: Replay;
   /** Where to write the end marker of the second-to-last segment, if that marker is missing. */
@@ -58,7 +61,10 @@ export interface RecoveryOptions {
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Leaves unfinished segment files in place, so that nothing in the directory changes. */
+  /**
+   * If true, temporary files of the write-ahead log are not removed, so that reading the log changes nothing
+   * in its directory.
+   */
   readonly keepsTempFiles?: boolean;
 }
 
@@ -227,8 +233,8 @@ function unendedBefore(previous: ReadSegment | undefined, isLast: boolean): Unen
 }
 
 /**
- * Returns a copy of the used part of a segment if at most half is used. Entries keep views of the buffer,
- * which would otherwise keep all the unused space in memory.
+ * If at most half of a log segment's buffer is used, returns a copy of the used part. Recovered entries point
+ * into the buffer, so they would otherwise keep the unused space in memory.
  */
 function withoutUnusedEnd(bytes: Buffer): Buffer {
   const used = lastNonZero(bytes, segmentHeaderBytes, bytes.length) + 1;

@@ -16,7 +16,7 @@ export interface LocatedSnapshot {
  * indexes is corruption.
  */
 export class LogReplay implements RecordSink {
-  /** The Raft entries replayed so far, starting at index `#base + 1`. */
+  /** The Raft entries read from the write-ahead log so far. The first has the index `#base + 1`. */
   entries: Entry[] = [];
   state: HardState;
   snapshots: LocatedSnapshot[] = [];

@@ -18,7 +18,10 @@ import { sectorBytes } from "./format/layout.ts";
 import { decodeRecords, type RecordSink } from "./format/record.ts";
 import { corruptSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } from "./format/segment.ts";
 
-/** Where a segment's valid frames end, and in what state. */
+/**
+ * The result of scanning one write-ahead log segment: where its valid frames end, and whether a marker or a
+ * torn write comes last.
+ */
 export interface SegmentScan {
   /** File offset for the next frame. */
   readonly endOffset: number;
@@ -26,8 +29,8 @@ export interface SegmentScan {
   readonly frameSequence: number;
   readonly chain: number;
   /**
-   * Offset of the segment's last sync or end marker, or of its first frame if it has no marker. Everything
-   * before this offset is durable. The marker itself may not be.
+   * The offset in the log segment before which all data is known to be durable. It is the offset of the last
+   * sync marker or end marker, or of the first frame if there is no marker.
    */
   readonly durableOffset: number;
   /** True if no data frame follows the segment's last sync or end marker. */
@@ -164,8 +167,9 @@ function tornBody(
 }
 
 /**
- * Throws if the invalid data at `at` must once have been durable. Only one write is in flight at a time, so
- * any later frame, marker or segment proves that the write at `at` had completed.
+ * Throws a corruption error if the invalid data at offset `at` cannot be an interrupted write. The log has
+ * only one write in flight at a time, so any later frame or segment proves that the write at `at` had
+ * completed.
  */
 function throwIfProvenDurable(
   bytes: Buffer,

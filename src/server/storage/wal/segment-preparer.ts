@@ -51,8 +51,8 @@ export class SegmentPreparer {
   }
 
   /**
-   * Closes and removes the preallocated file. If another process has taken the directory, the name may be
-   * that process's file and is left alone.
+   * Closes and removes the preallocated segment file. If another process has taken over the directory
+   * (`isTaken`), the file is only closed, because that process may now use the same file name.
    */
   async discard(isTaken = false): Promise<void> {
     const prepared = await this.#next;

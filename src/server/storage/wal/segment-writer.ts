@@ -105,7 +105,10 @@ export class SegmentWriter {
     return this.#active;
   }
 
-  /** True if a sync marker follows the last data frame, or if the segment has no space for one. */
+  /**
+   * True if no sync marker needs to be written to the log: either one already follows the last data frame, or
+   * the segment has no space for one.
+   */
   get endsWithMarker(): boolean {
     return this.#endsWithMarker || !this.#hasSpace(frameHeaderBytes);
   }
@@ -142,8 +145,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Switches to a new segment that can hold a frame of `bodyBytes`. The old segment gets its end marker once
-   * the new one is durable. From then on, recovery notices if the newest segment is missing.
+   * Switches the log to a new segment file that can hold a frame with `bodyBytes` bytes of records. Once the
+   * new file is durable, an end marker is written to the old one. That marker lets recovery notice if the new
+   * file goes missing.
    */
   async cut(bodyBytes: number, firstIndex: number, hardState: HardState): Promise<void> {
     const old = this.#active;

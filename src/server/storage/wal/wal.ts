@@ -47,7 +47,7 @@ export class Wal {
   readonly #spareBuffers: Buffer[] = [];
   /** True while a write or a segment switch is in flight. */
   #isBusy = false;
-  /** Callbacks of batches that needed no write of their own and had no earlier write to wait for. */
+  /** Pending callbacks of append() calls that had nothing to write and no earlier write to wait for. */
   #unwritten: (() => void)[] = [];
   readonly #snapshotWaiters = new Set<Deferred<void>>();
   #drainWaiters: (() => void)[] = [];
@@ -216,7 +216,10 @@ export class Wal {
     );
   }
 
-  /** Returns whether the term and vote are already in a frame, so that at most the commit index is new. */
+  /**
+   * Returns whether the current Raft term and vote have already been queued for writing. If so, only the
+   * commit index can still be unwritten.
+   */
   #isOnlyCommitNew(): boolean {
     const { term, vote } = this.#framedHardState;
     return this.#hardState.term === term && this.#hardState.vote === vote;
@@ -249,7 +252,10 @@ export class Wal {
     for (const callback of callbacks) callback();
   }
 
-  /** Returns a queued frame that can take `bytes` more bytes of records, adding a frame if necessary. */
+  /**
+   * Returns the last frame in the log's write queue if it has room for `bytes` more bytes. Otherwise queues a
+   * new frame and returns that.
+   */
   #frameFor(bytes: number): FrameBuilder {
     const last = this.#queue.at(-1);
     if (last !== undefined && last.bodyBytes + bytes <= MERGED_BODY_BYTES_MAX) return last;
@@ -278,7 +284,10 @@ export class Wal {
     this.#segments.push(this.#writer.active);
   }
 
-  /** Resumes writing once `work`, which has exclusive use of the writer, has finished. */
+  /**
+   * Waits for `work`, which has exclusive use of the log's files, and then writes the next queued frame. If
+   * `work` rejects, the log fails.
+   */
   #perform(work: Promise<void>): void {
     work.then(
       () => {

@@ -63,7 +63,10 @@ export class FrameBuilder {
     return { bytes, chain: sealFrame(bytes, this.bodyBytes, sequence, position, chain, seed) };
   }
 
-  /** Returns the buffer for reuse by a later frame, unless it is too large to keep. */
+  /**
+   * Returns this frame's buffer so that a later write-ahead log frame can reuse it. Returns undefined if the
+   * buffer is too large to keep.
+   */
   reusable(): Buffer | undefined {
     return this.#buffer.length <= KEPT_BYTES_MAX ? this.#buffer : undefined;
   }

@@ -110,7 +110,10 @@ export function isTrailer(source: Buffer, end: number, chain: number): boolean {
   return source.readUInt32LE(end - frameTrailerBytes) === chain && source.readUInt32LE(end - 4) === END_MAGIC;
 }
 
-/** Masks or unmasks the body and padding of the frame in [start, end), in place. */
+/**
+ * XORs the body and padding of the log frame in [start, end) with `mask`, in place. Doing it twice restores
+ * the original bytes.
+ */
 export function applyMask(frame: Buffer, start: number, end: number, mask: number): void {
   const bytes = [mask & 0xff, (mask >>> 8) & 0xff, (mask >>> 16) & 0xff, mask >>> 24] as const;
   for (let i = start + frameHeaderBytes; i < end - frameTrailerBytes; i++)
@@ -145,8 +148,8 @@ function chooseMask(frame: Buffer, position: number): number {
 }
 
 /**
- * Returns the word that fills the sector at `at`, allowing for one flipped bit, or undefined if there is no
- * such word.
+ * If the disk sector at offset `at` repeats a single 32-bit word, returns that word. One flipped bit is
+ * tolerated. Otherwise returns undefined.
  */
 function nearlyConstant(frame: Buffer, at: number): number | undefined {
   for (const probe of [0, 4]) {

@@ -24,7 +24,7 @@ const CHECKSUM_AT = segmentHeaderBytes - 4;
 export interface SegmentHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Sequence number of the segment in the log, starting at 0. */
+  /** Sequence number of this segment file in the write-ahead log, starting at 0. */
   readonly sequence: number;
   /** Index of the next log entry at the time the segment was created. */
   readonly firstIndex: number;
@@ -52,8 +52,8 @@ export interface SegmentName {
 }
 
 /**
- * Returns the seed for the checksums of the segment's frame headers. It makes frames of other segments and
- * logs invalid here.
+ * Returns the checksum seed for the frame headers of one log segment. Each segment has its own seed, so a
+ * frame from another segment or log fails its checksum.
  */
 export function segmentSeed(header: Buffer): number {
   return header.readUInt32LE(CHECKSUM_AT);
