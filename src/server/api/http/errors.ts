@@ -92,7 +92,7 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   memberUrlsInvalid: "a peer URL must have the form http://HOST:PORT or https://HOST:PORT, without a path",
   learnerTooMany: "promote or remove an existing learner first",
   memberNotEnoughStarted:
-    'too few members are running; first start or remove those that "metastore member list" shows as "unstarted"',
+    'the change would leave too few started members; first start or remove those that "metastore member list" shows as "unstarted"',
   unhealthy:
     "start or remove the member that is down; a member counts as healthy once it has been connected for 5 seconds",
   learner: "this member is a learner and cannot serve the request; send it to a voting member",

@@ -26,8 +26,8 @@ export class StreamBackpressure {
   #bytes = 0;
   #messages = 0;
   /**
-   * Number of response bytes that the client had left unread when the current measuring interval began. To
-   * count as reading, it must read a tenth of them during the interval.
+   * The most response bytes that the client has left unread since its reading speed was last checked. To
+   * count as reading, the client must read a tenth of that amount by the next check.
    */
   #baselineBytes = 0;
   /**
