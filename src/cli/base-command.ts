@@ -25,8 +25,8 @@ import { Output, wantsColor } from "./output/output.ts";
 type ClientLibrary = typeof import("../client/index.ts");
 
 /**
- * A client, together with the client library module. Commands import the library only when they connect, to
- * keep start-up fast.
+ * A connected client and the imported client library. CLI commands import the library only when they connect,
+ * so that they start faster.
  */
 export interface Connected {
   readonly client: MetaStoreClient;
@@ -43,14 +43,14 @@ export interface Connected {
 export abstract class BaseCommand extends Command {
   static override baseFlags: typeof outputFlags = outputFlags;
   /**
-   * True for a long-running command that manages its own shutdown. This class then does not stop it on a
-   * signal or a closed stdout.
+   * True for a long-running command, such as a server, that handles its own shutdown. The base class then
+   * does not stop the command on a signal or when stdout is closed.
    */
   static readonly isService: boolean = false;
 
   /**
-   * True if printing is the command's only purpose, so that it exits with 0 when the reader closes stdout.
-   * Other commands finish their work even if their output is no longer read.
+   * If true, the command exits with code 0 as soon as the process that reads its stdout closes the pipe. Set
+   * it for commands that only print. Other commands finish their work even if nobody reads their output.
    */
   protected exitsOnBrokenPipe = false;
   /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */

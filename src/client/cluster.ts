@@ -22,7 +22,7 @@ export interface AddedMember extends MemberList {
 
 /** A member of the cluster. */
 export interface Member {
-  /** The unsigned 64-bit id. Command-line tools print it in hexadecimal. */
+  /** The member's id, an unsigned 64-bit integer. Command-line tools print it in hexadecimal. */
   readonly id: bigint;
   /** The member's name. It is empty until the member has started. */
   readonly name: string;

@@ -3,8 +3,8 @@ import { EventEmitter } from "node:events";
 /** An EventEmitter in which a listener that throws does not affect other listeners or the code that emits. */
 export class Emitter<Events extends Record<keyof Events, unknown[]>> extends EventEmitter<Events> {
   /**
-   * Like `emit()`, but rethrows a listener's exception as an uncaught exception on the next tick. The
-   * remaining listeners, and the other watches or leases on the same stream, continue.
+   * Emits an event. If a listener throws, the remaining listeners still run, and the error is rethrown as an
+   * uncaught exception on the next tick.
    *
    * @internal
    */

@@ -179,9 +179,9 @@ export function isTokenRejection(message: string): boolean {
 }
 
 /**
- * Errors that the server returns before it proposes anything, although their status code does not imply that.
- * noSpace is not listed, because etcd also returns it for writes that were in flight when the quota was
- * reached and were applied. MetaStore does not apply such writes, and reports that in `outcomeTrailer`.
+ * Errors that prove that a write was not applied, because the server returns them before it proposes the
+ * write to Raft. The "no space" error is not listed, because etcd also returns it for some writes that it has
+ * applied. MetaStore never applies such writes, and says so in a gRPC trailer.
  */
 const rejectedBeforeProposal = new Set<ErrorName>([
   "tooManyRequests",

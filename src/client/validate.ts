@@ -3,7 +3,10 @@
  * check.
  */
 
-/** A type of value: a predicate, and its description for error messages. */
+/**
+ * A run-time type check for an argument or option: a predicate, and a description of the expected type for
+ * error messages.
+ */
 export interface Kind {
   readonly description: string;
   readonly matches: (value: unknown) => boolean;
@@ -42,7 +45,7 @@ export const kinds = {
 /** Maps every option of a call to the type of its value. */
 export type OptionKinds<Options> = { readonly [Name in keyof Options]-?: Kind };
 
-/** Returns a type that accepts only the given strings. */
+/** Returns a run-time type check that accepts only the given strings. */
 export function oneOf(...choices: readonly string[]): Kind {
   return {
     description: choices.map((choice) => JSON.stringify(choice)).join(" or "),
@@ -50,7 +53,7 @@ export function oneOf(...choices: readonly string[]): Kind {
   };
 }
 
-/** Throws a TypeError if `value` is not of the type `kind`. */
+/** Throws a TypeError if the argument `value` fails the run-time type check `kind`. */
 export function checkArgument(call: string, name: string, value: unknown, kind: Kind): void {
   if (!kind.matches(value))
     throw new TypeError(`${call}: ${name} must be ${kind.description}, not ${describeValue(value)}`);

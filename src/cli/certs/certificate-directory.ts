@@ -82,7 +82,9 @@ export async function makeCertificates(
   { folder, days, isOverwriting }: CertificateDirectoryOptions,
 ): Promise<{
   readonly ca: IssuedCa;
-  /** Undefined if none of the owners is a member. */
+  /**
+   * The CA that signs the members' peer certificates. Undefined if only client certificates were requested.
+   */
   readonly peerCa: IssuedCa | undefined;
   readonly certificates: IssuedCertificate[];
 }> {
@@ -143,7 +145,10 @@ async function createDirectory(folder: string): Promise<void> {
   });
 }
 
-/** Rejects duplicate names, because the second certificate would overwrite the files of the first. */
+/**
+ * Throws if two requested certificates have the same name, because the second would overwrite the files of
+ * the first.
+ */
 function assertUniqueNames(names: readonly string[]): void {
   const duplicate = names.find((name, index) => names.indexOf(name) !== index);
   if (duplicate === undefined) return;
@@ -258,8 +263,8 @@ async function writePair(
 }
 
 /**
- * Creates the key file exclusively. A concurrent `cert init` may also have found it missing and signed
- * certificates with a CA of its own.
+ * Creates an empty key file, and fails if the file already exists. This keeps two concurrent runs of `cert
+ * init` from each creating a CA and signing certificates with it.
  */
 async function reserve(path: string): Promise<void> {
   await writeFile(path, "", { mode: 0o600, flag: "wx" }).catch((error: NodeJS.ErrnoException) => {

@@ -56,7 +56,9 @@ export async function findMembers(
   }
 }
 
-/** The keys of one discovery token in the discovery service. */
+/**
+ * Reads and writes the keys under which the members of one new cluster register with the discovery service.
+ */
 class Registry {
   readonly #client: MetaStoreClient;
   readonly #keyPrefix: string;
@@ -102,8 +104,8 @@ class Registry {
   }
 
   /**
-   * Returns the entries of the first `size` registered members. Throws if the cluster is full without this
-   * member.
+   * Returns the entries of the first `size` members that registered with the discovery service. Throws if
+   * that many have registered and this member is not among them.
    */
   async #first(size: number): Promise<{ readonly entries: readonly string[]; readonly revision: number }> {
     const { kvs, header } = await this.#client.kv.range(prefix(`${this.#keyPrefix}/members/`));

@@ -12,7 +12,10 @@ import { programName } from "../program-name.ts";
 export interface JoinInstructions {
   readonly environment: Readonly<Record<string, string>>;
   readonly command: string;
-  /** Advice about flags that the operator must add to the command, if any. */
+  /**
+   * A note about further flags, such as TLS flags, that the operator must add to the new member's start
+   * command. Undefined if none are needed.
+   */
   readonly note: string | undefined;
 }
 

@@ -44,8 +44,8 @@ function knowsLeader(result: EndpointStatus): result is SuccessfulStatus {
 }
 
 /**
- * Returns a placeholder for a leader that is missing from the member list, which may be older than the
- * election.
+ * Returns a placeholder for a leader that is not in the member list. This can happen if the member that
+ * supplied the list is out of date.
  */
 function unknownMember(id: bigint): Member {
   return { id, name: "", peerUrls: [], clientUrls: [], isLearner: false };

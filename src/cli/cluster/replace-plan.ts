@@ -6,8 +6,8 @@ import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { memberLabel } from "./members.ts";
 
 /**
- * Returns the learner that an earlier, interrupted run added to replace the member with the name or id
- * `text`. Returns undefined if that member still exists or there is no such learner.
+ * Returns the learner that an interrupted run of `member replace` has already added. Returns undefined if
+ * there is no such learner, or if the old member (named by `text`) is still in the cluster.
  */
 export function findReplacement(
   members: readonly Member[],
@@ -19,15 +19,15 @@ export function findReplacement(
   return exists ? undefined : members.find((member) => member.isLearner && haveSameUrls(member, peerUrls));
 }
 
-/** The name and peer URLs of the replacement member. */
+/** The name and peer URLs of the new member that `member replace` adds. */
 interface Successor {
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
 
 /**
- * Checks that `old` can be replaced now. The old member is removed before the new one is added, so the
- * remaining members must have a quorum without it.
+ * Checks that the member `old` can be replaced now. It is removed before the new member is added, so the
+ * remaining members must form a quorum.
  * @param isRunning - Returns whether a member responds to requests.
  * @throws CommandError if the cluster has no quorum or would lose it.
  * @throws UsageError if the new member could not be added after the removal.
@@ -69,8 +69,8 @@ export function assertReplaceable(
 }
 
 /**
- * Guards against running the same replacement twice. `old` is running at the new member's address, so it may
- * be the new member from the first run, which a second run would remove.
+ * Keeps an accidental second run of `member replace` from removing the member that the first run added.
+ * Called when the member to replace is running at the new member's address.
  */
 function assertNotAlreadyReplaced(old: Member, name: string): void {
   const id = old.id.toString(16);

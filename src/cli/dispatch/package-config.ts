@@ -11,14 +11,13 @@ export interface PackageOptions {
 }
 
 /**
- * The minimum of oclif's configuration that a command needs to run. `Config.load` also reads the command
- * manifest and searches for plugins and themes, which takes about a tenth of a command's run time. Running a
- * command needs none of that.
+ * A minimal configuration for the oclif CLI framework, which is enough to run a command. It avoids
+ * `Config.load`, whose search for commands, plugins and themes takes about a tenth of a command's run time.
  */
 export class PackageConfig extends Config {
   /**
-   * Runs another command in this process and returns its exit code. `words` are its arguments without the
-   * leading `metastore`.
+   * Runs another CLI command in this process and returns its exit code. `words` is the command line without
+   * the program name.
    */
   readonly runLine: (words: readonly string[]) => Promise<number>;
 
@@ -31,7 +30,10 @@ export class PackageConfig extends Config {
     this.bin = oclif.bin ?? "";
   }
 
-  /** Does nothing, because the program has no oclif hooks. */
+  /**
+   * Overrides the hook runner of the oclif CLI framework to do nothing, because this program defines no
+   * hooks.
+   */
   override runHook: Config["runHook"] = async () => ({ successes: [], failures: [] });
 }
 

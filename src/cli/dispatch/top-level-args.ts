@@ -6,8 +6,8 @@ import { MetaStoreHelp } from "./help.ts";
 import type { PackageOptions } from "./package-config.ts";
 
 /**
- * Handles a command line that does not simply run a command: no arguments, `--help`, `--version`, a topic
- * such as "lease", or an alias.
+ * Handles a command line that does not name a command directly: no arguments, `--help`, `--version`, a
+ * command group such as "lease", or an alias.
  * @returns The command that an alias stands for, or undefined if help or the version was printed.
  * @throws UsageError with a suggestion if the command is unknown.
  */

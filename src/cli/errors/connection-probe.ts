@@ -21,16 +21,16 @@ export interface Handshake {
   /** The OpenSSL or Node error code if the server's certificate failed verification. */
   readonly verifyError: string | undefined;
   /**
-   * What the server rejected: the client's certificate (or its absence), or HTTP/2, which the etcd API
-   * requires.
+   * What the server rejected during the TLS connection: "client" for a missing or unacceptable client
+   * certificate, "http2" for the HTTP/2 protocol, or undefined for nothing.
    */
   readonly rejects: "client" | "http2" | undefined;
 }
 
 const probeTimeoutMs = 1_000;
 /**
- * How long to wait for a rejection after the handshake. In TLS 1.3 the server rejects a client certificate
- * only after the client considers the handshake complete.
+ * How long to wait after a TLS handshake for the server to reject the client certificate. In TLS 1.3, that
+ * rejection arrives after the client has completed the handshake.
  */
 const rejectionTimeoutMs = 300;
 const membersBytesMax = 65_536;

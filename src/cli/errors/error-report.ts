@@ -18,9 +18,9 @@ export interface ErrorReport {
   /** The gRPC status name, or a CLI code such as USAGE, NOT_FOUND or CONDITION_FAILED. */
   readonly code: string;
   readonly message: string;
-  /** The underlying cause, or undefined if the message is enough. */
+  /** The cause of the error, printed after "Why:". Undefined if the error message needs no explanation. */
   readonly why: string | undefined;
-  /** What to do next. */
+  /** Advice on how to fix the error, printed after "Try:". */
   readonly hint: string | undefined;
   readonly etcdCode?: string;
   readonly endpoint?: string;

@@ -9,7 +9,9 @@ export interface Diagnosis {
   readonly hint: string;
 }
 
-/** Fields that override those of the failed call in the error report. */
+/**
+ * Values, such as a better message or hint, that replace the defaults when the CLI reports a failed request.
+ */
 export interface Explanation extends Partial<Diagnosis> {
   readonly exitCode?: ExitCode;
   readonly message?: string;
@@ -18,7 +20,8 @@ export interface Explanation extends Partial<Diagnosis> {
 }
 
 /**
- * A failed call with extra information, obtained by probing the server or from the command's earlier steps.
+ * Wraps the error of a failed request and adds an explanation for the user, such as the result of a
+ * connection test.
  */
 export class ExplainedError extends Error {
   override readonly name = "ExplainedError";

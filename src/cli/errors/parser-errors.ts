@@ -3,8 +3,8 @@
 import { suggest } from "../dispatch/suggestion.ts";
 
 /**
- * The fields of an oclif parser error that are used here: the offending flags or arguments, and the command's
- * definitions.
+ * An error from oclif's argument parser. It lists the invalid flags or arguments, and those that the command
+ * accepts.
  */
 interface ParserError extends Error {
   readonly flags?: readonly string[];
@@ -49,7 +49,10 @@ function unknownFlagText(
   return { message, hint: Object.keys(args).length > 0 ? `${dashHint}; ${helpHint}` : helpHint };
 }
 
-/** Replacements applied, in order, to oclif's error messages. */
+/**
+ * Search-and-replace rules that reword the error messages of oclif's argument parser. They are applied in
+ * order.
+ */
 const replacements: readonly (readonly [RegExp, string])[] = [
   // biome-ignore lint/suspicious/noControlCharactersInRegex: colours are control sequences
   [/\u001b\[[\d;]*m/g, ""],
@@ -62,8 +65,8 @@ const replacements: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * Rewords oclif's integer error, whose flag name appears only in the "Parsing --flag" prefix that
- * `unwrapParserMessage` removes.
+ * A search-and-replace rule that rewords oclif's error for an invalid integer flag. It must run before the
+ * "Parsing --flag" prefix is removed, because only that prefix names the flag.
  */
 const integerWording = [
   /^Parsing (--\S+)\s+Expected an integer (.*) but received: (.*)/,

@@ -12,9 +12,9 @@ export const newPasswordFlags = {
 };
 
 /**
- * Returns the user name and new password from "NAME[:PASSWORD]" and the password file. The password is
- * undefined if `hasNone` is set.
- * @throws UsageError if the password is missing or given twice, or if it is empty, which would let anyone
+ * Splits a NAME[:PASSWORD] argument into a user name and a new password. The password can come from `file`
+ * instead. With `hasNone`, the user gets no password.
+ * @throws UsageError if the password is missing, given twice or empty. An empty password would let anyone
  *   authenticate as the user.
  */
 export async function newPasswordOf(

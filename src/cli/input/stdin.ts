@@ -5,7 +5,10 @@ import { readFile } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { UsageError } from "../../lib/errors.ts";
 
-/** What stdin is being read for, or undefined if it is unused. */
+/**
+ * What this process reads from stdin: the commands of `batch`, or a file given as "-". Undefined while stdin
+ * is unused.
+ */
 let use: "commands" | "file" | undefined;
 
 /**

@@ -37,7 +37,10 @@ export function parseTxnText(text: string): TxnSpec {
   };
 }
 
-/** Calls `parse` and prefixes the message of any UsageError with the line number. */
+/**
+ * Calls `parse`. If it throws a UsageError, rethrows the error with the input's line number in front of the
+ * message.
+ */
 export function withLineNumber<T>(line: number, parse: () => T): T {
   try {
     return parse();
@@ -267,8 +270,9 @@ export function splitWords(line: string, literalWord?: RegExp): string[] {
 }
 
 /**
- * Returns the word at `index` if `literalWord` matches it. Rejects a word with an unbalanced quote, because
- * the user probably meant to quote a space, as in `del a" b"`.
+ * Returns the word that starts at `index` if it matches the pattern `literalWord`. Throws if the word
+ * contains an unbalanced quote, as `a"` does in `del a" b"`, where the user probably meant to quote the
+ * space.
  */
 function wordAt(line: string, index: number, literalWord: RegExp): string | undefined {
   literalWord.lastIndex = index;
@@ -284,8 +288,8 @@ function wordAt(line: string, index: number, literalWord: RegExp): string | unde
  */
 const numberedEscape = /^(?:x[0-7][\da-fA-F]|[01][0-7]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4})/;
 /**
- * Matches a sequence of byte escapes from \x80 up. It is accepted only if it forms valid UTF-8, as \xc2\x85
- * does.
+ * Matches a run of \xNN escapes for bytes of 0x80 and above. The parser accepts such a run only if the bytes
+ * are valid UTF-8, such as \xc2\x85.
  */
 const highBytes = /^x[89a-fA-F][\da-fA-F](?:\\x[89a-fA-F][\da-fA-F])*/;
 

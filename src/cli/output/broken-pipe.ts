@@ -22,7 +22,7 @@ export async function watchForReaderGone(isOver: AbortSignal, onGone: () => void
   void waitUntilClosed(reader, pipe, isOver).then(onGone, () => undefined);
 }
 
-/** Resolves when `reader` and every other visible reader have closed the pipe. */
+/** Resolves when no process that is visible in /proc has the pipe open for reading any more. */
 async function waitUntilClosed(reader: string, pipe: string, isOver: AbortSignal): Promise<void> {
   for (let next: string | undefined = reader; next !== undefined; next = await findReader(pipe)) {
     do await sleep(pollIntervalMs, undefined, { ref: false, signal: isOver });
@@ -57,8 +57,8 @@ export function isReadable(fdinfo: string): boolean {
 }
 
 /**
- * Returns the target of the symlink at `path`, `whenHidden` if permission is denied, or undefined if the link
- * is gone.
+ * Returns the target of the symlink at `path`. Returns `whenHidden` if permission is denied, and undefined if
+ * the symlink no longer exists.
  */
 async function linkTarget(path: string, whenHidden?: string): Promise<string | undefined> {
   try {

@@ -14,13 +14,13 @@ export interface OutputOptions {
   readonly isQuiet: boolean;
 }
 
-/** The subset of `process.stdout` and `process.stderr` that `Output` uses. */
+/** The properties and methods of `process.stdout` and `process.stderr` that the CLI needs for printing. */
 export interface OutputStream {
   readonly isTTY?: boolean;
   readonly columns?: number;
   /**
-   * Returns false if the caller should wait before writing more. `onWritten` is called when the write has
-   * completed or failed.
+   * Writes a chunk to the stream. Returns false if the caller should wait before writing more. `onWritten` is
+   * called when the write has completed or failed.
    */
   write(chunk: string | Uint8Array, onWritten?: () => void): boolean;
 }

@@ -16,8 +16,8 @@ export interface GrpcProxyOptions {
   readonly upstream: ProxyUpstream;
   readonly tls: ProxyTls | undefined;
   /**
-   * The client URL that MemberList returns. If undefined, MemberList is forwarded and returns the members'
-   * own addresses.
+   * The URL that the proxy gives to clients that request the member list. If undefined, the proxy forwards
+   * the request, and clients get the members' own addresses.
    */
   readonly advertisedUrl: string | undefined;
   /**
@@ -104,7 +104,8 @@ export class GrpcProxy {
   }
 
   /**
-   * Returns the client's upstream connection, opening a new one if the previous one no longer accepts calls.
+   * Returns the connection to a member over which this client's calls are forwarded. Opens a new connection
+   * if there is none that accepts calls.
    */
   #connectionOf(client: Http2Session): Promise<MemberConnection> {
     const known = this.#connections.get(client);
@@ -162,8 +163,8 @@ function headersOf(fields: readonly string[]): OutgoingHttpHeaders {
 }
 
 /**
- * Returns whether the member reported that it is unavailable or a learner. A lost connection is detected
- * separately.
+ * Returns whether a member's gRPC status says that the member cannot serve the call, because it is
+ * unavailable or is a learner.
  */
 function isUnavailableStatus({
   "grpc-status": status,

@@ -14,7 +14,10 @@ const ignoredValues = [
 const ignoredSwitches = [
   ...["debug", "enable-pprof", "experimental-enable-grpc-logging", "permit-without-stream"],
 ] as const;
-/** Flags that are rejected, because ignoring them would silently drop behaviour that the user relies on. */
+/**
+ * Flags of `etcd grpc-proxy` that this proxy rejects. It does not implement them, and ignoring them would
+ * silently drop behaviour that the user relies on.
+ */
 const unsupportedFlags = [
   ...["auto-tls", "client-crl-file", "discovery-srv", "discovery-srv-name", "experimental-leasing-prefix"],
   ...["experimental-serializable-ordering", "insecure-discovery", "listen-cipher-suites", "namespace"],
@@ -35,8 +38,9 @@ export function ignoredFlagsIn(flags: Readonly<Record<string, unknown>>): string
 }
 
 /**
- * Returns `argv` without the unsupported flags that are set to false or to an empty value. This runs before
- * parsing, because such a flag may or may not have a value.
+ * Removes from `argv` the flags of `etcd grpc-proxy` that this proxy does not support, if they are set to
+ * false or are empty. This runs before argument parsing, because the flags can appear with or without a
+ * value.
  * @throws UsageError if an unsupported flag is enabled.
  */
 export function dropUnsupportedFlags(argv: readonly string[]): string[] {

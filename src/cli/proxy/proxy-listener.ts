@@ -43,7 +43,9 @@ export interface ProxyListenerOptions {
   readonly onRequest: RequestListener;
   /** Maximum number of client connections. Further connections are closed immediately. */
   readonly connectionsMax: number;
-  /** Called for the first connection that exceeds `connectionsMax`. */
+  /**
+   * Called the first time that a client connection is rejected because the connection limit has been reached.
+   */
   readonly onLimitReached: () => void;
 }
 
@@ -56,8 +58,8 @@ type StreamEvent = [
 
 const settings = { initialWindowSize: 1_048_576, maxConcurrentStreams: 4_294_967_295 };
 /**
- * Limits on HTTP/2 stream resets (burst, and rate per second) before a client's connection is closed. Node
- * versions without these options close it after a burst of 1,000 cancelled calls, and the client reconnects.
+ * Limits on how many HTTP/2 streams a client may reset, in a burst and per second, before its connection is
+ * closed. Node versions that lack these options allow a burst of only 1,000 resets.
  */
 const resets = { streamResetBurst: 100_000, streamResetRate: 10_000 };
 

@@ -16,7 +16,7 @@ export class ProxyMembers {
     this.#known = endpoints.map(({ name }) => name);
   }
 
-  /** Reconnects with new TLS options. */
+  /** Replaces the proxy's own client connection to the cluster with one that uses the new TLS options. */
   setTls(tls: TlsOptions | undefined): void {
     this.#client.close();
     this.#client = this.#library.connect({ ...this.#options, endpoints: this.#known, ...(tls && { tls }) });

@@ -22,11 +22,13 @@ const DIAL_TIMEOUT_MS = 2_000;
  */
 const PING_MS = 6_000;
 const PING_TIMEOUT_MS = 4_000;
-/** How long a member that failed to serve is tried last for new connections. */
+/**
+ * How long the proxy prefers other members for new connections after a member has failed, in milliseconds.
+ */
 const AVOIDED_MS = 10_000;
 /**
- * How long clients may keep cancelling calls that got no response before the proxy switches away from the
- * member.
+ * The proxy switches to another member if the current one has responded to nothing for this many milliseconds
+ * while clients keep cancelling their calls.
  */
 const UNRESPONSIVE_TIMEOUT_MS = 2_000;
 const WATCH_PATH = "/etcdserverpb.Watch/Watch";
@@ -45,14 +47,15 @@ export interface MemberConnection {
   readonly draining: Promise<void>;
   readonly closed: Promise<void>;
   /**
-   * Stops new calls because the member cannot serve, and closes the connection once the calls in flight
-   * finish. Watches are cancelled immediately so that clients resume them on another member; they would
-   * otherwise receive no events.
+   * Stops sending new calls over this connection, and closes it once the calls in flight finish. Used when
+   * the member cannot serve requests. Watches are cancelled immediately, so that clients resume them on
+   * another member.
    */
   drain(): void;
   /**
-   * Records that a client cancelled a call before the member responded. Drains the connection if the member
-   * has been silent for too long. `startMs` is the call's start time from `performance.now()`.
+   * Records that a client cancelled a call before the member responded. If the member has been silent for too
+   * long, the proxy stops using this connection. `startMs` is the `performance.now()` time at which the call
+   * started.
    */
   recordCancellation(startMs: number): void;
   close(): void;
@@ -164,7 +167,8 @@ export class ProxyUpstream {
 }
 
 /**
- * Wraps a session as a `MemberConnection`. `onDrain` is called if the member turns out to be unable to serve.
+ * Wraps an HTTP/2 session to a member and tracks its calls. `onDrain` is called if the proxy stops using the
+ * session because the member cannot serve requests.
  */
 function wrapSession(session: ClientHttp2Session, onDrain: () => void): MemberConnection {
   const calls = new Set<ClientHttp2Stream>();
@@ -173,7 +177,10 @@ function wrapSession(session: ClientHttp2Session, onDrain: () => void): MemberCo
   const closed = new Promise<void>((resolve) => session.once("close", resolve));
   const drainStarted = createDeferred<void>();
   session.once("goaway", () => drainStarted.resolve());
-  /** Start time of the first call that was cancelled without a response since the member last responded. */
+  /**
+   * When the member apparently stopped responding: the start time of the first call that a client cancelled
+   * without a response. Any response from the member clears it.
+   */
   let silentSinceMs: number | undefined;
   const drain = (): void => {
     onDrain();

@@ -13,9 +13,12 @@ export type GatewayTarget = { readonly host: string; readonly port: number } | {
 
 export interface TcpGatewayOptions {
   readonly targets: readonly GatewayTarget[];
-  /** How long a server that failed is tried last, in milliseconds. */
+  /** How long the gateway prefers other servers after a server has failed, in milliseconds. */
   readonly retryMs: number;
-  /** How long a client waits for a silent server before the other servers are probed. */
+  /**
+   * How long the gateway waits for a server's first response to a new client before it checks whether other
+   * servers respond, in milliseconds.
+   */
   readonly greetingTimeoutMs?: number;
   readonly onUnavailable: (target: GatewayTarget, reason: string) => void;
 }
@@ -26,9 +29,9 @@ const TLS_HANDSHAKE = 0x16;
 const HTTP2_GREETING = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");
 
 /**
- * Returns the bytes with which to probe other servers: the client's TLS ClientHello or an HTTP/2 preface.
- * They contain no request, and a running server responds to them immediately. Returns undefined for any other
- * protocol.
+ * Returns the bytes that the gateway sends to test whether a server responds, given a client's first bytes.
+ * For TLS, this is the client's ClientHello, and for HTTP/2 the connection preface. Neither contains a
+ * request. Returns undefined for other protocols.
  */
 function greetingIn(first: Buffer): Buffer | undefined {
   if (first[0] === TLS_HANDSHAKE) return first;
@@ -115,8 +118,9 @@ export class TcpGateway {
   }
 
   /**
-   * Disconnects the client of a silent server as soon as another server responds to a probe. A member that is starting or frozen
-   * accepts connections but sends nothing. The client has to reconnect by itself, because it may already have sent a write.
+   * Disconnects a client if its server sends nothing while another server responds to a test connection. A
+   * member that is starting or frozen behaves like this. The gateway cannot move the connection itself,
+   * because the client may already have sent a write.
    */
   #expectResponse(first: Buffer, server: Socket, target: GatewayTarget): void {
     const greeting = greetingIn(first);

@@ -92,7 +92,7 @@ export class KeyValue {
     return { ...this.#toDisplay(), lease: String(this.lease) };
   }
 
-  /** @internal Formats the pair for `console.log()`. */
+  /** @internal Formats the key-value pair for `console.log()`. */
   [inspect.custom](_depth: number, options: InspectOptions): string {
     return `KeyValue ${inspect(this.#toDisplay(), options)}`;
   }

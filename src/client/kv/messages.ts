@@ -10,11 +10,11 @@ export type RequestOp = codec.RequestOp;
 
 /** A transaction as it is sent to the server (`etcdserverpb.TxnRequest`). */
 export interface TxnRequest {
-  /** The conditions. */
+  /** The conditions that decide which branch of the transaction runs. */
   compare: Compare[];
   /** The operations that run if all conditions hold. */
   success: RequestOp[];
-  /** The operations that run otherwise. */
+  /** The operations that run if any condition of the transaction does not hold. */
   failure: RequestOp[];
 }
 

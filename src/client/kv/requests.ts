@@ -81,7 +81,7 @@ export interface RangeOptions {
 export interface SortOptions {
   /** The field to sort by. `"create"` is the create revision and `"mod"` is the revision of the latest change. */
   readonly by: "key" | "version" | "create" | "mod" | "value";
-  /** The direction. */
+  /** Whether to sort in ascending or descending order. */
   readonly order: "ascend" | "descend";
 }
 
@@ -135,8 +135,9 @@ export interface DeleteOptions {
 }
 
 /**
- * The valid options of reads, puts and deletes, and their types. The tables include `timeoutMs` and `signal`,
- * because the same request builders serve both standalone calls and the operations of a transaction.
+ * Tables of the valid options of reads, puts and deletes, with the type of each option. They include the call
+ * options `timeoutMs` and `signal`, because standalone calls are validated with the same tables as the
+ * operations of a transaction.
  */
 const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
   ...callOptionKinds,
@@ -167,10 +168,7 @@ const sortKinds: OptionKinds<SortOptions> = {
   order: oneOf("ascend", "descend"),
 };
 
-/**
- * Builds a Range request. Like the other builders in this file, it throws a TypeError for an invalid argument
- * or an unknown option.
- */
+/** Builds a Range request. Throws a TypeError for an invalid argument or an unknown option. */
 export function toRangeRequest(target: KeyTarget, options: RangeOptions = {}): RangeRequest {
   checkOptions("range", options, rangeOptionKinds);
   if (options.sort) checkOptions("range: sort", options.sort, sortKinds);

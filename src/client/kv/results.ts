@@ -57,19 +57,19 @@ export interface TxnResult {
 /** The result of one operation of a transaction. Check `kind` to narrow the type. */
 export type OperationResult =
   | ({
-      /** Marks the result of `op.range`. */
+      /** Identifies this result as that of a range read in a transaction. */
       readonly kind: "range";
     } & RangeResult)
   | ({
-      /** Marks the result of `op.put`. */
+      /** Identifies this result as that of a put in a transaction. */
       readonly kind: "put";
     } & PutResult)
   | ({
-      /** Marks the result of `op.delete`. */
+      /** Identifies this result as that of a delete in a transaction. */
       readonly kind: "delete";
     } & DeleteResult)
   | ({
-      /** Marks the result of `op.txn`. */
+      /** Identifies this result as that of a nested transaction. */
       readonly kind: "txn";
     } & TxnResult);
 

@@ -21,13 +21,24 @@ import type { TxnResult } from "./results.ts";
  * @typeParam T - The type of the operand.
  */
 export interface Comparison<T> {
-  /** Returns a condition that holds if the attribute equals `operand`. */
+  /**
+   * Returns a transaction condition that holds if the key's attribute, such as its version, equals `operand`.
+   */
   equals(operand: T): Compare;
-  /** Returns a condition that holds if the attribute differs from `operand`. */
+  /**
+   * Returns a transaction condition that holds if the key's attribute, such as its version, differs from
+   * `operand`.
+   */
   notEquals(operand: T): Compare;
-  /** Returns a condition that holds if the attribute is greater than `operand`. */
+  /**
+   * Returns a transaction condition that holds if the key's attribute, such as its version, is greater than
+   * `operand`.
+   */
   greaterThan(operand: T): Compare;
-  /** Returns a condition that holds if the attribute is less than `operand`. */
+  /**
+   * Returns a transaction condition that holds if the key's attribute, such as its version, is less than
+   * `operand`.
+   */
   lessThan(operand: T): Compare;
 }
 
@@ -112,7 +123,10 @@ export const op = {
     case: "deleteRange",
     request: toDeleteRangeRequest(target, options),
   }),
-  /** Nests another transaction, whose own `commit()` is not called. */
+  /**
+   * Creates an operation that runs a nested transaction. The nested transaction is sent with the outer one,
+   * so do not commit it separately.
+   */
   txn: (builder: TxnBuilder): RequestOp => ({ case: "txn", request: builder.request() }),
 };
 

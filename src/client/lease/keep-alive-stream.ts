@@ -21,55 +21,59 @@ import { LeaseKeepAlive } from "./keep-alive.ts";
  */
 const firstRenewalMsMax = 6_000;
 /**
- * Maximum time to wait for the response to a renewal before it is also sent to another member, in
- * milliseconds.
+ * Maximum time to wait for the response to a lease renewal, in milliseconds. After that, the renewal is also
+ * sent to another member.
  */
 const renewalTimeoutMsMax = 5_000;
-/** Maximum number of leases without an active keep-alive whose expiry time is remembered. */
+/** Maximum number of leases whose expiry time the client remembers although it is not renewing them. */
 const grantsRemembered = 1_000;
 
 /** The client's state for one lease. */
 interface Lease {
   readonly id: bigint;
   /**
-   * The lease's keep-alives. A stopped keep-alive stays here if its AbortSignal is in use, because a later
-   * renewal or revocation still affects that signal.
+   * The keep-alive objects that the application has created for this lease. A stopped object stays in the set
+   * if the application uses its AbortSignal, which must still report the loss of the lease.
    */
   readonly keepAlives: Set<LeaseKeepAlive>;
   /**
-   * The lease's TTL, in milliseconds. Undefined until the first renewal if another client granted the lease
-   * or its known expiry time has passed.
+   * The lease's TTL, in milliseconds. If another client granted the lease, or the lease appears to have
+   * expired, the TTL is undefined until a renewal succeeds.
    */
   ttlMs: number | undefined;
   /**
-   * Earliest time at which the server may expire the lease. Undefined until the first renewal if another
-   * client granted it.
+   * Earliest time at which the server may expire the lease. If another client granted the lease, this is
+   * undefined until a renewal succeeds.
    */
   expiresMs: number | undefined;
   /** True if a keep-alive is waiting for the response to a renewal. */
   isRenewalPending: boolean;
   /** Time at which the latest renewal was sent. */
   sentMs: number;
-  /** Number of renewals sent for this lease, which is also the sequence number of the latest renewal. */
+  /**
+   * Number of renewal requests sent for this lease. Renewals are numbered from 1, so this is also the number
+   * of the latest one.
+   */
   renewalsSent: number;
   /**
-   * Responses to renewals up to this sequence number are ignored, because a later renewal has completed or
-   * the lease has since been revoked or granted again.
+   * The sequence number of the newest lease renewal whose response must be ignored. A response is outdated
+   * once a later renewal has completed, or the lease has been revoked or granted again.
    */
   outdated: number;
   /**
-   * Time at which this client last sent a grant for this id. Any earlier lease with the same id has ended.
+   * Time at which this client last sent a successful grant request for this lease id. Any earlier lease with
+   * the same id has ended.
    */
   grantedMs: number;
   timer: NodeJS.Timeout | undefined;
 }
 
-/** A renewal request that has been sent. */
+/** A lease renewal request that has been sent to a server. */
 interface Renewal {
   readonly lease: Lease;
-  /** Sequence number among the renewals of the lease, starting at 1. */
+  /** Sequence number of this request among the renewal requests for the same lease, starting at 1. */
   readonly number: number;
-  /** Time at which the request was sent. */
+  /** Time at which the lease renewal request was sent. */
   readonly sentMs: number;
 }
 
@@ -80,21 +84,23 @@ export class KeepAliveStream {
   readonly #active = new Map<bigint, Lease>();
   readonly #granted = new Map<bigint, Lease>();
   /**
-   * Pending renewals on the current call, including those of leases that are no longer kept alive. A server
-   * responds in order, and a proxy in order for each lease, so every response can be matched to its request.
+   * The lease renewals that await a response on the current gRPC call, including those of leases that are no
+   * longer kept alive. Responses for the same lease arrive in request order, even through a proxy, so each
+   * can be matched to its request.
    */
   #pending: Renewal[] = [];
   /**
-   * Maximum number of pending renewals. The limit is lowered to find the lease that made the server reject
-   * the call.
+   * Maximum number of lease renewals that may await a response. It is normally unlimited. If the server ends
+   * the keep-alive call with "permission denied", the limit is lowered to find out which lease caused the
+   * error.
    */
   #pendingMax = Number.POSITIVE_INFINITY;
   /**
-   * True if a renewal was sent since the server last rejected the keep-alive call. Otherwise a rejection
-   * cannot be about a particular lease.
+   * True if a lease renewal has been sent since the server last rejected the keep-alive call. If false, a new
+   * rejection cannot have been caused by one particular lease.
    */
   #hasSentRenewal = false;
-  /** Leases whose renewal is delayed because too many renewals are pending. */
+  /** Leases whose renewal has not been sent yet, because too many other renewals await a response. */
   readonly #waiting = new Set<Lease>();
   #stream: ResumingStream | undefined;
 
@@ -102,7 +108,10 @@ export class KeepAliveStream {
     this.#openStream = openStream;
   }
 
-  /** Records that a lease was granted for `ttl` seconds by a request that was sent at `sentMs`. */
+  /**
+   * Records that this client was granted a lease with a TTL of `ttl` seconds. `sentMs` is the time at which
+   * it sent the grant request.
+   */
   granted(id: bigint, ttl: number, sentMs: number): void {
     const lease = this.#known(id) ?? unknownLease(id);
     lease.grantedMs = sentMs;
@@ -185,9 +194,9 @@ export class KeepAliveStream {
   }
 
   /**
-   * Handles a rejection of the whole call. The server ends the call if a single lease has a key that the user
-   * may not write. If several leases could be the cause, the next call starts with one pending renewal and
-   * doubles that limit with each response, until the lease is identified.
+   * Handles an error that ends the keep-alive call shared by all leases. A single lease can cause this, if it
+   * has a key that the user may not write. To find that lease, the next call allows only one pending renewal
+   * at first, and doubles the limit with each response.
    */
   #handleRejection(error: MetaStoreError): void {
     const [suspect, ...others] = new Set(this.#pending.map(({ lease }) => lease.id));
@@ -203,7 +212,8 @@ export class KeepAliveStream {
   }
 
   /**
-   * Sends a renewal. Does nothing if no call is open, because the next call renews every lease when it opens.
+   * Sends a lease renewal. Does nothing while the keep-alive stream is disconnected, because all leases are
+   * renewed when it reconnects.
    */
   #renew(lease: Lease): void {
     clearTimeout(lease.timer);
@@ -222,8 +232,8 @@ export class KeepAliveStream {
   }
 
   /**
-   * Retries an overdue renewal on another member. The earlier request stays open and the first response is
-   * used, because all members may be slow.
+   * Sends an overdue lease renewal again, to another member if possible. The earlier request is not
+   * cancelled, because the other member may be just as slow. The first response is used.
    */
   #renewElsewhere(lease: Lease): void {
     if (!this.#stream?.isMovable) {
@@ -241,9 +251,10 @@ export class KeepAliveStream {
   }
 
   /**
-   * Decodes a keep-alive response, matches it to its renewal, and sends any renewals that were delayed.
+   * Decodes a keep-alive response and matches it to its renewal request. Then sends the renewals that were
+   * held back because too many were pending.
    *
-   * @param pending - The pending renewals of the call on which the message arrived.
+   * @param pending - The renewals that await a response on the gRPC call that delivered the message.
    */
   #receive(message: Buffer, pending: Renewal[]): void {
     let response: LeaseKeepAliveResponse;
@@ -301,8 +312,8 @@ export class KeepAliveStream {
   }
 
   /**
-   * Calls `fn` for every keep-alive. It iterates over a copy, because listeners may stop and start
-   * keep-alives.
+   * Calls `fn` for every keep-alive object of the leases being renewed. It iterates over a copy, because the
+   * application's event listeners may stop or start keep-alives meanwhile.
    */
   #forEach(fn: (keepAlive: LeaseKeepAlive) => void): void {
     for (const keepAlive of [...this.#active.values()].flatMap(({ keepAlives }) => [...keepAlives]))
@@ -326,7 +337,10 @@ export class KeepAliveStream {
     return this.#active.get(id) ?? this.#granted.get(id);
   }
 
-  /** Remembers the state of a lease that has no active keep-alive. */
+  /**
+   * Remembers the TTL and expiry time of a lease that the client is not renewing, in case a keep-alive is
+   * started later.
+   */
   #remember(lease: Lease): void {
     this.#granted.set(lease.id, lease);
     if (this.#granted.size > grantsRemembered) this.#granted.delete(this.#granted.keys().next().value!);

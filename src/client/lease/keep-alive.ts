@@ -21,12 +21,15 @@ export interface LeaseKeepAliveEvents {
   end: [];
 }
 
-/** The operations of the shared stream that a keep-alive uses. */
+/**
+ * The interface through which one lease's keep-alive object uses the gRPC stream that renews all leases of
+ * the client.
+ */
 export interface LeaseKeepAliveFeed {
   stopped(): void;
   /**
-   * Registers that the keep-alive's AbortSignal is in use. Returns the earliest `performance.now()` time at
-   * which the lease may expire, or undefined if that is unknown.
+   * Records that the application uses the keep-alive's AbortSignal. Returns the earliest `performance.now()`
+   * time at which the lease may expire, or undefined if that time is unknown.
    */
   held(): number | undefined;
   /** Returns true if a renewal has been sent and its response has not arrived. */
@@ -45,8 +48,8 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**
-   * @internal The `performance.now()` time since which the lease is known to exist. A grant sent later
-   *   creates a different lease with the same id.
+   * @internal The `performance.now()` time at which a server first confirmed that the lease exists. If a
+   *   grant for the same id is sent later and succeeds, the original lease must have ended.
    */
   confirmedSinceMs = Number.POSITIVE_INFINITY;
   readonly #feed: LeaseKeepAliveFeed;
@@ -91,8 +94,8 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   }
 
   /**
-   * @internal True if the lease's expiry must be tracked, because the keep-alive is active or its signal is
-   *   in use.
+   * @internal True if the client must still track when the lease expires, because it is renewing the lease or
+   *   the application uses the keep-alive's AbortSignal.
    */
   get isHeld(): boolean {
     return !this.#isLost && (this.isActive || this.#signal !== undefined);
@@ -109,7 +112,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     if (!this.#isLost) this.emitSafely("end");
   }
 
-  /** @internal Called by the stream when the server has renewed the lease for `ttl` seconds. */
+  /** @internal Records that the server has renewed the lease for `ttl` seconds, and emits `renewed`. */
   renewed(ttl: number, expiresMs: number): void {
     this.#lastDisconnect = undefined;
     this.confirmedSinceMs = Math.min(this.confirmedSinceMs, performance.now());
@@ -118,7 +121,10 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     if (this.isActive) this.emitSafely("renewed", ttl);
   }
 
-  /** @internal Called by the stream if the lease is granted after this keep-alive was started. */
+  /**
+   * @internal Updates the lease's expiry time when the response to its grant arrives after the keep-alive has
+   *   started.
+   */
   granted(expiresMs: number): void {
     this.confirmedSinceMs = performance.now();
     // `keepAliveOnce` sets an infinite expiry time, because it has its own timeout.

@@ -20,7 +20,10 @@ export function abortedFailure(isSent: boolean): CallFailure {
   return new CallFailure(grpcCode.canceled, message, isSent);
 }
 
-/** Awaits a step that precedes sending a call. Rejects with a CallFailure as soon as `signal` is aborted. */
+/**
+ * Awaits work that must finish before a request is sent, such as connecting. Rejects with a CallFailure as
+ * soon as `signal` is aborted.
+ */
 export async function unlessAborted<T>(preparation: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return preparation;
   let stopListening = (): void => undefined;
@@ -36,8 +39,8 @@ export async function unlessAborted<T>(preparation: Promise<T>, signal: AbortSig
 }
 
 /**
- * Makes `signal.aborted` and `signal.throwIfAborted()` call `check` first, so that `check` can abort the
- * signal. A timer alone would be too late if the code that reads the signal is also blocking the event loop.
+ * Patches an AbortSignal so that `aborted` and `throwIfAborted()` first call `check`, which may abort the
+ * signal. This keeps the signal accurate while the event loop is blocked and timers cannot fire.
  */
 export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal {
   const { get } = Object.getOwnPropertyDescriptor(AbortSignal.prototype, "aborted")!;

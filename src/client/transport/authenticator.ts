@@ -8,8 +8,8 @@ import type { Connection } from "./connection.ts";
 
 const authenticatePath = "/etcdserverpb.Auth/Authenticate";
 /**
- * Protobuf tags of the length-delimited fields 1 and 2: the name and password in the request, and the token
- * (2) in the response.
+ * Protobuf tags of string fields 1 and 2. In an Authenticate request, these fields are the user name and the
+ * password. In the response, field 2 is the token.
  */
 const firstTag = 0x0a;
 const secondTag = 0x12;
@@ -47,8 +47,8 @@ const decodeAuthenticateToken = decoder((reader) => {
 export class Authenticator {
   readonly #user: Credentials | undefined;
   /**
-   * The gRPC metadata, with the auth token, that calls send. Undefined if a user is configured and there is
-   * no token yet.
+   * The gRPC metadata that is sent with every call and carries the auth token. Undefined while the client
+   * still has to authenticate.
    */
   #metadata: Metadata | undefined;
   /**
@@ -79,8 +79,8 @@ export class Authenticator {
   }
 
   /**
-   * Returns true if `failure` means that the token in `metadata` is no longer valid. The token is then
-   * discarded so that the next call authenticates again, unless it has already been replaced.
+   * Returns true if `failure` means that the server has rejected the auth token in `metadata`. If that token
+   * is still the current one, discards it, so that the next call authenticates again.
    */
   forgetIfStale(metadata: Metadata, failure: { readonly message: string }): boolean {
     if (this.#user === undefined || !isTokenRejection(failure.message)) return false;

@@ -7,8 +7,9 @@ import type { ServiceError } from "@grpc/grpc-js";
 import { grpcCode, outcomeTrailer } from "../../lib/errors.ts";
 
 /**
- * A call that ended with a status other than OK. `isSent` is false only if the request certainly never left
- * this process. `isUnapplied` is true if the server reported that it changed nothing.
+ * The error for a gRPC call that ended with a status other than OK. `isSent` is false only if the request
+ * certainly never left this process. `isUnapplied` is true if the server reported that the request changed
+ * nothing.
  */
 export class CallFailure extends Error {
   override readonly name = "CallFailure";
@@ -38,12 +39,15 @@ const notSentText = /^(No connection established|Name resolution failed|Channel 
 const resetByServerText = "Call cancelled";
 
 /**
- * The message of grpc-js when the server returns OK without a response. Its code, UNIMPLEMENTED, would
- * wrongly suggest a rejection.
+ * The error text that grpc-js uses if the server returns OK without a response message. grpc-js reports this
+ * as UNIMPLEMENTED, which would wrongly suggest that the server rejected the request.
  */
 const noResponseText = "No message received";
 
-/** The start of the message of grpc-js at a call's deadline. The remainder lists internal timings. */
+/**
+ * The prefix of the error text that grpc-js uses when a call's deadline expires. The rest of that text lists
+ * internal timings.
+ */
 const deadlineText = "Deadline exceeded after ";
 
 export function toCallFailure(error: ServiceError): CallFailure {

@@ -99,7 +99,10 @@ export class Connection {
     return this.#calls.size + this.#duplexCalls.size > 0;
   }
 
-  /** True if the last handshake rejected the server's certificate and no earlier handshake accepted one. */
+  /**
+   * True if the client rejected the server's certificate in the last TLS handshake and has never accepted a
+   * certificate from this server.
+   */
   get isServerUntrusted(): boolean {
     return this.#credentials.isServerUntrusted;
   }
@@ -114,8 +117,8 @@ export class Connection {
   }
 
   /**
-   * Waits until the channel is ready or has failed. On a failed channel, the next call fails immediately with
-   * the cause.
+   * Waits until the gRPC channel has connected or has failed to connect. A failure is not thrown here,
+   * because the next call on the channel reports it with its cause.
    *
    * @throws CallFailure if neither happens within `timeoutMs`, for example because packets are dropped.
    */
@@ -223,8 +226,8 @@ export class Connection {
   }
 
   /**
-   * Rejects new calls and ends the bidirectional calls. The sockets are closed when the remaining calls have
-   * finished.
+   * Takes the connection out of use: rejects new calls and ends bidirectional streams. The sockets are closed
+   * once the other calls in flight have finished.
    */
   retire(): void {
     const text = "the endpoint is no longer in use";
@@ -241,7 +244,7 @@ export class Connection {
   /**
    * Returns the gRPC client, creating it if necessary.
    *
-   * @throws CallFailure after `close()` or `retire()`.
+   * @throws CallFailure if the connection has been closed or taken out of use.
    */
   #open(): Client {
     if (this.#closed) throw this.#closed;
@@ -256,9 +259,9 @@ export class Connection {
   }
 
   /**
-   * Stops reconnecting until the next call. Otherwise a host that drops packets would keep a process alive
-   * that forgot to close its client. Does nothing if calls are still finishing on the previous socket, or if
-   * another address of the host has connected.
+   * Stops the gRPC channel from reconnecting until the next call. Otherwise, endless attempts to reach an
+   * unresponsive host would keep the process from exiting if the application never closes its client. Does
+   * nothing if the channel is connected or has calls in flight.
    */
   #stopReconnecting(): void {
     const { isReady } = this;
@@ -266,7 +269,7 @@ export class Connection {
       this.#disconnect(new CallFailure(grpcCode.unavailable, "the connection attempt timed out", false));
   }
 
-  /** Fails all calls and discards the channel. The next call connects again. */
+  /** Fails all calls in flight and closes the gRPC channel. The next call opens a new channel. */
   #disconnect(failure: CallFailure): void {
     const client = this.#client;
     const sockets = this.#sockets;

@@ -16,11 +16,16 @@ interface Connector {
 
 /** Settings for the connection attempts of one channel. */
 export interface DialSettings {
-  /** Holds each socket from the start of its connection attempt until it closes. */
+  /**
+   * The sockets of the gRPC channel. A socket is added when it starts connecting and removed when it closes.
+   */
   readonly sockets: Set<Socket>;
   /** Maximum time to establish the TCP connection and the HTTP/2 session, in milliseconds. */
   readonly readyMsMax: number;
-  /** Called when an attempt has timed out. The channel tries again immediately unless it is closed. */
+  /**
+   * Called when a connection attempt has timed out. grpc-js then starts another attempt immediately, unless
+   * the channel has been closed.
+   */
   onTimeout(): void;
 }
 
@@ -29,8 +34,8 @@ const connector = Http2SubchannelConnector.prototype as unknown as Connector;
 const { connect: makeReady, tcpConnect } = connector;
 
 /**
- * Adds a timeout to the connection attempts of grpc-js. If the network drops a connection during its setup,
- * grpc-js would otherwise wait forever and block all later calls.
+ * Adds a timeout to the connection attempts of grpc-js. Without it, an attempt whose packets are dropped
+ * would wait forever and block all later calls.
  */
 connector.connect = async function (address, secureConnector, options) {
   const settings: DialSettings | undefined = options[dialSettingsOption];

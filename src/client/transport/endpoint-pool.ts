@@ -29,7 +29,10 @@ export class EndpointPool {
   #secure: ChannelCredentials | undefined;
   /** The connections in the order in which the endpoints were given. */
   #connections: readonly Connection[];
-  /** The connections in failover order. The first is in use. */
+  /**
+   * The connections to all endpoints, in the order in which the client fails over to them. The first is the
+   * one in use.
+   */
   #failoverOrder: Connection[];
   /** Connections to removed endpoints, which may still have calls in flight. */
   #retired: readonly Connection[] = [];
@@ -63,7 +66,7 @@ export class EndpointPool {
     return this.#connections.every(({ isServerUntrusted }) => isServerUntrusted);
   }
 
-  /** Returns the connection that calls should use now. */
+  /** Returns the connection to the endpoint that the client currently sends its calls to. */
   current(): Connection {
     return this.#failoverOrder[0]!;
   }
@@ -73,19 +76,19 @@ export class EndpointPool {
   }
 
   /**
-   * Switches to the next endpoint if `connection` is the current one. Further failures of the same connection
-   * have no effect.
+   * Switches to the next endpoint after `connection` has failed. Does nothing if the client has already
+   * switched away from that connection.
    */
   failOver(connection: Connection): void {
     if (this.current() === connection) this.#failoverOrder.push(this.#failoverOrder.shift()!);
   }
 
   /**
-   * Waits for `connection` on behalf of a call that may use another endpoint instead. A member that is
-   * starting accepts connections but does not respond, so the other endpoints are tried in parallel if this
-   * one is slow.
+   * Waits until `connection` is established. If that is slow, also connects to the other endpoints in
+   * parallel, because a member that is starting accepts connections without responding.
    *
-   * @throws CallFailure on timeout, or as soon as another endpoint responds.
+   * @throws CallFailure on timeout, or as soon as another endpoint responds, so that the caller can fail
+   *   over.
    */
   async waitForConnect(connection: Connection, timeoutMs: number): Promise<void> {
     if (this.size === 1 || connection.isReady) return connection.waitForConnect(timeoutMs);

@@ -4,25 +4,31 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 
 /** Interval between checks for received bytes while a call is in flight, in milliseconds. */
 const checkIntervalMs = 500;
-/** Number of consecutive checks without received bytes after which the server is probed. */
+/**
+ * The client sends a test request to the server after this many consecutive periodic checks have found no new
+ * bytes on the connection.
+ */
 const idleChecksMax = 3;
 /** Maximum time to wait for the response to a probe, in milliseconds. */
 export const probeTimeoutMs = 2_000;
 
-/** The connection that is monitored. */
+/** A connection that the client monitors to detect that the server has stopped responding. */
 export interface ProbeTarget {
   /** True if a call is in flight. */
   readonly isBusy: boolean;
   /** Number of bytes received from the server so far. */
   readonly bytesRead: number;
-  /** Sends a small request. Resolves when the server responds, or after `probeTimeoutMs`. */
+  /**
+   * Sends a small request to test whether the server is alive. Resolves when the server responds, or after a
+   * timeout.
+   */
   probe(): Promise<void>;
 }
 
 /**
- * Distinguishes a server that has nothing to send from one that is paused, partitioned, or behind a firewall
- * that has dropped the connection. Detection takes less than the default call timeout of 5 s. HTTP/2 pings
- * would be too slow, because etcd closes connections that ping more often than every 5 s.
+ * Detects a dead connection by sending a test request when the server has been silent for a while. This finds
+ * a paused or partitioned server within the default call timeout of 5 s. HTTP/2 pings would be too slow,
+ * because etcd allows at most one ping every 5 s.
  */
 export class LivenessProbe {
   readonly #target: ProbeTarget;
@@ -30,8 +36,8 @@ export class LivenessProbe {
   #isOn = false;
   #bytesSeen = 0;
   /**
-   * Consecutive checks without received bytes. The count spans calls, because each call may time out before
-   * the server is considered dead.
+   * Number of consecutive periodic checks that found no new bytes from the server. It is not reset between
+   * calls, because calls with short timeouts may end before a dead server is detected.
    */
   #idleChecks = 0;
 
@@ -40,7 +46,10 @@ export class LivenessProbe {
     this.#onUnresponsive = onUnresponsive;
   }
 
-  /** Starts monitoring, which continues as long as calls are in flight. */
+  /**
+   * Starts checking periodically that the server is alive. The checks continue as long as calls are in
+   * flight.
+   */
   start(): void {
     if (this.#isOn) return;
     this.#isOn = true;
@@ -63,7 +72,7 @@ export class LivenessProbe {
     if (this.#isOn) this.#scheduleCheck();
   }
 
-  /** Returns true if no bytes have arrived since the previous check. */
+  /** Returns true if no bytes have arrived from the server since this method was last called. */
   #isIdle(): boolean {
     const { bytesRead } = this.#target;
     this.#idleChecks = bytesRead === this.#bytesSeen ? this.#idleChecks + 1 : 0;

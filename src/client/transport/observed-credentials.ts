@@ -26,12 +26,14 @@ const untrustedCodes = new Set([
 type SecureConnector = ReturnType<ChannelCredentials["_createSecureConnector"]>;
 
 /**
- * Wraps channel credentials and records whether handshakes accepted the server's certificate. The methods
- * with a leading underscore are required by the abstract class of grpc-js, whose version is pinned in
- * package.json.
+ * Wraps gRPC channel credentials to record whether the client accepted the server's certificate in each TLS
+ * handshake. It implements internal methods of grpc-js, so package.json pins the version of that library.
  */
 export class ObservedCredentials extends ChannelCredentials {
-  /** True if the last handshake rejected the server's certificate and no earlier handshake accepted one. */
+  /**
+   * True if the client rejected the server's certificate in the last TLS handshake and has never accepted a
+   * certificate from this server.
+   */
   isServerUntrusted = false;
   #wasTrusted = false;
   readonly #credentials: ChannelCredentials;

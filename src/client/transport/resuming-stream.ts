@@ -1,4 +1,6 @@
-/** The reconnecting gRPC stream under watches and lease keep-alives. */
+/**
+ * A bidirectional gRPC stream that reconnects automatically. Watches and lease keep-alives are built on it.
+ */
 
 import type { Metadata } from "@grpc/grpc-js";
 import { isLearnerRejection, isRejection, MetaStoreError, outcomeOfWrite } from "../errors.ts";
@@ -16,28 +18,35 @@ import type { EndpointPool } from "./endpoint-pool.ts";
  */
 const tokenTimeoutMsMax = 4_000;
 /**
- * Maximum number of gRPC calls that stay open after a failover, so that their late responses are still
- * delivered.
+ * Maximum number of old gRPC calls that a stream keeps open after moving to another member, in order to
+ * receive their late responses.
  */
 const abandonedCallsMax = 16;
 
 export interface StreamHandlers {
-  /** True if the messages change state, so that their outcome is unknown when a call breaks. */
+  /**
+   * True if the stream's requests change state on the server. If the connection breaks, the error then says
+   * that the requests may have been applied.
+   */
   readonly isWriting?: boolean;
-  /** Called when a new call is open. The server has no state from earlier calls, so send everything again. */
+  /**
+   * Called each time the stream has connected or reconnected. The server remembers nothing from earlier
+   * connections, so the handler must send its requests again.
+   */
   onOpen(): void;
   onMessage(message: Buffer): void;
-  /** Called when the call broke or could not be opened. The stream will try again. */
+  /** Called when the stream has lost its connection or failed to connect. The stream then tries again. */
   onLost(error: MetaStoreError): void;
   /**
-   * Called when the server has rejected the call permanently or the client is closed. The stream is closed.
+   * Called when the stream has ended for good, because the server rejected it permanently or the client was
+   * closed.
    */
   onHalt(error: MetaStoreError): void;
 }
 
 /**
- * A bidirectional call that is reopened on the next endpoint whenever it breaks, until it is closed or
- * permanently rejected.
+ * A bidirectional gRPC stream that reconnects to the next endpoint whenever it breaks. It ends only when it
+ * is closed or a server rejects it permanently.
  */
 export class ResumingStream {
   readonly #path: string;
@@ -48,8 +57,8 @@ export class ResumingStream {
   #connection: Connection;
   #call: DuplexCall | undefined;
   /**
-   * Calls abandoned by `failOver()`, oldest first, with the handlers for their late responses. They stay open
-   * because the next member may be just as slow.
+   * The gRPC calls to members that the stream has moved away from, oldest first, each with a handler for late
+   * responses. They stay open because the next member may be just as slow.
    */
   readonly #abandoned = new Map<DuplexCall, (message: Buffer) => void>();
   #metadata: Metadata | undefined;
@@ -87,21 +96,21 @@ export class ResumingStream {
   }
 
   /**
-   * Sends a message on the open call. If no call is open, the message is dropped, because `onOpen` sends
-   * everything again.
+   * Sends a message on the stream. While the stream is disconnected, the message is dropped, because the
+   * stream's owner resends its requests after reconnecting.
    */
   send(message: Buffer): void {
     this.#call?.send(message);
   }
 
-  /** True if a call is open and there is another endpoint to move it to. */
+  /** True if the stream is connected and there is another endpoint that it could move to. */
   get isMovable(): boolean {
     return this.#call !== undefined && this.#pool.size > 1;
   }
 
   /**
-   * Abandons the open call and opens one on the next endpoint. Late responses go to `onLate` until
-   * `cancelAbandoned()` is called.
+   * Moves the stream to the next endpoint but leaves the old gRPC call open. Late responses on the old call
+   * are passed to `onLate` until that call is cancelled.
    */
   failOver(failure: CallFailure, onLate: (message: Buffer) => void): void {
     if (this.#call === undefined) return;
@@ -118,8 +127,8 @@ export class ResumingStream {
   }
 
   /**
-   * Reopens the call with a new token if `failure` means that the token is no longer valid. Returns true in
-   * that case.
+   * If `failure` means that the auth token is no longer valid, reconnects the stream with a new token and
+   * returns true. Otherwise returns false.
    */
   reauthenticate(failure: CallFailure): boolean {
     if (this.#metadata === undefined || !this.#authenticator.forgetIfStale(this.#metadata, failure))
@@ -136,7 +145,10 @@ export class ResumingStream {
     this.cancelAbandoned();
   }
 
-  /** Cancels the abandoned calls, except for the newest `keepCount`. */
+  /**
+   * Cancels the gRPC calls that were left open when the stream moved to another member, except for the newest
+   * `keepCount` of them.
+   */
   cancelAbandoned(keepCount = 0): void {
     for (const call of this.#abandoned.keys()) {
       if (this.#abandoned.size <= keepCount) return;

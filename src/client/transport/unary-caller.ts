@@ -12,7 +12,10 @@ import type { Connection } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 import type { UnaryMethod } from "./methods.ts";
 
-/** Internal call options. `connection` pins the call to one member instead of the pool's current endpoint. */
+/**
+ * Call options that are internal to the client library. If `connection` is set, the call goes to that member
+ * instead of the client's current endpoint.
+ */
 export interface CallTarget {
   readonly connection?: Connection;
   /** If true, the call is not retried. Used for status and health queries. */
@@ -26,12 +29,11 @@ interface Attempt {
   readonly path: string;
   readonly bytes: Buffer;
   /**
-   * Deadline as a `performance.now()` value. All times here are monotonic, because the wall clock can be
-   * adjusted.
+   * The call's deadline as a `performance.now()` value, which adjustments of the wall clock do not affect.
    */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
-  /** True if the call may move to another member. */
+  /** True if the call may be retried on another member. */
   readonly isMovable: boolean;
   readonly onSend: (() => void) | undefined;
 }
@@ -149,8 +151,8 @@ export class UnaryCaller {
 }
 
 /**
- * Returns the first response of any attempt. Rejects if the latest attempt fails, or if no response arrives
- * within `attemptTimeoutMs`.
+ * Returns the first response to a request that may have been sent several times. Rejects if the latest
+ * attempt fails, or if no response arrives within `attemptTimeoutMs`.
  */
 async function firstResponse(
   attempts: readonly Promise<Buffer>[],
@@ -171,8 +173,8 @@ async function firstResponse(
 }
 
 /**
- * Waits for the earlier attempts after the last one has failed with `failure`. Returns the first late
- * response, or `failure` if there is none.
+ * Waits for the earlier attempts of a request after its last attempt has failed with `failure`. Returns the
+ * first response that still arrives, or `failure` if all attempts fail.
  */
 async function lateResponse(
   attempts: readonly Promise<Buffer>[],

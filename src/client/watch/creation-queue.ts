@@ -1,22 +1,25 @@
 /**
- * Matches the server's "created" responses to the watches that requested them, and detects a server that does
- * not respond.
+ * Matches the server's confirmations of new watches to the requests that created them, and detects a server
+ * that sends no confirmation.
  */
 
 import type { Subscription } from "./subscription.ts";
 
 /**
- * Maximum time to wait for the next "created" response before the server is considered stuck, in
- * milliseconds.
+ * Maximum time to wait for the server to confirm the next new watch, in milliseconds. After that, the server
+ * is considered stuck.
  */
 const responseTimeoutMs = 4_000;
 /**
- * If the response timer fires more than this many milliseconds late, the event loop is assumed to have been
- * blocked.
+ * If the timeout for creating a watch fires more than this many milliseconds late, the client assumes that
+ * its own event loop was blocked, and waits again.
  */
 const latenessMsMax = 500;
 
-/** The watches whose creation the server has not confirmed yet. The server responds in request order. */
+/**
+ * A queue of the watches that the client has requested and the server has not confirmed yet. The server
+ * confirms them in request order.
+ */
 export class CreationQueue {
   readonly #onStuck: () => void;
   #pending: Subscription[] = [];
@@ -41,14 +44,17 @@ export class CreationQueue {
     if (this.#pending.length === 1) this.#restartTimer();
   }
 
-  /** Removes and returns the oldest pending watch, to which the server has just responded. */
+  /**
+   * Removes and returns the oldest unconfirmed watch. Call this when the server responds to a watch creation
+   * request.
+   */
   shift(): Subscription | undefined {
     const subscription = this.#pending.shift();
     this.#restartTimer();
     return subscription;
   }
 
-  /** Discards all pending watches, because the call has ended. */
+  /** Forgets all unconfirmed watches. Call this when the gRPC Watch call has ended. */
   clear(): void {
     this.#pending = [];
     this.#restartTimer();
