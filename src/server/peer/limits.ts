@@ -8,10 +8,7 @@ export const peerLimits = {
    * chunk. It is fixed so that members with different flags stay compatible.
    */
   frameBytesMax: 150_994_944,
-  /**
-   * A member starts a new frame for a peer once the current frame would exceed this size or
-   * `messagesPerFrameMax`.
-   */
+  /** Target size of a frame sent to a peer. A message that would exceed it goes into the next frame. */
   frameBytesTarget: 1_048_576,
   messagesPerFrameMax: 4_096,
   /**
@@ -54,8 +51,8 @@ export const peerLimits = {
   /** Maximum number of URLs from a peer's handshake that are dialled. */
   announcedUrlsMax: 4,
   /**
-   * A member stops once a peer has reported for this long that another process uses the member's id, with no
-   * gap between reports longer than `duplicateReportGapMsMax`.
+   * If a peer keeps reporting for this long that another process uses this member's id, this member stops.
+   * The count restarts if the reports pause for more than `duplicateReportGapMsMax`.
    */
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
@@ -65,8 +62,8 @@ export const peerLimits = {
    */
   suspensionMs: 5_000,
   /**
-   * How long a peer's response from a different cluster with the same ids is remembered. A member stops once
-   * a majority of the voters have responded that way.
+   * How long a member remembers that a peer turned out to belong to a different cluster with the same ids.
+   * The member stops if it remembers this about a majority of the voters at once.
    */
   foreignReportMsMax: 30_000,
   /**

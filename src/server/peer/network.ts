@@ -253,7 +253,8 @@ class Network implements SocketPeerNetwork {
       const headers = encodeHandshake(this.#admission.handshakeFor(from, verdict));
       return { rejection: textResponse(verdict.status, verdict.message, headers) };
     }
-    if (verdict.replacesProcess) link?.disconnect("a new process has replaced the peer");
+    if (verdict.replacesProcess)
+      link?.disconnect("the peer has restarted, so the connections to its old process are closed");
     link?.announce(verdict.announcedUrls);
     // Drop the links to provisional peers that no longer have a connection.
     for (const [id, each] of this.#links)

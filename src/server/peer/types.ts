@@ -55,9 +55,9 @@ export interface PeerNetworkOptions {
    */
   readonly listen: readonly PeerListenAddress[];
   /**
-   * True if this member's id is the one that its current bootstrap flags produce, so it may have been
-   * bootstrapped on an empty disk. Other members may have been added to the flags since. False after a
-   * restore, which produces a different id.
+   * True if this member's id matches the id derived from its current bootstrap flags, even if more members
+   * were added to the flags later. The member may then have been bootstrapped again on an empty disk. False
+   * after a restore from a backup, which assigns a different id.
    */
   readonly isIdFromFlags: boolean;
   /**

@@ -22,11 +22,14 @@ const KEYS_PER_SLICE = 5_000;
  */
 interface LeaseCacheEntry {
   readonly authRevision: number;
-  /** The value of `Lessor.lastAttachmentTo` up to which the lease's keys have been checked. */
+  /**
+   * The lease's key attachment counter when its keys were last checked for permissions. A different current
+   * value means that a key has been attached since.
+   */
   attachment: number;
   /**
-   * Maps a set of writable ranges to a key of the lease outside those ranges, or to undefined if they cover
-   * all its keys.
+   * Cached permission checks of one lease. For each set of key ranges that a user may write, it holds one of
+   * the lease's keys that lies outside them, or undefined if there is none.
    */
   readonly unwritable: Map<KeyRanges, ByteString | undefined>;
 }
@@ -41,7 +44,10 @@ export class Authorizer {
   readonly users = new AuthStore();
   readonly #lessor: Lessor;
   readonly #leaseCache = new Map<bigint, LeaseCacheEntry>();
-  /** Keys that the command being applied may attach to leases whose permission checks are cached. */
+  /**
+   * The keys that the current command may attach to leases. After the command is applied, they are used to
+   * update those leases' cached permission checks.
+   */
   #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
 
   constructor(lessor: Lessor) {
@@ -126,8 +132,8 @@ export class Authorizer {
   }
 
   /**
-   * Checks read permission for lists of keys, yielding periodically. Each list counts as a key towards the
-   * next yield, because all of them may be empty.
+   * Checks read permission for every key in the given lists, and pauses periodically so that other work can
+   * run. Empty lists also count towards the next pause, because there may be very many.
    */
   *#assertReadLists(lists: Iterable<Iterable<ByteString>>, caller: Caller | undefined): Steps<void> {
     if (!this.users.isEnabled || this.users.isRoot(caller)) return;
@@ -167,8 +173,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns a lease's cached permission checks, or undefined if there are none, an unchecked key was
-   * attached, or users or roles have changed.
+   * Returns the cached permission checks of a lease, or undefined if there are none or they are stale. They
+   * become stale when users or roles change, or when the lease gains a key that was not checked.
    */
   #validCacheEntry(id: bigint): LeaseCacheEntry | undefined {
     const cached = this.#leaseCache.get(id);

@@ -1,8 +1,9 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Returns the fingerprint of a cluster whose first command has this id. It contains the proposer's
- * incarnation id, which is based on the start time of its process.
+ * Derives the cluster's fingerprint from the id of the first command in its log. The fingerprint tells apart
+ * clusters that share a cluster id, because it includes the start time of the process that proposed the
+ * command.
  */
 export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): string {
   return `${proposer.toString(16)}-${incarnationId.toString(36)}`;
@@ -30,8 +31,8 @@ export class ClusterFingerprint {
   }
 
   /**
-   * Sets the cluster fingerprint from a snapshot. It is empty if the cluster is new or was just restored from
-   * a backup.
+   * Restores the cluster fingerprint (a value that tells apart clusters with the same ids) from a snapshot.
+   * `text` is empty if the cluster is new or was just restored from a backup.
    */
   restore(text: string): void {
     this.#text = text;

@@ -91,8 +91,8 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
 }
 
 /**
- * Encodes the bytes with which every command of one process lifetime of a member starts, followed by a
- * sequence number of 0.
+ * Encodes the byte prefix shared by all commands that one process of a member proposes: the member id and the
+ * process's incarnation id. A placeholder sequence number of 0 follows the prefix.
  */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {

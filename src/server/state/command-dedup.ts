@@ -7,8 +7,9 @@ import type { CommandId } from "./command-codec.ts";
 const MISSING_RANGES_MAX = 1_000;
 
 /**
- * The sequence numbers of the applied commands of a member's newest incarnation (process lifetime): all up to
- * `last`, except those in `missing`. Stored in snapshots as the `Session` message.
+ * Records which commands from a member's latest process have been applied, so that duplicates can be skipped.
+ * All sequence numbers up to `last` are applied, except those in `missing`. Snapshots store this as the
+ * `Session` message.
  */
 export interface AppliedSequences {
   readonly proposer: bigint;
@@ -75,8 +76,8 @@ export class CommandDedup {
   }
 
   /**
-   * Returns the highest applied sequence number of the incarnation, or 0 if it is not the member's newest
-   * incarnation.
+   * Returns the highest sequence number among the applied commands of one process of a member. Returns 0
+   * unless that process is the member's latest one to have had a command applied.
    */
   lastSequenceOf({ proposer, incarnationId }: Omit<CommandId, "sequence">): number {
     const applied = this.#byMember.get(proposer);
@@ -89,9 +90,9 @@ export class CommandDedup {
   }
 
   /**
-   * Returns the applied sequence numbers of all members for a snapshot, ordered by member id.
-   * @param inProgress - A command that was recorded but whose changes are not visible yet. It is listed as
-   *   missing.
+   * Returns, for a snapshot, the sequence numbers of each member's applied commands, ordered by member id.
+   * @param inProgress - A command that is still being applied. It is listed as not applied, because the
+   *   snapshot lacks its changes.
    */
   list(inProgress?: CommandId): AppliedSequences[] {
     return [...this.#byMember]
@@ -116,7 +117,10 @@ function withMissing(missing: readonly number[], sequence: number): number[] {
   return missing.toSpliced(at < 0 ? missing.length : at, 0, sequence, sequence);
 }
 
-/** Removes a sequence number from the ranges of unapplied numbers. Returns false if no range contains it. */
+/**
+ * Removes a command's sequence number from `missing`, the ranges of numbers that have not been applied.
+ * Returns false if no range contains it.
+ */
 function removeMissing(missing: number[], sequence: number): boolean {
   for (let at = missing.length - 2; at >= 0; at -= 2) {
     const from = missing[at] as number;

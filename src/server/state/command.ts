@@ -21,7 +21,10 @@ export type Command =
   | { readonly kind: "compaction"; readonly request: CompactionRequest }
   | { readonly kind: "leaseGrant"; readonly id: bigint; readonly ttl: number; readonly leaseTimeMs: number }
   | { readonly kind: "leaseRevoke"; readonly request: LeaseRevokeRequest }
-  /** Advances the lease clock and gives the leases in `fixed` a replicated deadline. */
+  /**
+   * Advances the replicated clock on which lease deadlines are measured, and stores the deadlines of the
+   * leases listed in `fixed`.
+   */
   | {
       readonly kind: "leaseTick";
       readonly leaseTimeMs: number;

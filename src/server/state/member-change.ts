@@ -12,7 +12,8 @@ import { UnknownFieldError } from "./unknown-field.ts";
 /** The details of a membership change, in addition to the type and member id in its ConfChange. */
 export interface MemberChange {
   /**
-   * Identifies the proposal of this membership change. All fields are zero if no caller waits for the result.
+   * The id by which the proposing member matches this membership change to its waiting caller. Its fields are
+   * all zero if no caller waits.
    */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];

@@ -16,12 +16,14 @@ import type { StateMachine } from "./state-machine.ts";
 /** What a starting member knows about its cluster before it applies its log. */
 export interface RecoveredMembership {
   /**
-   * The members according to the end of the log. A member whose name is in the log counts as started, even if
-   * that entry is not known to be committed. A member whose removal is not known to be committed is still
-   * included.
+   * The member list that results from the whole log, including entries that may be uncommitted. Removals are
+   * the exception: they count only if they are known to be committed.
    */
   readonly members: readonly Member[];
-  /** The cluster fingerprint, or an empty string if no committed command determines it. */
+  /**
+   * A value that tells apart clusters with the same ids. It is derived from the first committed command, and
+   * is empty if there is none.
+   */
   readonly clusterFingerprint: string;
 }
 
@@ -49,8 +51,8 @@ export function recoverMembership(
 }
 
 /**
- * Returns the fingerprint of a cluster whose log starts with these entries, or undefined if they contain no
- * command.
+ * Derives the cluster fingerprint (a value that tells apart clusters with the same ids) from the first
+ * command among these log entries. Returns undefined if they contain no command.
  */
 export function firstFingerprintIn(entries: readonly Entry[]): string | undefined {
   for (const entry of entries) {

@@ -20,7 +20,10 @@ import type { LeaseRecord } from "../lease/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 import type { AppliedSequences } from "./command-dedup.ts";
 
-/** Everything in a snapshot except leases and records. The first chunk carries it. */
+/**
+ * The metadata of a snapshot: everything except the leases and the key-value records. It is stored in the
+ * snapshot's first chunk.
+ */
 export interface StateMeta {
   readonly currentRevision: number;
   readonly compactRevision: number;
@@ -39,7 +42,7 @@ export interface StateMeta {
   readonly clusterFingerprint: string;
   /** Ids of the learners that are promoted automatically once they have caught up. */
   readonly pendingVoters: readonly bigint[];
-  /** The encoded AuthRecords (users and roles). Empty if there are none. */
+  /** The users and roles, encoded as protobuf. Empty if there are none. */
   readonly auth: ByteString;
 }
 
@@ -95,7 +98,7 @@ function writeMeta(writer: Writer, meta: StateMeta): void {
   writer.int64(0x08, meta.currentRevision);
 }
 
-/** Reads a snapshot's metadata. Long: a case for each field. */
+/** Decodes a snapshot's metadata. Long: the function needs a switch case for each protobuf field. */
 function readMeta(reader: Reader): StateMeta {
   const meta = {
     currentRevision: 0,

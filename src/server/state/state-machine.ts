@@ -51,8 +51,8 @@ const LEASES_PER_CHUNK = 5_000;
 const RECORD_BYTES = 40;
 
 /**
- * Describes the contents of a snapshot. Until the next compaction, its record chunks are a prefix of every
- * later snapshot's records, so they can be copied instead of encoded again.
+ * Describes a snapshot well enough for the next snapshot to copy its key-value chunks instead of encoding
+ * them again. That works until the next compaction, because until then key-value records are only appended.
  */
 export interface StateExtent {
   /** Number of snapshot chunks (metadata and leases) that precede the key-value records. */
@@ -63,35 +63,50 @@ export interface StateExtent {
 }
 
 /**
- * A consistent view of the state at one applied index. Later commands do not change it. Read the fields in
- * the order listed.
+ * A read-only view of the state machine at one applied index, which later commands do not change. Consume
+ * `meta`, `leases` and `pages` in that order.
  */
 export interface StateView {
   readonly meta: StateMeta;
   readonly leases: LeaseView;
   /** The key-value records, in ascending order of (modRevision, sub). */
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
-  /** Upper bounds for the number and size of the records in `pages`. */
+  /** Upper bounds for the number and total size of the key-value records that `pages` yields. */
   readonly stats: EngineStats;
-  /** Releases this view of the state, so that compaction can continue. Call this exactly once. */
+  /**
+   * Ends the reading of this point-in-time state, so that compaction may remove old records again. Call this
+   * exactly once.
+   */
   close(): void;
 }
 
-/** A consistent view of the state, encoded for writing to a file or a peer. */
+/**
+ * The state machine's contents at one applied index, encoded for writing to a snapshot file or sending to a
+ * peer.
+ */
 export interface StateSnapshot {
   /** Encoded StateChunk messages. The first one contains the metadata. */
   readonly chunks: MaybeAsyncIterable<Buffer>;
-  /** Releases this view of the state, so that compaction can continue. Call this exactly once. */
+  /**
+   * Ends the reading of this snapshot, so that compaction may remove old records again. Call this exactly
+   * once.
+   */
   close(): void;
 }
 
-/** A snapshot that can reuse the records of an earlier one, and whose records later ones can reuse. */
+/**
+ * A snapshot that may omit the key-value records of the previous snapshot, so that the caller can copy them
+ * from the previous file.
+ */
 export interface ContinuableSnapshot extends StateSnapshot {
-  /** Describes the whole snapshot, including any records that are omitted from `chunks`. */
+  /**
+   * Describes the complete snapshot, including any key-value records that the caller must copy from the
+   * previous snapshot.
+   */
   readonly extent: StateExtent;
   /**
-   * Whether the earlier snapshot's records are omitted. The caller must insert them after the first
-   * `extent.headChunks` chunks.
+   * True if `chunks` omits the key-value records of the previous snapshot. The caller must then copy those
+   * records in after the first `extent.headChunks` chunks.
    */
   readonly isContinued: boolean;
 }
@@ -103,7 +118,10 @@ export interface StateRestore {
    * bytes are not a chunk.
    */
   load(chunk: Uint8Array): MaybePromise<void>;
-  /** Does the slow part of restoring a snapshot. Call this after the last chunk and before `finish`. */
+  /**
+   * Does the slow work of restoring a snapshot in advance, so that `finish` can replace the state in one
+   * synchronous step. Call this after loading the last chunk.
+   */
   prepare(): MaybePromise<void>;
   /**
    * Replaces the state atomically. `position` is the snapshot's log position. Throws AssertionError if no
@@ -136,8 +154,8 @@ export class StateMachine {
   readonly #fingerprint = new ClusterFingerprint();
   #clusterVersion = clusterVersionBaseline;
   /**
-   * The log entry whose application started last. While its command is applied over several event-loop
-   * iterations, the visible state is still that of `#previousEntry`.
+   * The index and term of the log entry that is being applied, or else of the last applied entry. Readers see
+   * the state of the previous entry until a long-running command has finished.
    */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
@@ -221,12 +239,14 @@ export class StateMachine {
   }
 
   /**
-   * Returns what the disk engine must load into memory before a command is applied.
+   * Returns the requests for the data that the disk engine must load into memory before a command is applied.
    *
-   * Call this when all earlier commands are applied, except those in the same prefetch batch. That is safe
-   * because a put that precedes a revoke attaches only the key that it prefetches itself. If the result
-   * includes key counts, load them first and call `isWithinKeyLimit`. A command that exceeds the limit needs
-   * nothing else.
+   * Earlier commands must be applied already, unless they are prefetched in the same batch. That is safe even
+   * if one of them attaches a key to a lease that this command revokes, because it prefetches that key
+   * itself.
+   *
+   * If some requests only count keys, load those first and call `isWithinKeyLimit`. A command that exceeds
+   * the limit needs nothing else.
    * @param isAwaited - False if no caller on this member waits for the command's result.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
@@ -253,8 +273,8 @@ export class StateMachine {
   }
 
   /**
-   * Records a command id and returns whether to apply the command. It may be a duplicate or come from an
-   * outdated incarnation.
+   * Records a command's id and returns whether to apply the command. It must be skipped if it is a duplicate,
+   * or if its proposer has since restarted or been removed.
    */
   recordCommandId(id: CommandId): DedupVerdict {
     this.#fingerprint.setIfUnset(id);
@@ -280,8 +300,8 @@ export class StateMachine {
   }
 
   /**
-   * Advances to the entry at `position`. The caller must start to apply that entry synchronously after this
-   * call.
+   * Records the index and term of the log entry that is about to be applied. The caller must start to apply
+   * it synchronously after this call.
    */
   beginEntry(position: LogPosition): void {
     this.#previousEntry = this.#lastEntry;
@@ -297,8 +317,9 @@ export class StateMachine {
   }
 
   /**
-   * Returns whether a command is too large to prefetch at once, and loads its keys while it is applied. Such
-   * a command needs its own batch, because it evicts what was prefetched for others.
+   * Returns whether a command accesses too many keys to prefetch, so that it must load them from disk while
+   * it runs. Such a command cannot share a prefetch batch, because it would evict the other commands' keys
+   * from memory.
    */
   isAppliedInSlices(command: Command): boolean {
     if (command.kind !== "leaseRevoke") return false;
@@ -379,7 +400,10 @@ export class StateMachine {
     if (change.type === confChangeType.removeNode) this.#dedup.removeMember(change.nodeId);
   }
 
-  /** Returns the whole state except leases and records. */
+  /**
+   * Returns the state machine's metadata for a snapshot: everything except the leases and the key-value
+   * records.
+   */
   meta(): StateMeta {
     const { currentRevision, compactRevision, finishedCompactRevision } = this.store;
     return {
@@ -419,7 +443,10 @@ export class StateMachine {
     this.store.recover(meta);
   }
 
-  /** Opens a consistent view of the state, omitting the records up to `afterRevision`. */
+  /**
+   * Opens a point-in-time view of the state machine. It includes only the key-value records with a revision
+   * above `afterRevision`.
+   */
   openView(afterRevision = 0): StateView {
     const { pages, close } = this.store.openSnapshot(afterRevision);
     const leases = this.lessor.openSnapshot();
@@ -436,8 +463,8 @@ export class StateMachine {
   }
 
   /**
-   * Opens the state as snapshot chunks. Omits the records of the `earlier` snapshot if there has been no
-   * compaction since.
+   * Returns the current state, encoded as snapshot chunks. If there has been no compaction since the
+   * `earlier` snapshot, the key-value records of that snapshot are omitted, and the caller must copy them.
    */
   openSnapshot(earlier?: StateExtent): ContinuableSnapshot {
     const { compactRevision } = this.store;
@@ -496,7 +523,10 @@ export class StateMachine {
     };
   }
 
-  /** Deletes a lease's keys, then the lease. A snapshot taken in the meantime contains both. */
+  /**
+   * Revokes a lease and deletes its keys. A snapshot that is taken before the deletion has finished still
+   * contains the lease and all its keys.
+   */
   #revoke(id: bigint): unknown {
     const keys = this.lessor.keysOf(id);
     if (keys === undefined) throw new RequestError("leaseNotFound");

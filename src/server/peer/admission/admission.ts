@@ -52,8 +52,8 @@ export interface AdmissionOptions {
   readonly ownUrls: readonly string[];
   readonly hasPeerTls: boolean;
   /**
-   * True if this member's id is the one that its current bootstrap flags produce (see
-   * {@link PeerNetworkOptions.isIdFromFlags}).
+   * True if this member's id matches the id derived from its current bootstrap flags. The member may then
+   * have been bootstrapped again on an empty disk.
    */
   readonly isIdFromFlags: boolean;
   readonly clock: Pick<Clock, "nowMs">;
@@ -70,18 +70,20 @@ interface Context {
   readonly peer: Handshake;
   readonly credential: Credential;
   /**
-   * True if the sender is listed in the Raft log, in the bootstrap flags, or in the membership that this
-   * member joined with.
+   * True if this member knows the sender of the handshake as a member: from the Raft log, the bootstrap
+   * flags, or the member list that it fetched when it joined.
    */
   readonly isKnown: boolean;
   /**
-   * True if this member leads or has recently heard from its leader, and the sender's process is not
-   * connected yet. Unknown senders, and those whose certificate is for another host, are then rejected.
+   * Whether the stricter rules for new peer connections apply: this member has a working leader, and the
+   * sender is not already connected. The sender must then be a known member, with a certificate that matches
+   * it.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
   /**
-   * Id of the process that already has a live connection to this member under the sender's member id, if any.
+   * If a process is already connected under the member id that the handshake claims, the id of that process.
+   * Otherwise undefined.
    */
   readonly liveProcess: string | undefined;
 }
@@ -187,7 +189,8 @@ export const admissionRules = [
     name: "duplicate-self",
     status: 412,
     rejects: ({ peer, options }) => peer.connectedProcess !== "" && peer.connectedProcess !== options.process,
-    message: ({ peer }) => `member ${hexId(peer.from)} is connected to another process with this member's ID`,
+    message: ({ peer }) =>
+      `member ${hexId(peer.from)} is already connected to another process that uses this member's ID`,
   },
   {
     name: "duplicate-peer",
@@ -211,8 +214,8 @@ export class Admission {
   /** The process id from the most recently accepted handshake of each peer. */
   readonly #processes = new Map<bigint, string>();
   /**
-   * Time at which each peer last responded with a different cluster fingerprint from one of its URLs in the
-   * membership.
+   * For each peer, the last time that a response from one of its registered URLs showed it to belong to a
+   * different cluster with the same ids.
    */
   readonly #foreignAtMs = new Map<bigint, number>();
   /**
@@ -230,10 +233,10 @@ export class Admission {
   }
 
   /**
-   * Records the current membership, and returns the peers whose connections must be closed.
+   * Records the current membership, and returns the ids of removed members, whose connections must be closed.
    *
-   * A peer is dropped only if it was removed. A member that replays the log passes through memberships that do not contain
-   * its leader yet, and only that leader can send it the rest of the log.
+   * A peer that is merely missing from the membership stays connected. While a member catches up on the log,
+   * its membership may not contain the current leader yet.
    */
   setPeers(ids: readonly bigint[]): bigint[] {
     const status = this.#options.status();
@@ -248,8 +251,8 @@ export class Admission {
   }
 
   /**
-   * Returns the handshake that this member sends to `peer`, in a request or a response. `rejection` is set if
-   * the response rejects the peer.
+   * Returns the handshake that this member sends to `peer`, in a request or a response. Pass `rejection` if
+   * the handshake is part of a response that rejects the peer.
    */
   handshakeFor(peer: bigint, rejection?: Rejection): Handshake {
     const { identity, process, serverVersion, versionKnown, ownUrls } = this.#options;
@@ -271,10 +274,12 @@ export class Admission {
   }
 
   /**
-   * Evaluates the response to a connection attempt to the member `dialled`. Returns undefined if the response is a
-   * rejection that has no consequence for this member.
+   * Decides whether to accept the handshake in a peer's response to a connection attempt. Returns undefined
+   * if the peer refused the connection and this member only needs to retry.
    *
-   * @param isMemberUrl whether the URL is in the membership. Any other address may belong to a different server by now.
+   * @param dialled the id of the member that this member tried to connect to.
+   * @param isMemberUrl whether the dialled URL is in the membership. Any other address may belong to a
+   *   different server by now.
    */
   checkResponse(dialled: bigint, peer: Handshake, status: number, isMemberUrl: boolean): Verdict | undefined {
     // If a different member responds, clear the sender id so that the handshake is rejected as malformed.
@@ -335,8 +340,9 @@ export class Admission {
   }
 
   /**
-   * Records a peer's report that another process is using this member's id. Returns a reason to stop once the
-   * reports have lasted longer than the stale connection of a crashed predecessor could.
+   * Records a peer's report that another process is using this member's id. Returns a reason to stop only if
+   * the reports persist. Just after a crash and restart, the peer may still see a stale connection to the old
+   * process.
    */
   #recordDuplicate(peer: bigint): StopReason | undefined {
     const { clock, limits } = this.#options;
@@ -349,9 +355,9 @@ export class Admission {
   }
 
   /**
-   * Records that a peer has a different cluster fingerprint, and returns a reason to stop once a majority of
-   * the voters do. A single voter is never enough, because it may have lost its disk while this member, a
-   * learner, has the only copy of the data.
+   * Records that a peer belongs to a different cluster with the same ids. Returns a reason to stop once this
+   * is true of a majority of the voters, and of at least two. A single voter may have lost its disk, leaving
+   * this member with the only copy of the data.
    */
   #recordForeign({ peer, status }: Context): StopReason | undefined {
     // Until the log is replayed, the membership may contain outdated URLs that now belong to other servers.
@@ -369,13 +375,16 @@ export class Admission {
   }
 }
 
-/** How a handshake arrived: in a request, or in a response from a URL that is or is not in the membership. */
+/**
+ * Where a peer's handshake came from: an incoming request, a response from a URL listed in the membership, or
+ * a response from any other URL.
+ */
 type Source = "request" | "memberUrl" | "otherUrl";
 
 /**
- * Returns true if this member's log says that it is the only voter, but the sender is a member that the log
- * does not mention. No member can be added without the only voter, so this member must have lost or rolled
- * back its data.
+ * Returns true if a handshake shows that this member has lost or rolled back its data. That is the case if
+ * its log lists it as the only voter, yet the sender is a member that the log never added. No member can join
+ * without the only voter's knowledge.
  */
 function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Context): boolean {
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
@@ -390,10 +399,10 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
 }
 
 /**
- * Decides how this member stops when a sender that is missing from its log reports that the cluster has
- * grown. The report cannot be verified, so it only suspends the member. The exception is a member that has
- * never stored a key and trusts every sender, which exits. (An unknown sender only gets the `member`
- * credential if every sender is trusted.)
+ * Decides what this member does when an unknown peer claims that this member's data is outdated. The claim
+ * cannot be verified, so the member normally only suspends service for a while. It exits if it has never
+ * stored a key and its peer listener trusts every sender (only then does an unknown peer have the `member`
+ * credential).
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };
@@ -401,9 +410,9 @@ function supersededStopReason({ credential, options, status }: Context): StopRea
 }
 
 /**
- * Returns a reason to stop if a trustworthy sender reports that this member, which has no data, was part of
- * the cluster before. All members listed in the flags may have been replaced since, so an unknown sender also
- * counts if it has a leader and the listener trusts every sender.
+ * Decides whether this member, which has no data, must stop because a peer says that it has run in the
+ * cluster before. The peer must pass the certificate check, if any. It must also be a known member or have a
+ * leader, because the members listed in the flags may all have been replaced.
  */
 function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
   return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;

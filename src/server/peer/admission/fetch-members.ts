@@ -17,9 +17,7 @@ import { decodeMembers } from "./members-json.ts";
 export interface ClusterMembers {
   readonly clusterId: bigint;
   readonly members: readonly Member[];
-  /**
-   * The id of the member that returned the member list, and its cluster fingerprint ("" if it has none yet).
-   */
+  /** The id of the member that returned the member list. */
   readonly memberId: bigint;
   readonly clusterFingerprint: string;
 }

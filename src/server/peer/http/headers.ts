@@ -43,8 +43,9 @@ export interface Handshake {
   /** Random id of the sender's process, which changes at every restart. */
   readonly process: string;
   /**
-   * Id of the process that the sender is already connected to under the receiver's member id, or "" if there
-   * is none.
+   * The process id of the receiving member as the sender knows it from an existing connection, or "" if there
+   * is no such connection. A receiver with a different process id learns that a second process is using its
+   * member id.
    */
   readonly connectedProcess: string;
 }

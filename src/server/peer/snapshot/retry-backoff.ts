@@ -4,11 +4,11 @@ import type { PeerLimits } from "../limits.ts";
 interface Backoff {
   readonly ms: number;
   /**
-   * The timer that ends the backoff, or undefined once it has elapsed. The record is kept so that the next
-   * backoff can be doubled.
+   * The timer for the delay before the next snapshot to a peer. Undefined once the delay has elapsed; its
+   * length is still remembered, so that the next delay can be twice as long.
    */
   timer: Timer | undefined;
-  /** Callbacks to call when the backoff ends. */
+  /** Callbacks to call when the delay before the next snapshot to the peer ends. */
   readonly callbacks: (() => void)[];
 }
 
@@ -55,8 +55,8 @@ export class RetryBackoff {
   }
 
   /**
-   * Ends the peer's backoff and resets it to the minimum. Called when the peer accepts a snapshot, reconnects
-   * or is removed.
+   * Ends the delay before the next snapshot to a peer, and resets later delays to the minimum. Called when
+   * the peer accepts a snapshot, reconnects or is removed.
    */
   reset(peer: bigint): void {
     const backoff = this.#backoffs.get(peer);

@@ -37,10 +37,10 @@ export class SendScheduler {
   }
 
   /**
-   * Starts sending a snapshot. If it cannot be sent now, `state` is closed and a failure is reported, after
-   * the peer's backoff if one is running.
-   * @param contentBytes see `PeerNetwork.sendSnapshot`.
-   * @param urls the receiver's URLs, or undefined if no snapshot may be sent to it.
+   * Starts sending a snapshot to a peer. If it cannot be sent now, `state` is closed and a failure is
+   * reported. While retries to that peer are being delayed, the report waits until the delay ends.
+   * @param contentBytes approximate lower bound for the snapshot's size.
+   * @param urls the peer's URLs, or undefined if no snapshot may be sent to it.
    */
   send(
     message: Message,

@@ -26,7 +26,10 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   readonly #reader: FrameReader;
   readonly #body: AsyncIterator<Buffer>;
-  /** Frame payloads decoded from the last read. Those before position #next have been consumed. */
+  /**
+   * The frame payloads decoded from the most recently received piece of the snapshot stream. `#next` is the
+   * index of the first unconsumed one.
+   */
   #payloads: Buffer[] = [];
   #next = 0;
   readonly #digest: Digest = createDigest();

@@ -66,8 +66,8 @@ export class Connection {
   readonly #heartbeat: Timer;
   #state: "open" | "ending" | "closed" = "open";
   /**
-   * Number of keepalive intervals since data last arrived. Intervals are counted instead of time, so that a
-   * pause of this process does not close the connection.
+   * Number of keepalive intervals since data last arrived from the peer. Counting intervals instead of
+   * elapsed time keeps a pause of this process from looking like a silent peer.
    */
   #silentHeartbeats = 0;
   #pingsSent = 0;

@@ -17,7 +17,7 @@ const EMPTY_BUFFER = Buffer.alloc(0);
 export class FrameReader {
   readonly #payloadBytesMax: number;
   readonly #onPayload: (payload: Buffer) => void;
-  /** Buffer for the incomplete frame, of which the first #filled bytes have arrived. */
+  /** Buffer for a frame that has only partly arrived. `#filled` is the number of bytes received so far. */
   #partial: Buffer = EMPTY_BUFFER;
   #filled = 0;
 

@@ -30,18 +30,21 @@ export interface PeerLinkOptions {
   readonly limits: PeerLimits;
   readonly log: Logger;
   readonly observer: PeerObserver;
-  /** Returns the member's handler. It is undefined until the network has started, and no connection exists before that. */
+  /**
+   * Returns the callbacks that receive this member's network events. Undefined until the network has started;
+   * no connection exists before that.
+   */
   readonly handler: () => PeerHandler | undefined;
   /** Called when both the urgent and the bulk channel to the peer have become connected. */
   readonly onConnected: () => void;
 }
 
 /**
- * The connections to one peer. Each of the two channels (urgent and bulk) can have two: one that this member
- * dialled and one that the peer dialled.
+ * The connections to one peer. There are two channels: "bulk" for log entries and "urgent" for other
+ * messages. Each channel can have one connection that this member dialled and one that the peer dialled.
  *
- * Outgoing traffic uses the dialled connection if it is open, and otherwise the accepted connection. The
- * fallback matters because an address change or a firewall may allow connections in one direction only.
+ * Outgoing traffic prefers the connection that this member dialled, and falls back to the other. The fallback
+ * matters because an address change or a firewall may allow connections in one direction only.
  */
 export class PeerLink {
   readonly #options: PeerLinkOptions;
@@ -51,8 +54,8 @@ export class PeerLink {
   readonly #errorsLogged = new Set<string>();
   #memberUrls: readonly string[] = [];
   /**
-   * The URL at which this member last connected to the peer. It is tried first, because the membership is
-   * often updated before the peer actually moves.
+   * The URL at which this member last reached the peer. It is tried first, because operators often register a
+   * peer's new URL before the peer actually moves there.
    */
   #reachedUrls: readonly string[] = [];
   /** The URLs that the peer announced in its handshake while this member had no dialled connection to it. */
@@ -68,8 +71,8 @@ export class PeerLink {
   }
 
   /**
-   * The peer's URLs from the membership and from the latest successful dial. URLs that it has only announced
-   * are excluded.
+   * The peer's trusted URLs: the one at which it was last reached, and those in the membership. URLs that the
+   * peer has only claimed in a handshake are excluded.
    */
   get verifiedUrls(): readonly string[] {
     return [...this.#reachedUrls, ...this.#memberUrls];
@@ -120,8 +123,8 @@ export class PeerLink {
   }
 
   /**
-   * Records the URLs from the peer's handshake, unless this member already has a dialled connection to it.
-   * They are dialled until a dial succeeds.
+   * Remembers the URLs that the peer claimed in its handshake, as further addresses to dial. Does nothing if
+   * this member has already dialled the peer successfully and is still connected.
    */
   announce(urls: readonly string[]): void {
     if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
@@ -228,7 +231,8 @@ export class PeerLink {
     const { peer, admission, handler } = this.#options;
     const verdict = admission.checkResponse(peer, handshake, status, this.#memberUrls.includes(url));
     if (verdict?.isAdmitted === true) {
-      if (verdict.replacesProcess) this.disconnect("a new process has replaced the peer");
+      if (verdict.replacesProcess)
+        this.disconnect("the peer has restarted, so the connections to its old process are closed");
       return undefined;
     }
     if (verdict?.stop !== undefined) handler()?.mustStop(verdict.stop);

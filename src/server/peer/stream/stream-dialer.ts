@@ -26,10 +26,10 @@ export interface StreamDialerOptions {
 }
 
 /**
- * Dials one stream to a peer until it is connected.
+ * Keeps trying to open one stream connection to a peer until it succeeds.
  *
- * Attempts on different URLs overlap, so a URL that drops packets delays the next one by `dialStaggerMs` and not by
- * `dialTimeoutMs`.
+ * Attempts on the peer's URLs start `dialStaggerMs` apart and run concurrently, so an unresponsive URL does
+ * not hold up the others.
  */
 export class StreamDialer {
   readonly #options: StreamDialerOptions;
@@ -62,8 +62,8 @@ export class StreamDialer {
   }
 
   /**
-   * Dials the peer again after the connection has closed. The backoff is reset only if the connection had
-   * delivered a valid frame.
+   * Dials the peer again after the connection has closed. The retry delay returns to its minimum only if that
+   * connection had received valid data.
    */
   restart(hasWorked: boolean): void {
     if (hasWorked) this.#failures = 0;
@@ -89,7 +89,7 @@ export class StreamDialer {
     const timer = clock.after(limits.dialTimeoutMs, () =>
       request.destroy(new Error("timed out waiting for a response")),
     );
-    /** Returns false if the attempt has already ended or was cancelled. */
+    /** Ends this connection attempt. Returns false if it had already ended or was cancelled. */
     const finish = (): boolean => {
       timer.cancel();
       return this.#attempts.get(url) === request && this.#attempts.delete(url);

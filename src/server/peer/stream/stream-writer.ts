@@ -69,8 +69,8 @@ export class StreamWriter {
   }
 
   /**
-   * Acknowledges incoming data by echoing the latest ping number. Under backpressure, several
-   * acknowledgements are merged into one.
+   * Queues a pong that echoes the number of the peer's latest ping. If an earlier pong has not been sent yet,
+   * this one replaces it.
    */
   acknowledge(pong: number): void {
     this.#pong = pong;

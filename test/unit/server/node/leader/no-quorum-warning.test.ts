@@ -38,7 +38,7 @@ describe("NoQuorumWarning", () => {
     assert.match(logged[0]!.text, /^no quorum: 2 of 3 voting members are needed, and 1 can be reached\./);
     assert.match(
       logged[0]!.text,
-      /--force-new-cluster, or save its data with: metastore snapshot save FILE --data-dir DIR$/,
+      /--force-new-cluster, or save its data with "metastore snapshot save FILE --data-dir DIR"$/,
     );
     assert.deepEqual(logged[0]!.missing, ["m2 at http://h:2", "m3 at http://h:3"]);
     connected.add(3n);
