@@ -48,7 +48,10 @@ describe("CLI commands against a single server", function () {
   it("rejects arguments that are not valid UTF-8", async () => {
     const { exitCode, stderr } = await shell("metastore put $'k\\xff' v", env);
     assert.equal(exitCode, 2);
-    assert.match(stderr, /^Error: argument is not valid UTF-8: "k.+\nTry: .* metastore put KEY - < FILE/);
+    assert.match(
+      stderr,
+      /^Error: argument is not valid UTF-8 or .*: "k.+\nTry: .* metastore put KEY - < FILE/,
+    );
   });
 
   it("accepts flags before the command, as etcdctl does", async () => {
