@@ -408,7 +408,7 @@ export class MemberNode implements ServerNode {
   #suspend(durationMs: number): void {
     if (!this.#isSuspended) {
       this.#log.error(
-        "rejecting requests while an unknown peer reports that the cluster has members that this member's log lacks. If the " +
+        "rejecting requests while an unknown peer reports that the cluster has grown to include members that this member's log lacks. If the " +
           "data directory was lost or rolled back, stop this member and replace it. Otherwise stop or block that peer",
       );
     }
