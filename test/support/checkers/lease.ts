@@ -93,20 +93,20 @@ function checkLease(history: LeaseHistory, options: LeaseCheckOptions): Violatio
   }
   for (const renewal of renewed) {
     if (renewal.callMs > goneByMs)
-      violate("gone is gone", `renewed at ${renewal.callMs} ms, gone by ${goneByMs} ms`);
+      violate("stays expired", `renewed at ${renewal.callMs} ms, gone by ${goneByMs} ms`);
   }
   for (const seen of observations) {
     if (seen.kind !== "alive") continue;
-    if (seen.atMs > goneByMs) violate("gone is gone", `alive at ${seen.atMs} ms, gone by ${goneByMs} ms`);
+    if (seen.atMs > goneByMs) violate("stays expired", `alive at ${seen.atMs} ms, gone by ${goneByMs} ms`);
     const revoke = revokes.find((call) => call.returnMs < seen.atMs);
     if (revoke !== undefined)
-      violate("revoked is gone", `alive at ${seen.atMs} ms, revoked by ${revoke.returnMs} ms`);
+      violate("stays revoked", `alive at ${seen.atMs} ms, revoked by ${revoke.returnMs} ms`);
   }
   const lastMs = Math.max(grant.callMs, ...[grant, ...renewals].map((call) => lastMoment(call, options)));
   const overMs = Math.max(lastMs, options.quietFromMs) + ttlMs * (1 + options.driftMax) + options.boundMs;
   const late = observations.find((seen) => seen.kind === "alive" && seen.atMs > overMs);
   if (late !== undefined)
-    violate("not for ever", `alive at ${late.atMs} ms, but due to be gone by ${Math.ceil(overMs)} ms`);
+    violate("eventually expires", `alive at ${late.atMs} ms, but due to be gone by ${Math.ceil(overMs)} ms`);
   return violations;
 }
 

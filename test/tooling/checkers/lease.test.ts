@@ -62,22 +62,22 @@ describe("checkLeases", () => {
 
   it("detects a lease that outlives its revocation", () => {
     const revokes = [{ callMs: 2_000, returnMs: 2_001 }];
-    assert.deepEqual(violated(lease({ revokes, observations: [alive(2_500)] })), ["revoked is gone"]);
+    assert.deepEqual(violated(lease({ revokes, observations: [alive(2_500)] })), ["stays revoked"]);
   });
 
   it("detects a lease that reappears after it was gone", () => {
-    assert.deepEqual(violated(lease({ observations: [gone(11_000), alive(12_000)] })), ["gone is gone"]);
+    assert.deepEqual(violated(lease({ observations: [gone(11_000), alive(12_000)] })), ["stays expired"]);
     const renewals = [renewed(12_000, 12_001)];
     assert.deepEqual(violated(lease({ observations: [gone(11_000)], renewals })), [
       "never early",
-      "gone is gone",
+      "stays expired",
     ]);
   });
 
   it("detects a lease that does not expire in a fault-free period", () => {
     const observations = [alive(20_000)];
     assert.deepEqual(violated(lease({ observations })), []);
-    assert.deepEqual(violated(lease({ observations }), { quietFromMs: 1_000 }), ["not for ever"]);
+    assert.deepEqual(violated(lease({ observations }), { quietFromMs: 1_000 }), ["eventually expires"]);
     assert.deepEqual(violated(lease({ observations }), { quietFromMs: 9_000 }), []);
   });
 
@@ -95,10 +95,10 @@ describe("checkLeases", () => {
           renewals,
           observations: [alive(endMs - 1), gone(endMs)],
         });
-        const expected = endAfter < 0 ? ["never early"] : endAfter > 2_001 ? ["not for ever"] : [];
+        const expected = endAfter < 0 ? ["never early"] : endAfter > 2_001 ? ["eventually expires"] : [];
         const found = violated(history, { quietFromMs: 0 });
         assert.deepEqual(
-          found.filter((guarantee) => guarantee !== "gone is gone"),
+          found.filter((guarantee) => guarantee !== "stays expired"),
           expected,
         );
       }),
