@@ -324,7 +324,7 @@ async function inspect(
     if (isHalfRestored && purpose === "serve") {
       throw new UsageError(
         `a restore into the data directory ${path} did not finish`,
-        "Run the same metastore snapshot restore command again, or remove the directory to start with an empty store.",
+        'Run the same "metastore snapshot restore" command again, or remove the directory to start with an empty store.',
       );
     }
     await fs.removeTree(join(path, stagingNames[purpose]));
@@ -399,10 +399,10 @@ function decodeMetadata(text: string, path: string): Metadata {
 function unreleasedFormat(path: string, format: number): StorageFailure {
   return new StorageFailure(
     `${path} has format ${format}, which only development builds before MetaStore 0.1.0 can read`,
-    "The directory was not changed. To keep its data, save a backup with the build that wrote it: metastore snapshot save " +
-      `FILE --data-dir ${dirname(dirname(path))}. In a cluster, stop all members, do this for each, and keep the backup ` +
-      "with the highest log term, then log index. Restore it for each member with this build: metastore snapshot restore " +
-      "FILE --data-dir NEW-DIRECTORY, with the member's --name, cluster and --storage flags. Then start on the new directories.",
+    `The directory was not changed. To keep its data, use the build that wrote it to run "metastore snapshot save FILE --data-dir ${dirname(dirname(path))}". ` +
+      "In a cluster, stop all members, back up each one, and keep the backup with the highest log term (on a tie, the highest log index). " +
+      'With this build, run "metastore snapshot restore FILE --data-dir NEW-DIRECTORY" for each member, ' +
+      "adding the member's --name, cluster and --storage flags. Then start the members on the new directories.",
   );
 }
 

@@ -32,7 +32,7 @@ export async function wasTakenOver(fs: Fs, path: string): Promise<boolean> {
 export function usedByEtcd(path: string, why?: string): UsageError {
   return new UsageError(
     `${path} is an etcd data directory${why === undefined ? "" : `, and ${why}`}`,
-    "MetaStore converts only a directory that etcdutl snapshot restore has just created. To migrate from etcd, run etcdctl snapshot save FILE against the running etcd, then metastore snapshot restore FILE --data-dir NEW-DIRECTORY, and start on the new directory.",
+    'MetaStore can convert only a directory that "etcdutl snapshot restore" has just created. To migrate from etcd, run "etcdctl snapshot save FILE" against the running etcd. Then run "metastore snapshot restore FILE --data-dir NEW-DIRECTORY" and start MetaStore on the new directory.',
   );
 }
 

@@ -91,7 +91,7 @@ export class FileSnapshotStore {
       await content.chunks.return();
       throw corruptSnapshot(
         path,
-        `its header is for entry ${header.metadata.index}, which does not match the file name`,
+        `the snapshot header is for log entry ${header.metadata.index}, which does not match the file name`,
       );
     }
     return content;

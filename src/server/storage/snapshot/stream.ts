@@ -227,7 +227,7 @@ class SnapshotReader {
       if (next.done === true) {
         throw corruptSnapshot(
           this.#name,
-          `truncated in its ${what} at byte ${this.position + gatheredBytes}: expected ${bytes} bytes, found ${gatheredBytes}`,
+          `the snapshot is truncated in its ${what} at byte ${this.position + gatheredBytes}: expected ${bytes} bytes, found ${gatheredBytes}`,
         );
       }
       const block = asBuffer(next.value);

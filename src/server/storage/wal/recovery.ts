@@ -218,7 +218,7 @@ function checkContinues(header: SegmentHeader, before: SegmentHeader, scan: Segm
   if (header.frameSequence === scan.frameSequence && header.chain === scan.chain) return;
   throw corruptSegment(
     path,
-    `the segment does not continue the previous one: it expects that to end with frame ${header.frameSequence - 1}, but found frame ${scan.frameSequence - 1} or a different checksum`,
+    `this segment expects the previous segment to end with frame ${header.frameSequence - 1}, but the previous segment ends with frame ${scan.frameSequence - 1} or has a different checksum`,
   );
 }
 

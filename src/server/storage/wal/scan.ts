@@ -84,7 +84,10 @@ export function scanSegment(
     }
     const end = at + dataFrameBytes(frame.bodyBytes);
     if (end + slotBytes > header.sizeBytes) {
-      throw corruptSegment(path, `at byte ${at}: a frame of ${end - at} bytes exceeds the segment`);
+      throw corruptSegment(
+        path,
+        `at byte ${at}: a frame of ${end - at} bytes exceeds the segment file's size`,
+      );
     }
     const isWrittenToItsEnd = end <= dataEnd;
     const next = isWrittenToItsEnd ? chainOf(bytes, at, end, chain) : 0;
@@ -138,7 +141,7 @@ function tornHeader(
   if (dataEnd <= slotEnd) return "incomplete frame header";
   throwIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
   if (isZero(bytes, at, slotEnd)) return "the first sector of a frame was not written";
-  throw corruptSegment(path, `${what}, with no sign of an interrupted write`);
+  throw corruptSegment(path, `${what}; the damage does not look like an interrupted write`);
 }
 
 /**
@@ -163,7 +166,7 @@ function tornBody(
       return `the sector at byte ${sector} of a frame of ${end - at} bytes was not written`;
     }
   }
-  throw corruptSegment(path, `${what}, with no sign of an interrupted write`);
+  throw corruptSegment(path, `${what}; the damage does not look like an interrupted write`);
 }
 
 /**
@@ -180,9 +183,13 @@ function throwIfProvenDurable(
   isLast: boolean,
   what: string,
 ): void {
-  if (!isLast) throw corruptSegment(path, `${what}; a later segment proves that this write had completed`);
+  if (!isLast)
+    throw corruptSegment(path, `${what}; this is not an interrupted write, because a later segment exists`);
   for (let slot = at + slotBytes; slot < dataEnd; slot += slotBytes) {
     if (decodeFrameHeader(bytes, slot, seed) === undefined) continue;
-    throw corruptSegment(path, `${what}; the frame at byte ${slot} proves that this write had completed`);
+    throw corruptSegment(
+      path,
+      `${what}; this is not an interrupted write, because a later frame exists at byte ${slot}`,
+    );
   }
 }

@@ -201,13 +201,19 @@ export class Wal {
 
   #checkOrder({ hardState, entries }: WalBatch): void {
     let next = entries[0]?.index ?? 0;
-    assert(next <= this.#lastIndex + 1, () => `log gap: entry ${next} after ${this.#lastIndex}`);
+    assert(
+      next <= this.#lastIndex + 1,
+      () => `appending entry ${next} would leave a gap, because the log ends at entry ${this.#lastIndex}`,
+    );
     assert(
       next === 0 || next > (this.#snapshots.at(-1)?.index ?? 0),
       () => `entry ${next} is already covered by a snapshot`,
     );
     for (const { index } of entries) {
-      if (index !== next++) throw new AssertionError(`entries out of order at ${index}`);
+      if (index !== next++)
+        throw new AssertionError(
+          `the entries to append must have consecutive indexes, but entry ${index} is out of order`,
+        );
     }
     const last = entries.at(-1)?.index ?? this.#lastIndex;
     assert(

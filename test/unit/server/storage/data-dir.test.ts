@@ -237,7 +237,7 @@ describe("DataDir", () => {
       fs.lock = () => assert.fail("taking the lock would modify the directory");
       await assert.rejects(DataDir.open(fs, path, silentLogger), {
         message: new RegExp(`has format ${format}, which only development builds`),
-        hint: new RegExp(`snapshot save FILE --data-dir ${path}\\..*snapshot restore FILE`),
+        hint: new RegExp(`snapshot save FILE --data-dir ${path}"\\..*snapshot restore FILE`),
       });
       assert.notEqual(await fs.stat(`${path}/member/metadata.tmp`), undefined);
     }

@@ -351,7 +351,7 @@ describe("WatchHub", () => {
   it("throws if a commit's revision does not increase", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
-    assert.throws(() => fixture.hub.notify(2, []), /W2/);
+    assert.throws(() => fixture.hub.notify(2, []), /ascending revision order/);
   });
 
   it("closes all streams and cancels their timers on close()", () => {

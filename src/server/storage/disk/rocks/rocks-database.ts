@@ -96,7 +96,7 @@ async function loadOrThrow(load: () => Promise<RocksConstructor>): Promise<Rocks
   } catch (error) {
     throw new UsageError(
       `--storage rocksdb needs the module ${rocksPackage.name}, which cannot be loaded: ${reasonOf(error)}`,
-      `Install it alongside MetaStore: npm install ${rocksPackage.name}@${rocksPackage.version}. --storage memory needs no module.`,
+      `Install the module alongside MetaStore with "npm install ${rocksPackage.name}@${rocksPackage.version}", or use "--storage memory", which needs no extra module.`,
     );
   }
 }

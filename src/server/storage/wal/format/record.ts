@@ -167,7 +167,10 @@ function entryTypeOf(value: number, at: number): EntryType {
 function decodeSnapshotRecord(source: Buffer, at: number, end: number, sink: RecordSink): number {
   assertAvailable(at, SNAPSHOT_HEADER_BYTES, end);
   const autoLeave = source.readUInt32LE(at + 4);
-  if (autoLeave > 1) throw new DecodeError(`autoLeave is ${autoLeave} at byte ${at + 4}`);
+  if (autoLeave > 1)
+    throw new DecodeError(
+      `the autoLeave flag of the snapshot record at byte ${at + 4} is ${autoLeave}, but must be 0 or 1`,
+    );
   const index = readUint64(source, at + 8);
   const term = readUint64(source, at + 16);
   const lists: bigint[][] = [];

@@ -234,7 +234,7 @@ describe("FileSnapshotStore", () => {
       `${snapshotDirectory}/${name}`,
       `${snapshotDirectory}/0000000000000008-0000000000000001.snap`,
     );
-    await assert.rejects(store.open(metadata(8)), /its header is for entry 3/);
+    await assert.rejects(store.open(metadata(8)), /the snapshot header is for log entry 3/);
   });
 
   it("rejects a snapshot with a newer format", async () => {

@@ -103,7 +103,7 @@ describe("WAL recovery", () => {
     await assert.rejects(opened({ sequence: 1, salt: 2 }, second), /belongs to a different log/);
     await assert.rejects(
       opened({ sequence: 1, chain: 9 }, second),
-      /does not continue the previous one: it expects that to end with frame 0/,
+      /expects the previous segment to end with frame 0/,
     );
   });
 

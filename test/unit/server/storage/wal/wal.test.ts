@@ -250,7 +250,10 @@ describe("Wal", () => {
     const add = (batch: Parameters<typeof appended>[1]): void =>
       wal.append({ hardState: undefined, entries: [], ...batch }, () => undefined);
     add({ entries: entries(1, 3) });
-    assert.throws(() => add({ entries: [entry(5, 1)] }), /log gap: entry 5 after 3/);
+    assert.throws(
+      () => add({ entries: [entry(5, 1)] }),
+      /entry 5 would leave a gap, because the log ends at entry 3/,
+    );
     assert.throws(() => add({ entries: [entry(4, 1), entry(6, 1)] }), /out of order/);
     assert.throws(
       () => add({ hardState: { term: 1, vote: 0n, commit: 4 } }),
