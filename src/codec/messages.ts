@@ -41,9 +41,15 @@ export interface RangeRequest {
   rangeEnd: ByteString;
   limit: number;
   revision: number;
-  /** A value of `sortOrder`. The decoder accepts any number; request validation rejects unknown values. */
+  /**
+   * Order in which to sort the results: none, ascending or descending. Unknown values are decoded and then
+   * rejected by request validation.
+   */
   sortOrder: number;
-  /** A value of `sortTarget`. The decoder accepts any number; request validation rejects unknown values. */
+  /**
+   * Field by which to sort the results, such as the key or the version. Unknown values are decoded and then
+   * rejected by request validation.
+   */
   sortTarget: number;
   serializable: boolean;
   keysOnly: boolean;
@@ -342,7 +348,10 @@ export interface HashKvResponse {
 export interface SnapshotResponse {
   header: ResponseHeader | undefined;
   remainingBytes: number;
-  /** The bytes of this chunk. After decoding, the buffer shares memory with the encoded message. */
+  /**
+   * The next piece of the backup file that is being streamed. To avoid a copy, a decoded value shares memory
+   * with the protobuf message it came from.
+   */
   blob: Buffer;
   version: string;
 }
@@ -368,7 +377,7 @@ export interface HealthCheckRequest {
 }
 
 export interface HealthCheckResponse {
-  /** A value of `servingStatus`. */
+  /** Health of the gRPC service, such as SERVING or NOT_SERVING, as its protobuf enum number. */
   status: number;
 }
 
@@ -397,7 +406,7 @@ export interface UnlockRequest {
 export interface LeaderKey {
   name: ByteString;
   key: ByteString;
-  /** The creation revision of `key`. */
+  /** Revision at which the election leader's key was created. */
   rev: number;
   lease: bigint;
 }
@@ -436,7 +445,7 @@ export const permissionType = { read: 0, write: 1, readWrite: 2 } as const;
 
 /** Grants access to the keys in [key, rangeEnd), or only to `key` if `rangeEnd` is empty. */
 export interface Permission {
-  /** A value of `permissionType`. */
+  /** Type of access that the permission grants: read (0), write (1) or both (2). */
   permType: number;
   key: ByteString;
   rangeEnd: ByteString;

@@ -55,7 +55,7 @@ export interface RunningServer {
 }
 
 const STOP_GRACE_MS = 1_000;
-/** Maximum time that a leader waits for its leadership transfer during shutdown. */
+/** Maximum time that a leader that is shutting down waits for another member to take over leadership. */
 const LEADER_TRANSFER_TIMEOUT_MS = 500;
 
 /**
@@ -101,8 +101,8 @@ interface Components {
   readonly failpointHooks: StartContext["failpointHooks"];
   readonly tracing: StartContext["tracing"];
   /**
-   * Only `close` is kept. The storage object references the recovered log entries, which would otherwise stay
-   * in memory.
+   * Closes the member's storage. The full storage object is not kept here, because it would keep the log
+   * entries read at startup in memory.
    */
   readonly storage: Pick<MemberStorage, "close">;
   network?: SocketPeerNetwork;
@@ -166,8 +166,8 @@ async function start(
 }
 
 /**
- * Serves the metrics URLs, starts the node and waits for a quorum, then serves clients and publishes the
- * client URLs. Returns the addresses that the member listens on.
+ * Runs the last phase of startup: opens the metrics listeners, starts Raft, waits for a quorum, and then
+ * serves clients and publishes this member's client URLs. Returns the listen addresses.
  */
 async function serve(
   context: StartContext,

@@ -39,13 +39,22 @@ export interface DumpedEntry {
   readonly term: number;
   /** Whether the log records the entry as committed. The recorded commit index can lag behind that of the cluster. */
   readonly committed: boolean;
-  /** The kind of the command, or "memberChange", "empty" or "invalid". */
+  /**
+   * What the log entry contains: the name of a command such as "put", or else "memberChange", "empty" or
+   * "invalid".
+   */
   readonly kind: string;
-  /** Why the state machine does not execute the command; undefined if it does. */
+  /**
+   * Why the state machine skips this log entry's command, for example because it is a duplicate. Undefined if
+   * the command is executed.
+   */
   readonly skipped?: Exclude<DedupVerdict, "first"> | undefined;
   readonly id?: { readonly member: string; readonly incarnation: number; readonly sequence: number };
   readonly user?: string | undefined;
-  /** The command's arguments. A request of the etcd API is shown in the format of etcd's JSON gateway. */
+  /**
+   * The arguments of the command in this log entry. An etcd API request is shown as JSON, in the format of
+   * etcd's gateway.
+   */
   readonly request?: Fields | undefined;
 }
 
@@ -54,12 +63,12 @@ export interface WalDump {
   readonly memberId: string;
   readonly commitIndex: number;
   /**
-   * Whether the log has every entry from index 1. If not, the dump may fail to mark a command as `skipped`,
-   * because that depends on earlier entries.
+   * Whether the WAL still has every entry from index 1. If it does not, the dump may miss that a command is
+   * skipped as a duplicate, because detecting this needs the earlier entries.
    */
   readonly complete: boolean;
   readonly snapshots: readonly LogPosition[];
-  /** The log entries, decoded lazily during iteration. */
+  /** The entries of the WAL. Each is decoded only when the iteration reaches it. */
   readonly entries: Iterable<DumpedEntry>;
 }
 

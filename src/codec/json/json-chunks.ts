@@ -7,7 +7,10 @@ import { Reader } from "../protobuf/wire-reader.ts";
 import { messageFields } from "./api-schema.generated.ts";
 import { fieldsOf, readValue, toJson } from "./json-codec.ts";
 
-/** Maximum size, in bytes, of a message that is converted in a single chunk. */
+/**
+ * Size limit, in bytes, up to which a protobuf message is converted to JSON in one step. A larger message is
+ * converted field by field.
+ */
 const SINGLE_CHUNK_BYTES_MAX = 1 << 13;
 
 /**
@@ -24,7 +27,7 @@ export function* jsonChunks(type: string, bytes: Uint8Array): Generator<string, 
   const fields = fieldsOf(type);
   const reader = new Reader(bytes);
   let separator = "{";
-  /** The name of the repeated field that is being read, or "" if the current field is not repeated. */
+  /** Name of the repeated protobuf field whose JSON array is being written, or "" if no array is open. */
   let list = "";
   while (reader.hasMore) {
     const tag = reader.tag();

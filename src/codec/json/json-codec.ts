@@ -55,8 +55,8 @@ export function toJson(
 }
 
 /**
- * The number of embedded messages that may still be decoded. Once it is negative, the remaining fields are
- * skipped.
+ * Counts how many more embedded protobuf messages may be converted to JSON. Once the count is negative, the
+ * conversion skips all remaining fields.
  */
 interface MessageBudget {
   messages: number;
@@ -69,7 +69,8 @@ interface ListBudget {
 }
 
 /**
- * Writes the fields of a JSON object in descending order, because the Writer fills its buffer from the end.
+ * Encodes a JSON object as a protobuf message. The fields are written last to first, because the protobuf
+ * writer fills its buffer from the end.
  */
 function writeMessage(writer: Writer, type: string, json: unknown, budget: ListBudget, depth: number): void {
   if (depth > DEPTH_MAX) throw new DecodeError(`messages are nested deeper than ${DEPTH_MAX} levels`);

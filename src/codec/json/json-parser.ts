@@ -7,8 +7,8 @@ import { DecodeError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 
 /**
- * Maximum nesting depth. Each nested transaction takes three levels (object, array, object), so this leaves a
- * margin.
+ * Maximum nesting depth of a JSON request. Each nested transaction adds three levels (object, array, object);
+ * the limit allows four per transaction to leave a margin.
  */
 const DEPTH_MAX = 4 * limits.txnDepthMax;
 
@@ -53,7 +53,8 @@ class JsonParser {
   value(depth: number): unknown {
     if (++this.#values > this.#valuesMax)
       throw new DecodeError(`the request has more than ${this.#valuesMax} JSON values`);
-    if (depth > DEPTH_MAX) throw new DecodeError(`the request is nested deeper than ${DEPTH_MAX} levels`);
+    if (depth > DEPTH_MAX)
+      throw new DecodeError(`the JSON request is nested deeper than ${DEPTH_MAX} levels`);
     const first = this.#next();
     if (first === '"') return this.#string();
     if (first === "{") return this.#object(depth + 1);

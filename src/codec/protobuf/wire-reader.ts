@@ -30,7 +30,10 @@ export class Reader {
   /** The low and high 32 bits of the most recently read varint, unsigned. */
   #low = 0;
   #high = 0;
-  /** Number of transactions that enclose the current message. The transaction codec maintains it. */
+  /**
+   * Number of nested transactions around the message that is being decoded. The Txn decoder updates it to
+   * enforce the nesting limit.
+   */
   depth = 0;
   /** Maximum number of elements in each list of a transaction. */
   readonly opsMax: number;
@@ -139,8 +142,8 @@ export class Reader {
   }
 
   /**
-   * Reads an int64 and clamps it to the safe integer range. This is used for limits, revisions and TTLs,
-   * which no store reaches at that size. Clients send the largest int64 in these fields to mean "no limit".
+   * Reads an int64 and clamps it to JavaScript's safe integer range. Used for limits, revisions and TTLs:
+   * real values are never that large, but clients send the largest int64 to mean "no limit".
    */
   clampedInt64(): number {
     this.#varint();

@@ -3,13 +3,14 @@ import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
 
 const SLAB_BYTES = 32_768;
 /**
- * Maximum size, in bytes, of a message that gets a new slab (a buffer shared by consecutive messages) when
- * the current slab is full. A larger message moves to the scratch buffer, so that it does not use up a slab.
+ * Size limit, in bytes, for a small protobuf message. Small messages are encoded one after another into a
+ * shared buffer (the slab). If the slab fills up, a small message moves to a new slab, and a large one to a
+ * separate scratch buffer.
  */
 const SLAB_MESSAGE_BYTES_MAX = 4_096;
 /**
- * Maximum size, in bytes, of a scratch buffer that is kept for reuse. A larger buffer is released after its
- * message is finished.
+ * Maximum size, in bytes, up to which the temporary buffer for encoding large messages is kept for reuse. A
+ * larger buffer is released after each message.
  */
 const SCRATCH_KEPT_BYTES_MAX = 4_194_304;
 /**
@@ -38,17 +39,27 @@ export class Writer {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
   #scratch = Buffer.allocUnsafeSlow(0);
   /**
-   * The buffer that holds the current message: the shared slab, or the scratch buffer for a large message.
+   * The buffer into which the current message is being encoded. Small messages share one buffer, and a large
+   * message gets a temporary one.
    */
   #buffer = this.#slab;
-  /** Offset in `#buffer` just past the last byte of the current message. */
+  /** Buffer offset just past the last byte of the message that is being encoded. */
   #end = SLAB_BYTES;
-  /** Offset in `#buffer` of the first byte written so far. */
+  /**
+   * Buffer offset where the encoded bytes currently start. It decreases, because messages are written back to
+   * front.
+   */
   #position = SLAB_BYTES;
-  /** The write position in the slab, saved while a large message is written to the scratch buffer. */
+  /**
+   * Write position in the buffer that small messages share. It is saved here while a large message is encoded
+   * in a separate buffer.
+   */
   #slabPosition = SLAB_BYTES;
 
-  /** Number of transactions that enclose the current message. The transaction codec maintains it. */
+  /**
+   * Number of nested transactions around the message that is being encoded. The Txn encoder updates it to
+   * enforce the nesting limit.
+   */
   depth = 0;
 
   /** Starts a new message and discards any unfinished message. */
@@ -101,7 +112,8 @@ export class Writer {
   }
 
   /**
-   * Reserves `length` bytes in front of the data written so far. The caller fills them in after `finish()`.
+   * Reserves `length` bytes at the front of the encoded message, for a prefix that the caller fills in after
+   * `finish()`.
    */
   reserve(length: number): void {
     this.#allocate(length);
@@ -273,7 +285,10 @@ export class Writer {
     this.#buffer[position] = value;
   }
 
-  /** Allocates `length` bytes in front of the data written so far and returns their offset. */
+  /**
+   * Makes room for `length` more bytes at the front of the message, which is encoded back to front. Returns
+   * their offset in the buffer.
+   */
   #allocate(length: number): number {
     if (this.#position < length) this.#grow(length);
     this.#position -= length;

@@ -140,7 +140,10 @@ function addBounded<T>(reader: Reader, list: T[], read: (reader: Reader) => T): 
 }
 
 export interface TxnDecodeOptions {
-  /** Maximum number of compares or operations in one list. Decoding stops as soon as a list exceeds it. */
+  /**
+   * Maximum length of each of a transaction's compare, success and failure lists. Decoding stops as soon as a
+   * list is longer.
+   */
   readonly opsMax?: number;
 }
 

@@ -172,7 +172,10 @@ function readWatchResponse(reader: Reader): WatchResponse {
   return message;
 }
 
-/** A watch response whose events may be passed separately, already encoded. */
+/**
+ * A watch response in which `events` is optional, because the caller may give already encoded events to the
+ * encoder instead.
+ */
 export type WatchResponseFields = Omit<WatchResponse, "events"> & { events?: readonly Event[] };
 
 interface WatchResponseParts {

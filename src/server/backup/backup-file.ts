@@ -8,7 +8,7 @@ import { secretUint32 } from "../../lib/secure-random.ts";
 
 /** Random access to the bytes of a backup, from a file or from stdin. The caller must close it. */
 export class BackupFile {
-  /** The path or "stdin", for messages. */
+  /** Name of the backup in error messages: its path, or "stdin". */
   readonly name: string;
   readonly sizeBytes: number;
   readonly #file: Pick<FsFile, "read" | "close">;
@@ -28,8 +28,8 @@ export class BackupFile {
   }
 
   /**
-   * Opens a command-line argument: a path, or "-" for stdin. Throws the errors of open(), ofPipe() and
-   * `takeStdin`.
+   * Opens the backup named on the command line: a file path, or "-" for stdin. Throws if the backup cannot be
+   * read.
    */
   static async named(
     fs: Fs,
@@ -74,8 +74,9 @@ export class BackupFile {
   }
 
   /**
-   * Buffers a stream in an unlinked temporary file in `directory`, because the database format needs random
-   * access. Throws StorageFailure if that file cannot be written. Errors from `blocks` propagate.
+   * Copies a piped backup to a temporary file in `directory`, because reading a bbolt database needs random
+   * access. Throws StorageFailure if the temporary file cannot be written. Errors of the input stream are
+   * rethrown.
    */
   static async ofPipe(fs: Fs, directory: string, { name, blocks, signal }: PipedBackup): Promise<BackupFile> {
     const path = join(directory, `metastore-${secretUint32().toString(16).padStart(8, "0")}.tmp`);
@@ -101,7 +102,10 @@ export class BackupFile {
     }
   }
 
-  /** Reads like FsFile.read. Throws StorageFailure on a disk error. */
+  /**
+   * Reads bytes of the backup at `position` into `target`, and returns how many were read. Throws
+   * StorageFailure on a disk error.
+   */
   async read(target: Uint8Array, position: number): Promise<number> {
     this.#signal?.throwIfAborted();
     try {

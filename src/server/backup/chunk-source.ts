@@ -1,6 +1,6 @@
 /**
- * The decoded form of a backup, as a stream of the state chunks that snapshots also use, and the error for a
- * corrupt backup.
+ * Defines how the contents of a backup are read: as a stream of chunks of leases and key-value records, in
+ * the same format as Raft snapshots. Also defines the error for a corrupt backup.
  */
 
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
@@ -12,22 +12,28 @@ export interface ChunkSource {
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
   /**
-   * The chunks after the metadata: leases first, then records. Throws StorageFailure. The caller must exhaust
-   * it or call `return()`.
+   * The backup's leases and then its key-value records, in chunks. Iteration throws StorageFailure if the
+   * backup is corrupt. The caller must iterate to the end or call `return()`.
    */
   readonly chunks: AsyncGenerator<SourceChunk, BackupEnd>;
 }
 
 export interface SourceChunk {
   readonly state: StateChunk;
-  /** The encoding of `state`. */
+  /** The chunk's leases and records, serialized as in a snapshot file. */
   readonly bytes: Uint8Array;
 }
 
-/** Information about a backup that is returned after its last chunk. */
+/**
+ * Information about a backup, such as its size and hash, that the reader returns once it has read the whole
+ * file.
+ */
 export interface BackupEnd {
   readonly sizeBytes: number;
-  /** The SHA-256 of the database, which a backup has as its last 32 bytes. Empty for the database of an etcdutl directory. */
+  /**
+   * The SHA-256 of the database, stored in the last 32 bytes of a backup. Empty when reading a data directory
+   * restored by etcdutl, which has no such hash.
+   */
   readonly sha256: Buffer;
   /** etcd's storage version of the data. Empty if the backup does not record one. */
   readonly storageVersion: string;

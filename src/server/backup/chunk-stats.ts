@@ -5,7 +5,10 @@ import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMeta } from "../state/index.ts";
 import { costOf, type VersionedRecord } from "../storage/index.ts";
 
-/** The newest record of a key whose lease is not in the backup. etcd serves such a key, and it never expires. */
+/**
+ * Identifies a key that is attached to a lease that is missing from the backup. etcd keeps such a key and
+ * never expires it.
+ */
 export type OrphanedKey = Pick<VersionedRecord, "key" | "lease" | "modRevision" | "sub">;
 
 /**
@@ -21,9 +24,8 @@ export class ChunkStats {
   readonly orphans = new Map<ByteString, OrphanedKey>();
   readonly #meta: StateMeta;
   /**
-   * The live keys at or below the compact revision. They are tracked only if the backup was taken during a
-   * compaction, when a key can have any subset of its old records. After a finished compaction, each such key
-   * has exactly one record there.
+   * The keys that existed at the compaction revision, used to count each key once. Needed only for a backup
+   * taken during a compaction, which can still hold several old versions of a key.
    */
   readonly #compacted: Set<ByteString> | undefined;
   #modRevision = 0;
@@ -34,7 +36,10 @@ export class ChunkStats {
     if (meta.finishedCompactRevision < meta.compactRevision) this.#compacted = new Set();
   }
 
-  /** Adds a chunk to the counts. Returns a description of the problem if its records are out of order. */
+  /**
+   * Adds one chunk of a backup's leases and records to the statistics. Returns an error text if the records
+   * are not in revision order.
+   */
   add(chunk: StateChunk): string | undefined {
     for (const { id } of chunk.leases) this.leases.add(id);
     this.storeBytes += chunk.leases.length * leaseCostBytes;

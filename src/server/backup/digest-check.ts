@@ -26,6 +26,7 @@ export async function checkDigest(blocks: AsyncIterable<Uint8Array>, name: strin
     tail = bytes.subarray(end);
   }
   const sha256 = Buffer.from(tail);
-  if (!sha256.equals(digest.finish())) throw corruptBackupError(name, "its SHA-256 does not match");
+  if (!sha256.equals(digest.finish()))
+    throw corruptBackupError(name, "its SHA-256 does not match its contents");
   return { sizeBytes, sha256 };
 }

@@ -10,7 +10,10 @@ import { asCorruptBackupError, type BackupEnd, type ChunkSource, type SourceChun
 import { type BackupDigest, checkDigest } from "./digest-check.ts";
 
 const CHUNK_BYTES = 262_144;
-/** The size of a bbolt file is a multiple of this, whatever its page size. */
+/**
+ * Every bbolt file size is a multiple of this number of bytes, whatever the page size. The remainder shows
+ * whether a SHA-256 is appended.
+ */
 const ALIGNMENT_BYTES = 512;
 
 /**
@@ -84,7 +87,10 @@ function noteOf({ productVersion, takenAtMs, memberName }: Origin, storageVersio
   return { storageVersion, productVersion, takenAtMs, memberName };
 }
 
-/** Regroups records into chunks of about CHUNK_BYTES, because a bbolt leaf page holds only a few records. */
+/**
+ * Regroups a backup's records into chunks of about 256 KiB. They are read one bbolt leaf page at a time, and
+ * a page holds only a few records.
+ */
 async function* inChunks(pages: AsyncIterable<VersionedRecord[]>): AsyncGenerator<VersionedRecord[]> {
   let records: VersionedRecord[] = [];
   let bytes = 0;

@@ -17,11 +17,10 @@ const SPARE_SEGMENT = "0.tmp";
 const LOG_BYTES_MAX = 1 << 20;
 
 /**
- * Returns the WAL contents of a directory that `etcdutl snapshot restore` created and that etcd has not used
- * since. Only then does the database hold all the data; otherwise acknowledged writes may exist only in the
- * WAL.
+ * Reads the WAL of a data directory that `etcdutl snapshot restore` created, and checks that etcd has never
+ * run on the directory. Once etcd has run, the WAL may hold acknowledged writes that the database file lacks.
  *
- * @throws UsageError for any other etcd directory. Errors from BackupFile propagate.
+ * @throws UsageError for any other etcd data directory. File read errors are rethrown.
  */
 export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> {
   const { wal } = etcdPathsIn(path);
@@ -45,7 +44,10 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
   }
 }
 
-/** Omits the incomplete spare segment that etcdutl leaves behind if the disk is too small to preallocate it. */
+/**
+ * Filters a listing of etcd's WAL directory. It drops the partly preallocated file "0.tmp", which etcdutl
+ * leaves behind when the disk is nearly full.
+ */
 async function withoutFailedSpare(fs: Fs, wal: string, names: string[]): Promise<string[]> {
   const spare = await fs.stat(join(wal, SPARE_SEGMENT));
   const first = await fs.stat(join(wal, FIRST_SEGMENT));

@@ -42,9 +42,12 @@ export async function importEtcdDirectory(options: ImportOptions): Promise<void>
     log.info("importing the data directory restored by etcdutl", { path });
     const database = await BackupFile.open(fs, etcdPathsIn(path).database);
     await convert(options, directory, restored, database).finally(() => database.close());
-    log.info("imported the data directory; etcdutl's files are kept as member.etcd* and can be deleted", {
-      path,
-    });
+    log.info(
+      "imported the data directory restored by etcdutl; the original files are kept as member.etcd* and can be deleted",
+      {
+        path,
+      },
+    );
   } catch (error) {
     // Report the original error, even if the cleanup fails too.
     await directory.discard().catch(() => undefined);
@@ -86,9 +89,9 @@ async function convert(
 }
 
 /**
- * Derives new ids from etcdutl's cluster id, which covers the members and the token, and from the digest of
- * the state. etcdutl's own ids depend only on the flags, so members that started empty or from a different
- * backup would have the same ids and could mix.
+ * Derives new cluster and member ids for a data directory imported from etcdutl, using a hash of the restored
+ * data. etcdutl's own ids depend only on the flags. With those ids, members restored from different backups
+ * could join the same cluster.
  */
 function clusterOf(
   { clusterId, memberId, members }: RestoredLog,
@@ -99,8 +102,8 @@ function clusterOf(
 }
 
 /**
- * Validates the restored state and returns its digest. The database file itself cannot be hashed: its bytes
- * differ between hosts, and etcdutl overwrites its log index.
+ * Validates the restored data and returns a hash of its decoded contents. Hashing the database file would not
+ * work, because the file's bytes differ between members restored from the same backup.
  */
 async function digestOf(reader: BackupReader): Promise<{ digest: string; orphans: BackupReport["orphans"] }> {
   const digest = createDigest();

@@ -30,7 +30,10 @@ export async function* readStoppedMember(options: {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
-  /** Opens a disposable copy of the database at `path`. */
+  /**
+   * Opens the member's state from a temporary copy of the database at `path`, so that the original is not
+   * modified.
+   */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
 }): AsyncGenerator<Uint8Array> {
   const { fs, clock, path, openState } = options;
@@ -66,8 +69,8 @@ export async function* readStoppedMember(options: {
 }
 
 /**
- * Yields a backup of the stopped member at `path`. For RocksDB, the log is applied to a temporary copy of the database, which
- * is made below `scratchParent`.
+ * Yields a backup of the stopped member whose data directory is `path`. With RocksDB, the database is first
+ * copied to a temporary directory in `scratchParent`, and the WAL is replayed on that copy.
  */
 export async function* backupOfStopped(
   fs: Fs,

@@ -17,8 +17,8 @@ import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 /** Summary of a backup that has been fully validated. */
 export interface BackupReport extends BackupEnd {
   /**
-   * CRC-32C of the records. Backups from different members have the same hash if their revision and
-   * compaction revision match and no compaction was in progress.
+   * CRC-32C of the backup's key-value records. It is equal for backups from different members that have the
+   * same revision and compaction revision, unless a compaction was running.
    */
   readonly hash: number;
   readonly revision: number;
@@ -38,7 +38,7 @@ export interface BackupReport extends BackupEnd {
    */
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Raft log index of the state in the source cluster. */
+  /** Index of the last Raft log entry that was applied when the backup was taken. */
   readonly index: number;
   readonly term: number;
   readonly members: readonly Member[];
@@ -81,12 +81,11 @@ export class BackupReader {
   }
 
   /**
-   * Yields the encoded lease and record chunks, validating each, and returns the report. Can be iterated only
-   * once.
+   * Validates the backup's leases and records and yields them in encoded chunks. The generator returns a
+   * summary of the backup, and can be iterated only once.
    *
-   * @param onRecord - Called with each record, oldest first.
-   * @param orphans - Keys, found by an earlier pass, whose lease is missing. They are yielded without a
-   *   lease.
+   * @param onRecord - Called with each key-value record, oldest first.
+   * @param orphans - Keys whose lease is missing from the backup. They are yielded without a lease.
    * @throws StorageFailure if the backup is corrupt.
    */
   async *chunks(

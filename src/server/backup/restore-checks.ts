@@ -3,9 +3,9 @@ import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";
 
 /**
- * Throws UsageError unless the flags at the first start of a restored member list the same members as the
- * restore did. A mismatch would otherwise show up much later, as unreachable peers or as several separate
- * clusters. A member that was restored alone and starts alone may use any flags.
+ * Checks, at the first start after a restore, that the server's flags list the same members as the restore
+ * command did. Throws UsageError if they do not. The check is skipped if both list only one member. Without
+ * it, a mismatch would show up much later, as unreachable peers or a split cluster.
  */
 export function assertRestoredMembers(
   initial: InitialMembers,

@@ -41,7 +41,7 @@ export interface RestoreOptions {
   readonly fs: Fs;
   /** The backup. It is read twice, so that it is fully validated before anything is created. */
   readonly backup: BackupFile;
-  /** The directory to create. It must be empty or not exist. */
+  /** The data directory to restore into. It must be empty or not exist yet. */
   readonly dataDir: string;
   /** The `serve` flags and the environment, which define the members of the new cluster. */
   readonly input: ConfigInput;
@@ -65,13 +65,19 @@ export interface RestoredMember extends MemberIdentity {
   /** Alarms that were active in the backup. The restore clears them. */
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
-  /** The config file that defined the members, if any, and the data directory that it specifies. */
+  /**
+   * The path of the config file used for the restore, and the data directory that this file specifies.
+   * Undefined if no config file was used.
+   */
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
   /** Warnings about the flags, the environment and the backup. */
   readonly warnings: readonly string[];
 }
 
-/** Size of the restored WAL's only segment, which holds just a snapshot record and the hard state. */
+/**
+ * Size of the single WAL segment that a restore creates. It is small because it holds only a snapshot record
+ * and the Raft hard state.
+ */
 const SEGMENT_BYTES = 65_536;
 
 /**
@@ -142,14 +148,17 @@ export interface NewMember {
 interface RestorePlan extends NewMember {
   readonly self: InitialMember;
   readonly members: readonly InitialMember[];
-  /** The value of --storage. The server must be started with the same engine. */
+  /**
+   * The storage engine chosen with --storage for the restore. The server must later be started with the same
+   * engine.
+   */
   readonly engine: EngineKind;
 }
 
 /**
- * Derives the ids of the new cluster from the SHA-256 of the backup, the restored revision and the flags. Members that are
- * restored from the same backup agree on them. They differ from the ids of the original cluster, of a cluster that is restored
- * from another backup, and of an empty cluster with the same flags.
+ * Computes the ids and the initial state of a restored cluster. The ids are derived from the backup's
+ * SHA-256, the restored revision and the flags. Members restored from the same backup therefore agree on the
+ * ids, and cannot be confused with members of any other cluster.
  */
 function planOf(
   { header, meta }: BackupReader,
@@ -234,7 +243,10 @@ async function makeDirectory(
     const format = dataFormatOf(plan.meta.clusterVersion);
     await directory.initialize(plan.identity, plan.engine, populate, format);
     await directory.close();
-    assert(backup !== undefined, "the data directory was initialized without reading the backup");
+    assert(
+      backup !== undefined,
+      "internal error: the restore initialized the data directory without reading the backup",
+    );
     return backup;
   } catch (error) {
     await chunks.return(undefined as never).catch(() => undefined);
@@ -256,11 +268,14 @@ export async function writeSnapshot(
   }
   const store = new FileSnapshotStore({ fs, directory: snapshots, ...identity });
   await store.write(metadata, restored());
-  assert(backup !== undefined, "the snapshot was written without reading the whole backup");
+  assert(
+    backup !== undefined,
+    "internal error: the restore wrote its snapshot file without reading the whole backup",
+  );
   return backup;
 }
 
-/** Creates a WAL that starts after the snapshot, like that of a member that has just installed one. */
+/** Creates the WAL of a restored member. It has no entries and starts right after the restored snapshot. */
 export async function writeLog(fs: Fs, { wal: directory }: MemberPaths, plan: NewMember): Promise<void> {
   let failure: StorageFailure | undefined;
   const options = {
@@ -296,8 +311,8 @@ async function assertUnusedDirectory(fs: Fs, path: string): Promise<void> {
 }
 
 /**
- * Cleans up after a failed restore. Errors are ignored so that they do not hide the original one; a server
- * does not start from the leftovers.
+ * Removes the files of a failed restore. Cleanup errors are ignored so that they do not hide the original
+ * error. This is safe because a server never starts from a partly restored directory.
  */
 async function cleanUp(fs: Fs, directory: DataDir | undefined, existed: boolean): Promise<void> {
   // If the lock was never acquired, the directory may belong to another process.

@@ -61,7 +61,7 @@ export async function saveBackup(
   }
 }
 
-/** Writes and syncs all blocks, and returns their total size. */
+/** Writes a stream of backup data to `file` and syncs it to disk. Returns the number of bytes written. */
 async function write(file: FsFile, path: string, blocks: AsyncIterable<Uint8Array>): Promise<number> {
   let position = 0;
   let synced = 0;

@@ -27,19 +27,17 @@ const LOG_INTERVAL_MS = 5_000;
 const RECHECK_INTERVAL_MS = 3_000;
 
 const waitingText =
-  "not serving: this member has no data, but has already been bootstrapped in a different cluster than " +
-  "its flags define (cluster ID mismatch); waiting for the other members to be re-created";
+  "not serving: this member has no data, but has already been bootstrapped in an older cluster (cluster ID mismatch); waiting for the other members to restart with the new --initial-cluster-token";
 const hint =
-  "To re-create the cluster and discard all data, restart every other member with this " +
-  "--initial-cluster-token and an empty data directory. Otherwise stop this member and correct its " +
-  "--data-dir, or run metastore member replace if its data is lost.";
+  'To re-create the cluster and discard all data, restart every other member with an empty data directory and the same --initial-cluster-token as this member. Otherwise stop this member and correct its --data-dir, or run "metastore member replace" if its data is lost.';
 
 /**
- * Compares the flags of a member without data with the member lists that its peers report.
+ * Checks that a member without data does not bootstrap a cluster that conflicts with the one its peers
+ * report.
  *
- * A conflict is an error, except that a cluster may be re-created member by member with a new token. A member
- * that finds the old cluster then waits until every other member reports the new one. An unreachable peer
- * does not count, because this member may instead have lost its disk while the member with the data is down.
+ * A conflict is normally an error. The exception is an operator who re-creates the cluster, one member at a
+ * time, with a new --initial-cluster-token. This member then waits until every other member reports the new
+ * cluster. It also waits for unreachable members, because they may still hold the old data.
  */
 export class BootstrapCheck {
   readonly #initial: InitialMembers;
@@ -52,8 +50,9 @@ export class BootstrapCheck {
   }
 
   /**
-   * Decides how the member starts. Call {@link waitForOldClusterToEnd} afterwards. Throws UsageError for a
-   * conflict.
+   * Decides whether a member without data bootstraps a new cluster or joins an existing one. Throws
+   * UsageError if its flags conflict with what its peers report. Call {@link waitForOldClusterToEnd}
+   * afterwards.
    */
   async decide(): Promise<ClusterStart> {
     const initial = this.#initial;
@@ -66,8 +65,11 @@ export class BootstrapCheck {
   }
 
   /**
-   * Waits until an old cluster that was found is gone. Call this with the peer port open, so that the others can see this
-   * member, and before it can vote. Throws UsageError for a conflict, and RequestError `stopped` if `signal` fires.
+   * While a cluster is being re-created with a new token, waits until all other members have switched to the
+   * new cluster. Call this after opening the peer port and before this member can vote.
+   *
+   * @throws UsageError if a peer reports a conflicting cluster, and RequestError `stopped` if `signal` is
+   *   aborted.
    */
   async waitForOldClusterToEnd(
     { clock, log }: { readonly clock: Clock; readonly log: Logger },
@@ -97,7 +99,11 @@ export class BootstrapCheck {
     });
   }
 
-  /** Queries all other members, and returns the names of those that are not in the new cluster. Throws UsageError. */
+  /**
+   * Asks every other member which cluster it belongs to. Returns the names of the members that are
+   * unreachable or not yet in this member's cluster. Throws UsageError if a response conflicts with this
+   * member's flags.
+   */
   async #poll(mayRecreate: boolean, identity = newClusterOf(this.#initial).identity): Promise<string[]> {
     const initial = this.#initial;
     const others = initial.members.filter((member) => member !== initial.self);

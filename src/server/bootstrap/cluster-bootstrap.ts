@@ -21,11 +21,14 @@ export interface RemoteCluster {
 /** Tries the peer URLs in order and returns the first member list received. Rejects if no peer responds. */
 export type FetchMembers = (peerUrls: readonly string[]) => Promise<RemoteCluster>;
 
-/** How a member starts. */
+/**
+ * How a member starts: by restarting from its data, by bootstrapping a new cluster, or by joining an existing
+ * one.
+ */
 export type ClusterStart =
   /**
-   * The data directory supplies the identity, and its log supplies the membership. The initial-cluster flags
-   * are ignored.
+   * A member that restarts from its data directory. Its ids and the cluster membership are read from disk,
+   * and the --initial-cluster flags are ignored.
    */
   | { readonly kind: "restart"; readonly identity: MemberIdentity }
   /**
@@ -116,8 +119,9 @@ async function bootstrap(
 }
 
 /**
- * Throws UsageError if a peer's view of the cluster shows that this member must not bootstrap. An empty
- * member list with the same cluster id is accepted: that peer is about to bootstrap too.
+ * Throws UsageError if the cluster id and member list reported by a peer show that this member must not
+ * bootstrap a cluster. A peer with the same cluster id and no members is accepted, because it is about to
+ * bootstrap too.
  */
 export function assertNotBootstrapped(
   { clusterId, members }: RemoteCluster,
@@ -140,15 +144,13 @@ export function assertNotBootstrapped(
   throw new UsageError(
     `the configured peers already form cluster ${hex(clusterId)}, but this member's flags define cluster ` +
       `${hex(own.clusterId)} (cluster ID mismatch)`,
-    "To join that cluster, run metastore member add, then start with --join or " +
-      "--initial-cluster-state=existing. To create a new cluster, start all members with empty data " +
-      "directories and the same member list and --initial-cluster-token.",
+    'To join the existing cluster, run "metastore member add", then start with --join or --initial-cluster-state=existing. To create a new cluster, start all members with empty data directories and the same member list and --initial-cluster-token.',
   );
 }
 
 /**
- * Returns the error for a member that the cluster expects but whose flags define another cluster. Whether it
- * was added later or is a late founding member, it can join, so the hint lists the flags for that.
+ * Returns the error for a member that tries to bootstrap a new cluster although an existing cluster already
+ * lists it. The error's hint gives the flags for joining the existing cluster.
  */
 function mustJoinError(
   clusterId: bigint,
@@ -168,31 +170,28 @@ function mustJoinError(
   const byNumber = all.map(({ member }) => member.peerUrls[0]);
   const number = all.findIndex(({ member }) => member === ownEntry) + 1;
   return new UsageError(
-    `cluster ${hex(clusterId)} expects this member (${hex(id)} at ${peerUrls.join(",")}), but its flags ` +
-      "define a different cluster: it was added later, or its peers were started with a different " +
-      "--initial-cluster or --initial-cluster-token",
+    `the existing cluster ${hex(clusterId)} expects this member (${hex(id)} at ${peerUrls.join(",")}) to join, but the member's flags define a different cluster: either the member was added later, or its peers use a different --initial-cluster or --initial-cluster-token`,
     `Start it with --initial-cluster-state=existing --initial-cluster=${byName.join(",")}, or with --join ` +
       `--id=${number} --cluster=${byNumber.join(",")}.`,
   );
 }
 
 /**
- * Returns the error for founding members with inconsistent flags. None has served yet, so either side may be
- * wrong.
+ * Returns the error for initial members whose flags define different clusters. No member has served clients
+ * yet, so it is unknown whose flags are wrong.
  */
 function inconsistentFlagsError(clusterId: bigint, own: MemberIdentity): UsageError {
   return new UsageError(
     `a peer is bootstrapping cluster ${hex(clusterId)}, but this member's flags define cluster ` +
       `${hex(own.clusterId)} (cluster ID mismatch)`,
-    "Give all initial members the same --initial-cluster and --initial-cluster-token, and restart the " +
-      "members whose flags you corrected. A member that has not served yet adopts its new flags.",
+    "Give all initial members the same --initial-cluster and --initial-cluster-token, and restart the members whose flags you corrected. The corrected flags take effect as long as a member has never served clients.",
   );
 }
 
 function removedMemberError(clusterId: bigint, { name, peerUrls }: InitialMember): UsageError {
   return new UsageError(
     `this member was removed: cluster ${hex(clusterId)} is running and has no member at ${peerUrls.join(",")}`,
-    `Run metastore member add ${name} --peer-urls ${peerUrls.join(",")}, then start with --initial-cluster-state=existing.`,
+    `Run "metastore member add ${name} --peer-urls ${peerUrls.join(",")}", then start with --initial-cluster-state=existing.`,
   );
 }
 
@@ -223,7 +222,10 @@ async function join(
   remote = responses.find(isKnown) ?? remote;
   checkSameMembers(initial.members, remote.members);
   const self = remote.members.find((member) => haveSameUrls(member, initial.self));
-  if (self === undefined) throw new Error("this member is missing from a member list that matched its flags");
+  if (self === undefined)
+    throw new Error(
+      "internal error: the cluster's member list matches the flags but does not contain this member",
+    );
   // Check every response, because a peer that has been offline may not know that this member has already
   // served.
   const served = responses
@@ -238,9 +240,8 @@ async function join(
 }
 
 /**
- * Queries every peer, and returns `first` plus all responses from the same cluster. The first peer to respond
- * may not know about the newest member yet, and cannot learn of it if the cluster needs that member for a
- * quorum.
+ * Fetches the member list from every peer. Returns the response `first` and all others with the same cluster
+ * id. Asking one peer is not enough, because that peer may not yet know about the most recently added member.
  */
 async function fetchFromAllPeers(
   first: RemoteCluster,

@@ -15,7 +15,10 @@ import { runtimeMemberIdOf } from "./ids.ts";
 import type { MemberStorage } from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
-/** Minimum log size that justifies a snapshot by size. A smaller log replays quickly. */
+/**
+ * Minimum size, in bytes, that the Raft log must reach before its size alone triggers a snapshot. A smaller
+ * log is quick to replay at startup.
+ */
 const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
 
 /**

@@ -19,42 +19,56 @@ import {
 import type { MemberState } from "./open-storage.ts";
 
 /**
- * After each batch, compaction pauses this many times as long as the batch took. It thus uses a tenth of the
- * time on any machine.
+ * Ratio of the pause after a compaction batch to the time that the batch took. With a ratio of 9, compaction
+ * runs a tenth of the time on any machine.
  */
 const COMPACTION_PAUSE_FACTOR = 9;
 /**
- * Pause factor while writes add records faster than compaction removes them. Compaction then uses half of the
- * time.
+ * Ratio of the pause after a compaction batch to the batch's duration, used while writes add records faster
+ * than compaction removes them. With a ratio of 1, compaction runs half of the time.
  */
 const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
-/** Minimum pause between compaction batches, which is the resolution of a timer. */
+/** Minimum pause between compaction batches, in milliseconds. Timers cannot wait for less. */
 const PAUSE_MS_MIN = 1;
 /**
- * Maximum pause between compaction batches. A batch can appear to take hours if it had to wait for a read of
- * an old revision to finish.
+ * Maximum pause between compaction batches, in milliseconds. The pause is proportional to the duration of the
+ * previous batch, which can be hours if that batch had to wait for a long-running read.
  */
 const PAUSE_MS_MAX = 5_000;
-/** Default share of the heap that a single read from disk may use. A larger read could crash the member. */
+/**
+ * Fraction of the JavaScript heap that one read from RocksDB may use by default. A larger read could make the
+ * member run out of memory.
+ */
 const READ_SHARE = 0.25;
 /**
- * Fraction of --storage-cache-bytes that caches the newest records of recently used keys. The remainder is meant
- * for RocksDB's block cache, but the binding fixes that at 32 MiB.
+ * Fraction of --storage-cache-bytes that is used to cache the current values of recently used keys. The rest
+ * is meant for RocksDB's block cache, although the Node binding fixes the size of that cache at 32 MiB.
  */
 const RECORDS_SHARE = 0.5;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
-/** With less memory for stored data than this, RocksDB's fixed-size buffers do not fit (see config/DESIGN.md). */
+/**
+ * A member with less memory available for data than this counts as low on memory, because RocksDB's usual
+ * buffers would not fit (see config/DESIGN.md).
+ */
 const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
 
 export interface MemberStateOptions {
   readonly clock: Clock;
   readonly observer: StoreObserver;
   readonly compactionThrottle?: Config["compactionThrottle"];
-  /** Maximum number of keys deleted in one time slice. Default: 1,000. */
+  /**
+   * Maximum number of keys that a large delete removes before it yields to the event loop. Default: 1,000.
+   */
   readonly deletesPerSliceMax?: number;
-  /** Called if the disk is too full to rewrite RocksDB's files after a compaction. */
+  /**
+   * Called if RocksDB's files are not rewritten to reclaim space after a compaction, because the disk is too
+   * full for the rewrite.
+   */
   readonly onRewriteSkipped?: (error: Error) => void;
-  /** Memory for stored data, which bounds the reads and write buffers of an engine on disk. Defaults to a share of the heap. */
+  /**
+   * Memory available for key-value data, in bytes. With RocksDB it limits the size of reads and write
+   * buffers. Defaults to a fraction of the JavaScript heap.
+   */
   readonly memoryBytes?: number;
 }
 
@@ -123,7 +137,7 @@ function timed(database: DiskDatabase, clock: Clock, onWritten: (durationMs: num
   };
 }
 
-/** Opens the disk engine on `database` and recovers the state stored in it. */
+/** Opens the disk-based storage engine on `database`, and recovers the member's state machine from it. */
 export async function openDurableState(
   options: MemberStateOptions & {
     readonly database: DiskDatabase;

@@ -10,7 +10,10 @@ import { type FetchMembers, findDuplicateProcess } from "../peer/index.ts";
 import type { recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
-/** The default name and peer URL. They do not indicate which member the operator meant to start. */
+/**
+ * The name and peer URL that a member has when no flags set them. These defaults are no evidence of which
+ * member the operator meant to start.
+ */
 const defaultMember: InitialMember = { name: "default", peerUrls: ["http://localhost:2380"] };
 
 /**
@@ -68,9 +71,7 @@ export function assertFlagsMatchDataDir(
 export function alreadyRunningError(path: string, owner: Member, url: string): UsageError {
   return new UsageError(
     `${describeMember(owner)} is already running at ${url}: ${path} is a copy of its data directory`,
-    "To add another member, run metastore member add, then start with an empty --data-dir and " +
-      `--initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process ` +
-      "first.",
+    `To add another member, run "metastore member add", then start with an empty --data-dir and --initial-cluster-state=existing. To move ${nameOf(owner)} to this host, stop the running process first.`,
   );
 }
 

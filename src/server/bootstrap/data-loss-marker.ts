@@ -3,10 +3,10 @@ import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
 
 /**
- * Writes the data-loss marker file. A member whose log lists only itself does this before it exits on
- * learning from a peer that it once had data (see peer/admission/admission.ts). Without the marker, a service
- * manager could restart the member while its peers are down, and it would serve an empty cluster. A directory
- * with the marker starts only with --force-new-cluster.
+ * Writes a marker file which records that this member has lost its data. A member that started as a
+ * single-member cluster writes it before exiting, when a peer reveals the loss (see
+ * peer/admission/admission.ts). The marker blocks later starts, except with --force-new-cluster. Otherwise a
+ * restart while the peers are down would serve an empty store.
  */
 export async function writeDataLossMarker(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
   await (await fs.open(dataLossMarker, { access: "create" })).close();
@@ -14,10 +14,10 @@ export async function writeDataLossMarker(fs: Fs, { member, dataLossMarker }: Me
 }
 
 /**
- * Throws UsageError if the data-loss marker exists. With `isForced` (--force-new-cluster), removes the marker
- * instead.
+ * Throws UsageError if the data directory has the marker file which records that this member lost its data.
+ * With `isForced` (--force-new-cluster), deletes the marker instead.
  *
- * @param self - This member as the flags describe it, for the error message.
+ * @param self - This member's id, name and peer URLs, for the error message.
  */
 export async function checkDataLossMarker(
   fs: Fs,

@@ -11,11 +11,13 @@ import { DataDir } from "../storage/index.ts";
 import { memberIdOf } from "./ids.ts";
 import { membersInDns } from "./srv-discovery.ts";
 
-/** What a member registers with the discovery service. */
+/** The id, name and peer URLs that a member registers with the discovery service. */
 export interface DiscoveryRegistration {
-  /** The member's key in the discovery service. It is stable across restarts. */
+  /**
+   * The id under which this member registers with the discovery service. It stays the same across restarts.
+   */
   readonly id: string;
-  /** The member's part of --initial-cluster: NAME=URL,... */
+  /** This member's name and peer URLs in the notation of --initial-cluster: NAME=URL,NAME=URL. */
   readonly entry: string;
 }
 

@@ -1,21 +1,25 @@
 /**
- * Lets an operator correct the flags after a failed first start without deleting the data directory by hand.
+ * Re-creates a data directory that was never used if the cluster flags have changed. An operator can thus
+ * correct the flags after a failed first start without deleting the directory by hand.
  */
 
 import type { MemberIdentity } from "../storage/index.ts";
 import type { ClusterStart } from "./cluster-bootstrap.ts";
 import type { MemberStorage } from "./open-storage.ts";
 
-/** A member's opened storage, and how it starts. `begin` is undefined if it restarts from its log. */
+/**
+ * A member's opened storage, plus the decision to bootstrap or join a cluster (`begin`). `begin` is undefined
+ * for an ordinary restart.
+ */
 export interface OpenedMember {
   readonly storage: MemberStorage;
   readonly begin: ClusterStart | undefined;
 }
 
 /**
- * Opens the storage, and decides how to start if the directory is new or unused. A directory is unused if its
- * member was not restored and has never seen an election. If the flags now produce a different identity, an unused
- * directory is discarded and created again. Errors from `open` and `decide` propagate.
+ * Opens the member's storage. If the data directory is new or unused, also decides whether to bootstrap or
+ * join a cluster. A directory is unused if it was not restored from a backup and has never seen an election.
+ * An unused directory is re-created if the flags now produce different member or cluster ids.
  */
 export async function openByFlags(
   open: (identify: () => Promise<MemberIdentity>) => Promise<MemberStorage>,

@@ -33,7 +33,10 @@ export async function forceNewCluster(options: {
   readonly isForced: boolean;
   readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
   readonly fetchMembers: FetchMembers;
-  /** Resolves if the disk fails, in which case a pending write never completes. */
+  /**
+   * Resolves with the error if the disk fails. It ends the wait for a WAL write, which would otherwise never
+   * complete.
+   */
   readonly failure: Promise<Error>;
   readonly clock: Clock;
   readonly log: Logger;
@@ -105,8 +108,8 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
 }
 
 /**
- * Appends the membership changes to the WAL as a leader of a new term would, and commits them together with
- * all earlier entries.
+ * Writes the membership changes of --force-new-cluster directly to the WAL, in a new term. Marks these
+ * changes and all earlier entries as committed.
  */
 async function writeChanges(
   { opened, identity }: Pick<MemberStorage, "opened" | "identity">,

@@ -29,8 +29,8 @@ const SEGMENT_BYTES = 16 * 1024 * 1024;
 /** Timeout for fetching the member list from one peer URL. */
 const FETCH_TIMEOUT_MS = 2_000;
 /**
- * Timeout for probing this member's own peer URL for a duplicate process. It delays every start if that
- * address drops packets.
+ * Timeout for the startup check of whether another process already runs as this member at its peer URL. It is
+ * short because every start waits this long if that address drops packets.
  */
 const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
 
@@ -96,11 +96,11 @@ export async function openMember(
 }
 
 /**
- * Verifies that the data directory belongs to this member and that no duplicate of the member is running,
- * then returns the log to start from. With --force-new-cluster, first appends the entries that remove all
+ * Verifies that the data directory belongs to this member and that no other process runs as this member.
+ * Returns the Raft log to start from. With --force-new-cluster, the log includes new entries that remove all
  * other members.
  *
- * @param failure - Resolves if the disk fails during that write. The error is then thrown.
+ * @param failure - Resolves with an error if the disk fails, and this function then throws that error.
  * @throws UsageError if a check fails.
  */
 export async function recoverLog(
@@ -136,8 +136,8 @@ export async function recoverLog(
 }
 
 /**
- * Returns the error for --force-new-cluster without data. Starting an empty cluster would hide that nothing
- * was recovered.
+ * Returns the error for using --force-new-cluster with an empty data directory. Starting an empty cluster
+ * instead would hide from the operator that no data was recovered.
  */
 function noDataToForceError(path: string): UsageError {
   return new UsageError(

@@ -31,22 +31,25 @@ import {
 } from "../storage/index.ts";
 
 /**
- * Interval between checks that this process still holds the directory lock. It bounds how long two hosts can
- * write to a shared directory.
+ * Interval between checks that this process still holds the lock on its data directory. If another host takes
+ * over a directory on shared storage, both can write to it for at most this long.
  */
 const LOCK_CHECK_MS = 1_000;
 
-/** A state machine together with the engine that stores its records. */
+/**
+ * A member's state machine, together with the storage engine (memory or RocksDB) that holds its key-value
+ * records.
+ */
 export interface MemberState {
   readonly state: StateMachine;
   /**
-   * Persists the state if the engine is on disk, and has already recovered it. Undefined for the memory
-   * engine.
+   * Persists the state machine in RocksDB, from which the state has already been recovered. Undefined with
+   * the memory engine.
    */
   readonly durable: DurableState | undefined;
   /**
-   * Closes the engine. Call this after the node has stopped. If `isKept` is false, changes applied since the
-   * last sync are not persisted.
+   * Closes the storage engine. Call this after the Raft node has stopped. If `isKept` is false, changes
+   * applied since the last sync to disk are discarded.
    */
   close(isKept?: boolean): Promise<void>;
 }
@@ -61,20 +64,20 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
   readonly snapshots: FileSnapshotStore;
   readonly paths: MemberPaths;
   /**
-   * Whether the directory, when opened, had no snapshot and had never seen an election. It can then be
-   * discarded safely.
+   * True if the data directory had no snapshot and had never seen an election when it was opened. Such a
+   * directory can be deleted without losing data.
    */
   readonly isPristine: boolean;
   /**
-   * Records the cluster version, so that releases that do not support it reject the directory. Throws
-   * StorageFailure.
+   * Records the cluster version in the data directory, so that older MetaStore releases that lack this
+   * version refuse to open the directory. Throws StorageFailure if the write fails.
    */
   markVersion(clusterVersion: number): Promise<void>;
-  /** Makes close() delete the member's data. */
+  /** Arranges for the contents of the data directory to be deleted when the storage is closed. */
   discardOnClose(): void;
   /**
-   * Closes the engine and the WAL and releases the directory lock. If `isStateKept` is false, changes applied
-   * since the last sync are not persisted.
+   * Closes the storage engine and the WAL, and unlocks the data directory. If `isStateKept` is false, state
+   * machine changes since the last sync to disk are discarded.
    */
   close(isStateKept?: boolean): Promise<void>;
 }
@@ -83,17 +86,19 @@ export interface MemberStorageOptions {
   readonly fs: Fs;
   readonly path: string;
   /**
-   * Returns the identity for a new data directory. As in etcd, a restart uses the stored identity regardless
-   * of the flags.
+   * Returns the cluster and member ids for a new data directory. It is not called on a restart, which uses
+   * the stored ids regardless of the flags, as in etcd.
    */
   readonly identify: () => Promise<MemberIdentity>;
-  /** The expected engine. Undefined accepts the engine that the directory was created with. */
+  /** The storage engine that the data directory must use. If undefined, either engine is accepted. */
   readonly engine: EngineKind | undefined;
-  /** Creates the state. `path` is the directory for the files of a disk engine. */
+  /**
+   * Creates the state machine on the given storage engine. RocksDB keeps its files in the directory `path`.
+   */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Size of a segment of the write-ahead log. */
+  /** Size of one WAL segment file, in bytes. */
   readonly segmentBytes: number;
   /** Limits the size of a snapshot that is loaded into the memory engine. Unlimited if omitted. */
   readonly capacity?: StoreCapacity;
@@ -175,7 +180,10 @@ async function removeObsoleteSnapshots(
   }
 }
 
-/** The resources that have been opened so far. */
+/**
+ * Collects the resources opened during startup, such as the WAL and the storage engine, so that they can be
+ * closed together.
+ */
 class OpenResources {
   readonly #closers: (() => Promise<void>)[] = [];
 
@@ -206,8 +214,8 @@ async function clearDirectory(directory: DataDir, log: Logger): Promise<void> {
 }
 
 /**
- * Initializes a new data directory with the identity `fresh`, or with the result of `identify` if `fresh` is
- * undefined.
+ * Initializes a new data directory and creates its empty WAL. The cluster and member ids are taken from
+ * `fresh` if it is given, and otherwise from the `identify` callback.
  */
 async function initialize(
   directory: DataDir,
@@ -235,8 +243,8 @@ function walOptions(
 }
 
 /**
- * Advances the state to the start of the log, loading the snapshot unless the engine has already reached its
- * index.
+ * Brings the state machine up to the point where WAL replay begins. Loads the latest snapshot, unless the
+ * storage engine already has a state that is at least as recent.
  */
 export async function recover(
   state: StateMachine,
@@ -283,15 +291,15 @@ function assertEngine(
   if (engine === undefined || found === engine) return;
   throw new UsageError(
     `${path} was created with --storage ${found}, but the server was started with --storage ${engine}`,
-    `Start with --storage ${found}. To switch engines, run metastore snapshot save FILE against the ` +
-      `running server, then metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY, ` +
+    `Start with --storage ${found}. To switch engines, run "metastore snapshot save FILE" against the ` +
+      `running server, then "metastore snapshot restore FILE --storage ${engine} --data-dir NEW-DIRECTORY", ` +
       "and start with the new directory.",
   );
 }
 
 /**
- * Throws StorageFailure if the engine is ahead of the log. Entries are durable in the log before they are
- * applied, so such a log is incomplete or from another member.
+ * Throws StorageFailure if the database has applied entries beyond the end of the WAL. Entries are always
+ * written to the WAL before they are applied, so the WAL must be incomplete or belong to another member.
  */
 function assertNotAhead(
   { appliedIndex: index }: StateMachine,
@@ -301,7 +309,6 @@ function assertNotAhead(
   if (index <= lastIndex) return;
   throw new StorageFailure(
     `the database is at log index ${index}, but the log ends at index ${lastIndex}`,
-    "Part of the log was lost, or the log and the database belong to different members. Remove this member " +
-      "and add it again so that it receives the state from its peers, or restore a backup.",
+    "Part of the WAL was lost, or the WAL and the database belong to different members. Remove this member from the cluster and add it again, so that it receives the data from its peers. Alternatively, restore a backup.",
   );
 }

@@ -53,7 +53,9 @@ export interface Config extends Topology {
   /** Whether the NOSPACE alarm is cleared automatically once usage has dropped below the quota. */
   readonly isQuotaAlarmClearing: boolean;
   readonly autoCompaction: AutoCompaction;
-  /** Optional limits that slow compaction down further than its built-in throttling does. */
+  /**
+   * Optional settings that slow down compaction: a maximum batch size and a minimum pause between batches.
+   */
   readonly compactionThrottle: { readonly batchRecordsMax: number | undefined; readonly pauseMsMin: number };
   readonly corruptionChecks: CorruptionChecks;
   readonly txnOpsMax: number;
@@ -174,7 +176,7 @@ function cacheSizeOf(settings: Settings, memory: MemoryBudget, warnings: string[
   const cacheBytes = Math.min(requestedBytes, Math.max(bounds.min, memory.storeBytes));
   if (cacheBytes < requestedBytes && settings.isSet("storage-cache-bytes")) {
     warnings.push(
-      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is ${cacheBytes} bytes. ` +
+      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is limited to ${cacheBytes} bytes. ` +
         memoryAdvice(requestedBytes),
     );
   }

@@ -9,43 +9,71 @@ import { limits } from "../../lib/limits.ts";
 import type { EngineKind } from "../storage/index.ts";
 
 const MIB = 1_048_576;
-/** Memory that a member needs without any data: Node itself, the program, request buffers and uncollected garbage. */
+/**
+ * Memory that a member needs even with an empty store: for Node itself, the program code, request buffers and
+ * uncollected garbage.
+ */
 const PROCESS_RESERVE_BYTES = 144 * MIB;
-/** The part of PROCESS_RESERVE_BYTES that is on the JavaScript heap. */
+/** JavaScript heap that a member needs even with an empty store, in bytes. */
 const HEAP_RESERVE_BYTES = 32 * MIB;
 /**
- * Heap needed per byte of stored data. A member holds two copies while it installs a snapshot, V8 leaves up to a third of
- * a page unused between large values, and deleting keys adds tombstones before compaction frees anything.
+ * Bytes of JavaScript heap needed per byte of stored data. The factor allows for a second copy of the data
+ * while a snapshot is installed, for heap fragmentation, and for the tombstones that deletes add until the
+ * next compaction.
  */
 const HEAP_PER_STORED_BYTE = 3.5;
-/** Memory needed per byte of stored data: the heap, garbage that is not collected yet, and the Raft log. */
+/**
+ * Bytes of process memory needed per byte of stored data. The factor covers the JavaScript heap, uncollected
+ * garbage and the Raft log.
+ */
 const MEMORY_PER_STORED_BYTE = 6;
-/** Heap needed per byte of stored data if the member holds only one copy of the data, as at startup. */
+/**
+ * Bytes of JavaScript heap needed per byte of stored data when only one copy of the data is in memory, as at
+ * startup.
+ */
 const HEAP_PER_LOADED_BYTE = 1.4;
-/** Lower bound of every budget, so that a member with very little memory still starts and accepts requests. */
+/**
+ * Minimum value of every size limit that is derived from the available memory. It lets a member with very
+ * little memory still start and accept requests.
+ */
 const BUDGET_BYTES_MIN = 4 * MIB;
 /** Share of V8's default heap limit that long-lived objects can use. The remainder is the young generation. */
 const OLD_GENERATION_SHARE = 0.9;
 
 /** The memory that a process may use. */
 export interface AvailableMemory {
-  /** The container's limit, or the host's memory if that is less. */
+  /**
+   * Total memory available to the process: the container's memory limit or the host's memory, whichever is
+   * less.
+   */
   readonly totalBytes: number;
   /** V8's limit for long-lived objects (`node --max-old-space-size`). */
   readonly heapBytes: number;
 }
 
-/** How a member divides its memory between everything that grows with the stored data. */
+/**
+ * Size limits derived from a member's available memory: for the stored data, the in-memory Raft log and
+ * pending proposals.
+ */
 export interface MemoryBudget extends AvailableMemory {
   /** Maximum size of the data that is kept in memory, counted as the storage quota counts it. */
   readonly storeBytes: number;
-  /** Maximum size of the data that a member loads at all. With more data it exits with an explanation. */
+  /**
+   * Maximum amount of data, in bytes, that a member loads into memory. If there is more, the member exits
+   * with an error instead of running out of memory.
+   */
   readonly loadableBytes: number;
   /** Maximum size of applied log entries that are kept for followers that are slightly behind. */
   readonly appliedLogBytes: number;
-  /** Maximum size of the log that a leader keeps for a follower that catches up from a snapshot. */
+  /**
+   * Maximum size, in bytes, of the log entries that a leader retains for a follower that is catching up from
+   * a snapshot.
+   */
   readonly catchUpLogBytes: number;
-  /** Maximum size of proposals that are not applied yet. The store can exceed its quota by this much. */
+  /**
+   * Maximum total size, in bytes, of the proposals that are not applied yet. These proposals can take the
+   * store over its quota by up to this amount.
+   */
   readonly proposalBytes: number;
   readonly adviceFor: typeof memoryAdvice;
 }
@@ -61,8 +89,9 @@ export function availableMemory(): AvailableMemory {
 }
 
 /**
- * Returns the part of V8's heap limit that stored data can use. V8 reports only the sum of both generations, and
- * `--max-old-space-size` does not shrink the young one, which is up to 192 MiB.
+ * Returns the size limit of V8's old generation, the part of the heap that holds long-lived data. V8 reports
+ * only one limit for the old and young generations together, so the result is taken from
+ * `--max-old-space-size` if that is set.
  */
 export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string): number {
   const mebibytes = Number(
@@ -115,7 +144,7 @@ export function memoryAdvice(storeBytes: number): string {
   );
 }
 
-/** Returns the smaller bound, rounded down to whole MiB, but at least BUDGET_BYTES_MIN. */
+/** Returns the smaller of two sizes, rounded down to whole MiB, but at least 4 MiB. */
 function smallest(firstBytes: number, secondBytes: number): number {
   return Math.max(BUDGET_BYTES_MIN, Math.floor(Math.min(firstBytes, secondBytes) / MIB) * MIB);
 }

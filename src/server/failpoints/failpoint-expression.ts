@@ -15,9 +15,12 @@ interface Step {
   timesLeft: number;
 }
 
-/** Resolution of probabilities: one part per million. */
+/** Granularity of the random draw that decides whether a failpoint fires: one in a million. */
 const PARTS = 1_000_000;
-/** Matches one step: [PERCENT% or COUNT*]ACTION[(ARGUMENT)], followed by "->" or the end of the text. */
+/**
+ * Matches one step of a failpoint expression, such as `2*sleep(100)` or `5%panic`. Steps are separated by
+ * "->".
+ */
 const stepText =
   /(?:(\d+(?:\.\d+)?)%|(\d+)\*)?(off|panic|sleep|return)(?:\(("(?:[^"\\]|\\.)*"|[^()"]*)\))?(->|$)/y;
 
@@ -39,8 +42,8 @@ export class FailpointExpression {
   }
 
   /**
-   * Returns the effect of the first step whose count and probability allow it to fire, or undefined if there
-   * is no effect.
+   * Decides what the failpoint does this time. Each step of its expression can have a repeat count or a
+   * probability, and the first step that fires supplies the effect. Returns undefined if there is no effect.
    */
   evaluate(prng: Prng): Effect | undefined {
     for (const step of this.#steps) {

@@ -14,7 +14,7 @@ export class FailpointServer {
     this.#server = server;
   }
 
-  /** Starts the server. Rejects if the address cannot be bound. */
+  /** Starts the HTTP server through which tests set failpoints. Rejects if the address cannot be bound. */
   static async listen(failpoints: Failpoints, host: string, port: number): Promise<FailpointServer> {
     const server = createServer((request, response) => {
       handle(failpoints, request, response).catch((error: Error) =>

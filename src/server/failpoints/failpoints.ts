@@ -64,15 +64,18 @@ export class Failpoints {
   }
 
   /**
-   * Sets several failpoints, for example `raftBeforeSave=sleep("200ms");raftAfterSave=panic`. Throws like
-   * set().
+   * Sets several failpoints, for example `raftBeforeSave=sleep("200ms");raftAfterSave=panic`. Throws
+   * RangeError for an unknown name or an invalid expression.
    */
   setAll(text: string): void {
     const [missing] = this.setKnown(text);
     if (missing !== undefined) known(missing);
   }
 
-  /** Sets several failpoints like setAll(), but returns the unknown names instead of throwing for them. */
+  /**
+   * Sets the failpoints in a list of the form `NAME=EXPRESSION;NAME=EXPRESSION`. Skips unknown failpoint
+   * names and returns them.
+   */
   setKnown(text: string): string[] {
     const missing: string[] = [];
     for (const each of text.split(";").filter((part) => part !== "")) {

@@ -11,7 +11,10 @@ import type { FailpointName, Failpoints } from "./failpoints.ts";
 type MemberLog = NodeOptions["wal"];
 type MemberSnapshots = NodeOptions["snapshots"];
 
-/** The wrappers and hooks through which a member reaches its failpoints. */
+/**
+ * Triggers failpoints from a running member, by wrapping its WAL and snapshot store and by providing
+ * callbacks for other components.
+ */
 export class FailpointHooks {
   readonly #failpoints: Failpoints;
   readonly #server: FailpointServer | undefined;
@@ -29,7 +32,7 @@ export class FailpointHooks {
     return failingSnapshots(snapshots, this.#failpoints);
   }
 
-  /** Triggers `raftBeforeSave` before each iteration of the Raft loop. */
+  /** Triggers the failpoint `raftBeforeSave` before each iteration of the Raft loop. */
   readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.trigger("raftBeforeSave");
 
   /** Triggers a failpoint before a batch of committed entries is applied. */
@@ -52,7 +55,7 @@ export class FailpointHooks {
     this.#failpoints.triggerSync("compactBeforeSetFinishedCompact");
   }
 
-  /** Triggers the three defragmentation failpoints before a defragmentation starts. */
+  /** Triggers etcd's three defragmentation failpoints, one after another, before a defragmentation starts. */
   readonly beforeDefragment = async (): Promise<void> => {
     for (const name of ["defragOpenFileError", "defragBeforeCopy", "defragdbFail"] as const)
       await this.#failpoints.trigger(name);
@@ -113,7 +116,10 @@ function failingSnapshots(snapshots: MemberSnapshots, failpoints: Failpoints): M
   };
 }
 
-/** Triggers `applyAfterOpenSnapshot` after the file is opened and before its first chunk is read. */
+/**
+ * Triggers the failpoint `applyAfterOpenSnapshot` after a snapshot file is opened and before any of its data
+ * is read.
+ */
 async function* chunksAfterOpen(
   chunks: AsyncIterable<Uint8Array>,
   failpoints: Failpoints,

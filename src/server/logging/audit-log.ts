@@ -4,7 +4,7 @@ import { LogFile } from "../../lib/log-file.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LogTime } from "./timestamp.ts";
 
-/** Minimum interval between two reports of the same problem in the server log. */
+/** Minimum interval between two server log messages about the same audit log failure. */
 const REPORT_INTERVAL_MS = 10_000;
 
 /**

@@ -5,7 +5,10 @@ import type { LogFields } from "../../lib/logger.ts";
 
 const secretName =
   /pass(?:word|wd|phrase)?$|secret|credential|authorization|cookie|private.?key|^token$|.token$/i;
-/** Field names that match `secretName` but are not secret. The cluster token is only an identifier. */
+/**
+ * Log fields that are not redacted, although their names look like those of secrets. The initial cluster
+ * token is only an identifier.
+ */
 const publicNames = new Set(["initial-cluster-token", "initialClusterToken"]);
 const reservedNames = new Set(["level", "ts", "caller", "msg"]);
 const depthMax = 5;

@@ -7,7 +7,7 @@ import { consoleLine } from "./console-format.ts";
 import { loggable } from "./fields.ts";
 import { LogTime } from "./timestamp.ts";
 
-/** Receives log lines: a pino stream in production, or a recorder in tests. */
+/** Where log lines are written: a pino stream in production, or an in-memory collector in tests. */
 export interface LogDestination {
   write(line: string): void;
 }
@@ -18,7 +18,7 @@ export interface ServerLogOptions {
   /** Log destinations: "stderr", "stdout" or file paths. */
   readonly outputs: readonly string[];
   readonly clock: Clock;
-  /** Replaces `outputs` in tests. */
+  /** If set, log lines go to this destination instead of the configured files or streams. Used by tests. */
   readonly destination?: LogDestination;
 }
 

@@ -6,8 +6,8 @@
 import type { Clock } from "../../lib/clock.ts";
 
 /**
- * If the computed time differs from the wall clock by more than this, the wall clock was adjusted and is read
- * again.
+ * Maximum drift, in milliseconds, between log timestamps (which follow the monotonic clock) and the wall
+ * clock. A larger drift resynchronizes the timestamps with the wall clock.
  */
 const driftMsMax = 2;
 

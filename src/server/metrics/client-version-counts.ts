@@ -5,9 +5,9 @@ import type { CounterCell } from "../../lib/metrics/registry.ts";
 const versionPattern = /^\d{1,4}\.\d{1,4}(?:\.\d{1,4})?(?:[-+][\w.+-]{1,16})?$/;
 
 /**
- * Counters by the `client-api-version` metadata of a request. As in etcd, requests without it count as
- * "unknown". Malformed versions, and new ones beyond limits.clientVersionsMax, count as "other", so that
- * clients cannot create unlimited time series.
+ * Counts requests by the API version that the client reports in its gRPC metadata. As in etcd, a missing
+ * version counts as "unknown". To bound the number of time series, a version counts as "other" if it is
+ * malformed or if too many distinct versions have been seen.
  */
 export class ClientVersionCounts {
   readonly #create: (version: string) => CounterCell;

@@ -15,15 +15,18 @@ import { type ObservedMethod, TransportMetrics } from "./transport.ts";
 export interface ServerMetricsOptions {
   readonly clock: Clock;
   readonly versions: ReportedVersions;
-  /** All API methods. Their series are exposed with the value 0 from startup. */
+  /**
+   * All gRPC methods of the API. The Prometheus counters of each method are exposed from startup, with the
+   * value 0.
+   */
   readonly methods: Iterable<ObservedMethod>;
   /** Whether --metrics=extensive is set. */
   readonly isExtensive: boolean;
 }
 
 /**
- * All metrics of one member. This object is created first, because the WAL and the transport report to it.
- * `attach` is called once the node exists.
+ * All Prometheus metrics of one member. This object is created early in startup, because the WAL and the gRPC
+ * transport report to it.
  *
  * A metric has etcd's name if it means the same as in etcd, and the prefix `metastore_` otherwise. These etcd
  * metrics have no equivalent: `go_*`, `etcd_server_go_version`, `etcd_grpc_proxy_*`, `etcd_debugging_store_*`

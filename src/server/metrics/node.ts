@@ -1,4 +1,7 @@
-/** Registers the metrics that are read from the node, the store and the watch hub at scrape time. */
+/**
+ * Registers the Prometheus metrics for Raft, the key-value store and watchers. Their values are read at
+ * scrape time.
+ */
 
 import type { MetricsRegistry, Pull } from "../../lib/metrics/registry.ts";
 import type { OperationCounts } from "../mvcc/index.ts";
@@ -7,8 +10,8 @@ import { clusterVersionText } from "../state/index.ts";
 import type { WatchMetrics } from "../watch/index.ts";
 
 /**
- * The sources that a scrape reads. They return numbers that are maintained anyway, so the hot path pays
- * nothing. The metrics of an omitted source are not exposed, rather than reported as 0.
+ * The components from which metric values are read during a Prometheus scrape. They keep these numbers
+ * anyway, so the metrics add no cost to requests. If a component is omitted, its metrics are not exposed.
  */
 export interface MetricsSources {
   readonly node: ServerNode;

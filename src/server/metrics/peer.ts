@@ -8,7 +8,7 @@ import {
 } from "../../lib/metrics/registry.ts";
 import type { PeerObserver } from "../peer/index.ts";
 
-/** The time series of one peer, grouped so that the hot path needs a single lookup. */
+/** All metric values for one peer, grouped so that sending or receiving a message needs only one lookup. */
 interface PeerCells {
   readonly id: string;
   readonly sentBytes: CounterCell;
@@ -46,8 +46,8 @@ export function registerPeerMetrics(registry: MetricsRegistry, memberId: bigint)
 }
 
 /**
- * Registers the counters and histograms. Returns a function that creates the series for a peer, given its
- * hexadecimal id.
+ * Registers the counters and histograms for peer traffic. Returns a function that creates the time series for
+ * one peer, given the peer's id in hexadecimal.
  */
 function registerCells(registry: MetricsRegistry, local: string): (id: string) => PeerCells {
   const counter = (name: string, help: string, ...labelNames: string[]) =>

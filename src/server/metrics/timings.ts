@@ -17,8 +17,8 @@ export interface TimingHooks extends NodeObserver, StoreObserver {
 type CommandKind = Parameters<NodeObserver["applied"]>[0];
 
 /**
- * Values of the `op` label of etcd_server_apply_duration_seconds. LeaseTick and LeaseFloat are specific to
- * MetaStore's lease clock.
+ * Values of the `op` label of etcd_server_apply_duration_seconds. LeaseTick and LeaseFloat name MetaStore's
+ * own commands for lease expiry and renewal, which etcd does not have.
  */
 const operationNames: Readonly<Record<CommandKind, string>> = {
   put: "Put",

@@ -100,7 +100,10 @@ export class TransportMetrics implements TransportObserver {
     this.#expose(registry);
   }
 
-  /** Registers the counters that are read at scrape time. */
+  /**
+   * Registers the gRPC request, message and byte counters, whose values are read when Prometheus scrapes
+   * them.
+   */
   #expose(registry: MetricsRegistry): void {
     const perMethod = (name: string, help: string, value: (counts: MethodCounts) => number): void =>
       registry.pulledCounter({ name, help, labelNames }, () =>

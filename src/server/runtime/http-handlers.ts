@@ -28,7 +28,7 @@ export interface HttpHandlersOptions {
   /** The gRPC method handlers, which the JSON gateway also calls. */
   readonly methods: MethodTable;
   readonly config: Config;
-  /** Undefined unless --audit-log is set. */
+  /** The audit log that records client requests. Undefined unless --audit-log is set. */
   readonly auditLog: AuditSink | undefined;
   readonly metrics: ServerMetrics;
   readonly tls: TlsSource | undefined;
@@ -58,8 +58,8 @@ export class HttpHandlers {
   }
 
   /**
-   * Creates an endpoint. `at` is undefined for the endpoint that receives HTTP/1.1 connections from the gRPC
-   * port.
+   * Creates an HTTP server for the address `at`. If `at` is undefined, the server has no port of its own and
+   * handles the HTTP/1.1 connections that arrive on the gRPC port.
    */
   open(surface: HttpSurface, at: ListenAddress | undefined): HttpServer {
     const { config, tls, connectionLimiter, clock, log } = this.#options;
@@ -86,8 +86,8 @@ export class HttpHandlers {
   }
 
   /**
-   * Loads Express after a short delay, so that the first gRPC requests are not held up. An earlier HTTP
-   * request triggers the load itself.
+   * Loads the Express module after a short delay, so that loading does not slow down the first gRPC requests.
+   * If an HTTP request arrives sooner, Express is loaded right then.
    */
   loadSoon(): void {
     const { clock, log } = this.#options;
@@ -100,7 +100,7 @@ export class HttpHandlers {
     });
   }
 
-  /** Cancels the delayed load. The caller closes the endpoints. */
+  /** Cancels the scheduled loading of Express. The HTTP servers are not closed; the caller must do that. */
   close(): void {
     this.#loading?.cancel();
   }

@@ -50,8 +50,8 @@ export interface Listeners {
   /** The ports that the client listeners are bound to, in the order of Config.clientListeners. */
   readonly clientPorts: readonly number[];
   /**
-   * Stops accepting requests and gives those in flight `graceMs` to finish. Pending writes get until
-   * `waitForPendingWrites` resolves.
+   * Stops accepting requests, and waits up to `graceMs` for running requests to finish. For pending writes it
+   * waits until `waitForPendingWrites` resolves instead.
    */
   close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }
@@ -63,7 +63,10 @@ export interface ListenersOptions {
   readonly tls: TlsSource | undefined;
   readonly tracer: Tracing["tracer"] | undefined;
   readonly earlyPorts?: EarlyPorts;
-  /** Runs once the metrics URLs are being served. The client listeners open when it resolves, as in etcd. */
+  /**
+   * A startup step that runs after the metrics listeners have opened. Clients are served only once it has
+   * finished, as in etcd.
+   */
   readonly beforeClients?: () => Promise<void>;
   readonly fs: Fs;
   readonly clock: Clock;
@@ -71,13 +74,14 @@ export interface ListenersOptions {
 }
 
 /**
- * The ports that were bound at the beginning of startup, in the order of Config.clientListeners. Undefined
- * where none was bound.
+ * The client ports that are bound at the very start, so that early clients wait instead of being refused.
+ * There is one element per configured client listener; it is undefined if that listener was not bound early.
  */
 export type EarlyPorts = readonly (StartupListener | undefined)[];
 
 /**
- * Binds the gRPC TCP ports, so that clients that connect during startup wait until openListeners serves them.
+ * Binds the gRPC ports at the start of startup. A client that connects early then waits until the member is
+ * ready, instead of being refused.
  */
 export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Logger): Promise<EarlyPorts> {
   const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);

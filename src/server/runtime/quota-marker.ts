@@ -2,12 +2,11 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 
 /**
- * A marker file that exists while the storage quota is exceeded. After a restart with a larger quota, it is
- * the only way to distinguish a NOSPACE alarm that the quota raised from one that an operator raised on
- * purpose.
+ * A marker file that exists while the storage quota is exceeded. After a restart, the file shows that a
+ * NOSPACE alarm was caused by the quota, and was not raised manually by an operator.
  */
 export class QuotaMarker {
-  /** Whether the file existed at startup. */
+  /** Whether the marker file that records an exceeded storage quota existed at startup. */
   readonly wasSet: boolean;
   readonly #fs: Fs;
   readonly #path: string;
@@ -25,14 +24,21 @@ export class QuotaMarker {
     return new QuotaMarker(fs, path, log, (await fs.stat(path)) !== undefined);
   }
 
-  /** Creates or removes the file in the background, in call order. A failure is harmless and only logged. */
+  /**
+   * Creates or removes the marker file that records an exceeded storage quota. Updates run in the background,
+   * in call order. A failure is harmless and is only logged.
+   */
   set(isFull: boolean): void {
     this.#done = this.#done
       .then(() => this.#set(isFull))
-      .catch((error: unknown) => this.#log.warn("could not update the quota marker file", { error }));
+      .catch((error: unknown) =>
+        this.#log.warn("could not update the file that records whether the storage quota is exceeded", {
+          error,
+        }),
+      );
   }
 
-  /** Waits for pending updates. */
+  /** Waits until all background updates of the marker file have finished. */
   async close(): Promise<void> {
     await this.#done;
   }

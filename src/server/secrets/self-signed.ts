@@ -15,9 +15,15 @@ const YEAR_MS = 365 * DAY_MS;
 const VALIDITY_LEFT_MS_MIN = 30 * DAY_MS;
 
 export interface SelfSignedOptions {
-  /** The flag that requested the certificate, for messages. */
+  /**
+   * The flag that asked for a self-signed certificate (--auto-tls or --peer-auto-tls). Used in error
+   * messages.
+   */
   readonly flag: string;
-  /** Directory of the files: DATA-DIR/fixtures/client or DATA-DIR/fixtures/peer, as in etcd. */
+  /**
+   * Directory in which the generated certificate and key are stored: DATA-DIR/fixtures/client or
+   * DATA-DIR/fixtures/peer, as in etcd.
+   */
   readonly folder: string;
   readonly hosts: readonly string[];
   readonly years: number;

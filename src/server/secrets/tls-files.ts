@@ -16,10 +16,16 @@ const pemHint = "Use a PEM certificate and its matching PEM private key, without
 /** The TLS files of the client or peer side, after any self-signed certificate has been generated. */
 export type GivenTlsFiles = TlsFiles & { readonly pair: PairFiles };
 
-/** File contents by path. A string is the error message for a file that could not be read. */
+/**
+ * Maps the path of each TLS file to its contents, or to an error message (a string) if the file could not be
+ * read.
+ */
 export type TlsContents = ReadonlyMap<string, Buffer | string>;
 
-/** Reads all files. Never rejects; read errors are recorded in the result. */
+/**
+ * Reads the configured certificate, key, CA and CRL files. Never rejects: a read error is recorded in the
+ * result instead.
+ */
 export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsContents> {
   const { pair, diallingPair, ca, crl } = files;
   const all = [pair.cert, pair.key, diallingPair?.cert, diallingPair?.key, ca, crl];
@@ -35,8 +41,8 @@ export async function loadTlsFiles(fs: Fs, files: GivenTlsFiles): Promise<TlsCon
 }
 
 /**
- * Parses and validates the contents. Throws UsageError, naming the flag, if a file is unreadable or invalid,
- * or if a key does not match its certificate.
+ * Parses and validates the loaded TLS files. Throws UsageError if a file is unreadable or invalid, or if a
+ * key does not match its certificate. The error names the flag that specified the file.
  */
 export async function tlsMaterialOf(files: GivenTlsFiles, contents: TlsContents): Promise<TlsMaterial> {
   const { pair, diallingPair, ca, crl } = files;

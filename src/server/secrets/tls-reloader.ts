@@ -33,9 +33,11 @@ export interface TlsReloaderOptions {
 export class TlsReloader implements TlsSource {
   readonly #options: TlsReloaderOptions;
   #material: TlsMaterial;
-  /** The contents of the TLS files that were last loaded or rejected. */
+  /**
+   * The contents of the TLS files at the last attempt to load them, whether or not that attempt succeeded.
+   */
   #lastProcessed: TlsContents;
-  /** The contents of the TLS files at the previous poll. */
+  /** The contents of the TLS files when they were last checked for changes. */
   #lastPolled: TlsContents;
   #next: Timer | undefined;
   /** Wall-clock time of the next expiry warning. */
@@ -49,7 +51,10 @@ export class TlsReloader implements TlsSource {
     this.#nextWarningWallMs = this.#expiryWallMs - EXPIRY_WARNING_MS;
   }
 
-  /** Loads the files. Throws UsageError, naming the flag, if one is unusable. */
+  /**
+   * Loads the TLS files for the first time. If a file is unusable, throws a UsageError that names the flag
+   * that specified it.
+   */
   static async open(options: TlsReloaderOptions): Promise<TlsReloader> {
     const contents = await loadTlsFiles(options.fs, options.files);
     return new TlsReloader(options, contents, await tlsMaterialOf(options.files, contents));
@@ -63,7 +68,7 @@ export class TlsReloader implements TlsSource {
     return this.#material;
   }
 
-  /** Starts polling the files. */
+  /** Starts checking the TLS files for changes once per second. */
   watch(): void {
     this.#next = this.#options.clock.after(POLL_INTERVAL_MS, () => {
       const timer = this.#next;

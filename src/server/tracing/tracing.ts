@@ -97,12 +97,15 @@ function createFailureReporter(clock: Clock, log: Logger): (reason: string) => v
   };
 }
 
-/** Extracts the message from an error that the SDK has serialized as JSON with its stack. */
+/**
+ * Extracts the message from an error that the OpenTelemetry SDK has serialized as JSON, leaving out the stack
+ * trace.
+ */
 function messageOf(reason: string): string {
   return /"message":"((?:[^"\\]|\\.)*)"/.exec(reason)?.[1] ?? reason;
 }
 
-/** Routes the SDK's warnings and errors to `report`. */
+/** Passes the OpenTelemetry SDK's own warnings and errors to the `report` callback. */
 function forwardDiagnostics({ diag, DiagLogLevel }: Api, report: (reason: string) => void): void {
   const silent = (): void => {};
   const logger = { error: report, warn: report, info: silent, debug: silent, verbose: silent };

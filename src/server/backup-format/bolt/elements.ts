@@ -3,11 +3,11 @@
 import { DecodeError } from "../../../lib/errors.ts";
 import { bucketElement, elementBytes, pageHeaderBytes, readId, readPageHeader } from "./layout.ts";
 
-/** A key and value in a leaf page. Both are views of the page's buffer. */
+/** A key and its value in a bbolt leaf page. Both share memory with the page's buffer. */
 export interface BoltPair {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** Whether the value is a nested bucket. */
+  /** Whether this bbolt key refers to a nested bucket instead of a plain value. */
   readonly isBucket: boolean;
 }
 

@@ -118,7 +118,7 @@ export function decodeMetaPage(page: Buffer): BoltMeta {
   };
 }
 
-/** Returns the 64-bit FNV-1a hash of the meta fields. */
+/** Computes the checksum of a bbolt meta page: the 64-bit FNV-1a hash of its other fields. */
 function checksumOf(meta: Buffer): bigint {
   let sum = FNV_OFFSET_BASIS;
   for (let at = 0; at < CHECKSUM_AT; at++) {

@@ -12,34 +12,40 @@ import {
   writePageHeader,
 } from "./layout.ts";
 
-/** A key and value to be written to a leaf. */
+/** A key and its value, to be written to a leaf page of a bbolt file. */
 export interface BoltEntry {
   readonly keyBytes: number;
-  /** Upper bound on the combined size of the key and the value. */
+  /** Upper bound on the combined size of the key and its value, in bytes. */
   readonly bytesMax: number;
-  /** Writes the key, then the value; returns the offset after them. */
+  /**
+   * Copies the key and then the value into a buffer at offset `at`. Returns the offset just past the value.
+   */
   write(into: Buffer, at: number): number;
 }
 
-/** A written node, as its parent branch refers to it. */
+/** A parent's reference to a child node in a bbolt B+ tree: the child's page id and first key. */
 export interface BoltChild {
   readonly id: number;
   readonly firstKey: Uint8Array;
 }
 
-/** Extra buffer space for the last entry, which can take a run beyond its target size. */
+/**
+ * Bytes allocated beyond the target size of a B+ tree node, because the last entry added to a node can exceed
+ * that size.
+ */
 const SPARE_BYTES = 1 << 12;
 
 /**
- * A leaf or branch that is being filled. It occupies as many consecutive pages as its elements need. Long
- * runs waste little space in their last page, which keeps the precomputed bound on the file size tight.
+ * A leaf or branch node of a bbolt B+ tree that is being filled. It occupies as many consecutive pages as it
+ * needs. Large nodes waste proportionally less space, which makes the file size easier to predict.
  */
 export class PageRun {
   readonly #bytesMin: number;
   #data: Buffer = Buffer.alloc(0);
   #filled = 0;
   /**
-   * Parallel arrays with each element's end offset, key length, and child page id (branch) or flags (leaf).
+   * Three parallel arrays that describe each element of this B+ tree node: its end offset, its key length,
+   * and either its child page id (in a branch) or its flags (in a leaf).
    */
   readonly #ends: number[] = [];
   readonly #keyLengths: number[] = [];
@@ -47,8 +53,8 @@ export class PageRun {
   readonly #kind: typeof pageKind.leaf | typeof pageKind.branch;
 
   /**
-   * Creates an empty leaf or branch, which is full once it holds `bytesMin` bytes. Elements are never split,
-   * so the last one may go beyond that size.
+   * Creates an empty B+ tree node, which counts as full once it holds `bytesMin` bytes. The last element may
+   * exceed that size, because elements are never split.
    */
   constructor(kind: typeof pageKind.leaf | typeof pageKind.branch, bytesMin: number) {
     this.#kind = kind;
@@ -79,7 +85,9 @@ export class PageRun {
     this.#push(this.#filled + firstKey.length, firstKey.length, id);
   }
 
-  /** Encodes the run with `id` as its first page. Call once. */
+  /**
+   * Encodes this B+ tree node as consecutive bbolt pages, starting at page number `id`. Call it only once.
+   */
   encode(id: number): { readonly pageCount: number; readonly pieces: readonly Uint8Array[] } {
     const { count } = this;
     const head = Buffer.alloc(pageHeaderBytes + count * elementBytes);

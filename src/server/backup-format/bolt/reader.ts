@@ -14,19 +14,25 @@ import {
   readPageHeader,
 } from "./layout.ts";
 
-/** Maximum tree depth. No real file comes close to it. */
+/**
+ * Maximum depth of a B+ tree in a bbolt file. Valid files are far shallower, so a deeper tree is treated as
+ * corrupt.
+ */
 const DEPTH_MAX = 32;
 
-/** Size of the read-ahead window. Consecutive pages of a bucket are usually adjacent in the file. */
+/**
+ * Number of bytes read from a bbolt file at a time. Reading ahead pays off because the pages of a bucket are
+ * usually adjacent.
+ */
 const WINDOW_BYTES = 1 << 16;
 
 /** Location of a bucket's root: a page id, or the page itself for an inline bucket. */
 type PageLocation = number | Buffer;
 
 /**
- * Reads a bbolt file as untrusted input. A traversal visits each page at most once and checks its id, its
- * kind and the key order. The work is therefore bounded by the file size, and the memory by `runBytesMax`.
- * All methods throw DecodeError for an invalid file, and I/O errors propagate.
+ * Reads a bbolt file that may be corrupt or malicious. A traversal visits each page at most once, so the file
+ * size bounds its work. Each page's id, type, size and key order are checked. All methods throw DecodeError
+ * for an invalid file, and pass I/O errors on.
  */
 export class BoltReader {
   readonly #file: Pick<FsFile, "read">;
@@ -69,7 +75,9 @@ export class BoltReader {
     if (location !== undefined) yield* this.#pairs(location);
   }
 
-  /** Returns the pair with the highest key, or undefined if the bucket is empty or does not exist. */
+  /**
+   * Returns the bucket's highest key with its value, or undefined if the bucket is empty or does not exist.
+   */
   async last(bucket: string): Promise<BoltPair | undefined> {
     let location = this.#buckets.get(bucket);
     for (let depth = 0; location !== undefined && depth < DEPTH_MAX; depth++) {
@@ -82,7 +90,10 @@ export class BoltReader {
 
   async *#pairs(root: PageLocation): AsyncGenerator<readonly BoltPair[], void> {
     const seen = new Uint8Array(Math.ceil(this.#meta.pageCount / 8));
-    /** The unvisited children of each branch on the current path, in reverse order. */
+    /**
+     * The stack of a depth-first B+ tree traversal. Each level holds the child pages that are still to be
+     * visited, with the next one last.
+     */
     const branches: PageLocation[][] = [[root]];
     let lastKey: Buffer | undefined;
     while (branches.length > 0) {
@@ -95,7 +106,9 @@ export class BoltReader {
       const page = await this.#pageAt(location);
       if (readPageHeader(page).kind === pageKind.branch) {
         if (branches.length === DEPTH_MAX)
-          throw new DecodeError(`page ${String(location)} exceeds the maximum tree depth`);
+          throw new DecodeError(
+            `the bbolt B+ tree exceeds the maximum tree depth at page ${String(location)}`,
+          );
         branches.push(childrenOf(page).reverse());
         continue;
       }
@@ -166,10 +179,12 @@ function checkKind(page: Buffer): Buffer {
 }
 
 function rootLocationOf(bucket: Buffer): PageLocation {
-  if (bucket.length < bucketHeaderBytes) throw new DecodeError("a bucket has no header");
+  if (bucket.length < bucketHeaderBytes)
+    throw new DecodeError("a bbolt bucket is too short to contain its header");
   const rootId = readId(bucket, 0);
   if (rootId !== 0) return rootId;
-  if (bucket.length < bucketHeaderBytes + pageHeaderBytes) throw new DecodeError("a bucket has no page");
+  if (bucket.length < bucketHeaderBytes + pageHeaderBytes)
+    throw new DecodeError("an inline bbolt bucket is too short to contain its page");
   return bucket.subarray(bucketHeaderBytes);
 }
 

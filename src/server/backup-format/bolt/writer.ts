@@ -13,38 +13,47 @@ import {
 } from "./layout.ts";
 import { type BoltChild, type BoltEntry, PageRun } from "./page-run.ts";
 
-/** Target size of a leaf or branch. It is the unit that a reader loads and that the writer buffers. */
+/**
+ * Target size of a B+ tree node in the bbolt file, in bytes. Readers and the writer hold a whole node in
+ * memory at a time.
+ */
 const RUN_BYTES = 1 << 18;
 const zeros = Buffer.alloc(1 << 16);
 
 export interface BoltBucket {
   readonly name: string;
-  /** Upper bound on the bucket's contents. */
+  /** Upper bounds on the number of entries in the bucket and on their size. */
   readonly sizeMax: BucketSize;
-  /** The entries in batches, in ascending byte order of their keys across all batches. */
+  /**
+   * The bucket's entries, delivered in batches. Keys must be in ascending byte order, within and across
+   * batches.
+   */
   readonly pages: MaybeAsyncIterable<Iterable<BoltEntry>>;
 }
 
 export interface BucketSize {
   readonly entries: number;
-  /** Total size of the keys and values. */
+  /** Total size of the bucket's keys and values, in bytes. */
   readonly bytes: number;
   readonly keyBytes: number;
 }
 
-/** A file as a stream of bytes whose total size is known in advance. */
+/** An encoded bbolt file: its total size, known in advance, and a stream of its bytes. */
 export interface BoltFile {
   readonly sizeBytes: number;
-  /** The file's bytes. Can be iterated once. Errors from the buckets propagate. */
+  /**
+   * The bytes of the bbolt file, which can be iterated only once. An error while reading a bucket's entries
+   * is rethrown to the consumer.
+   */
   readonly pieces: AsyncGenerator<Uint8Array, void>;
 }
 
 /**
- * Encodes `buckets` as a bbolt file, from the first byte to the last. The meta pages at the start must
- * already point to the root page at the end. Each bucket therefore declares an upper bound on its size, and
- * unused space becomes free pages before the root.
+ * Encodes `buckets` as a bbolt file that can be streamed from its first byte to its last. The file's header
+ * must give the position of the root page, which is written last. Each bucket therefore declares its maximum
+ * size in advance, and unused space becomes free pages.
  *
- * @param runBytes - Overrides the leaf and branch size in tests.
+ * @param runBytes - Target size of a B+ tree node. Only tests set it.
  */
 export function encodeBolt(buckets: readonly BoltBucket[], runBytes = RUN_BYTES): BoltFile {
   const pagesMax = buckets.map(({ sizeMax }) => pagesMaxOf(sizeMax, runBytes));
@@ -69,21 +78,24 @@ async function* writeFile(
     nextId = tree.nextId;
     trees.push({ name, rootId: tree.rootId });
   }
-  assert(nextId <= rootId, "a bucket exceeded its declared maximum size");
+  assert(nextId <= rootId, "a bbolt bucket needs more pages than were reserved for it");
   for (let left = (rootId - nextId) * PAGE_BYTES; left > 0; left -= zeros.length)
     yield zeros.subarray(0, left);
   const root = new PageRun(pageKind.leaf, PAGE_BYTES);
   trees.sort((left, right) => (left.name < right.name ? -1 : 1));
   for (const tree of trees) root.add(bucketEntry(tree.name, tree.rootId), bucketElement);
   const encoded = root.encode(rootId);
-  assert(encoded.pageCount === 1, "the bucket names do not fit in one page");
+  assert(encoded.pageCount === 1, "the bucket names do not fit in the root page of the bbolt file");
   yield* encoded.pieces;
 }
 
-/** Writes one bucket's B+ tree: the leaves as entries arrive, then the branches level by level. */
+/**
+ * Writes the B+ tree of one bbolt bucket. Leaf pages are written as the entries arrive, and branch pages
+ * afterwards, from the bottom up.
+ */
 class TreeWriter {
   nextId: number;
-  /** Id of the root page. Valid after write() has finished. */
+  /** Page id of the root of the bucket's B+ tree. Valid only after write() has finished. */
   rootId = 0;
   readonly #runBytes: number;
 
@@ -128,7 +140,10 @@ class TreeWriter {
   }
 }
 
-/** Returns the maximum number of pages that TreeWriter needs for a bucket of this size. */
+/**
+ * Returns an upper bound on the number of bbolt pages needed for a bucket with the given entry count and
+ * size.
+ */
 function pagesMaxOf({ entries, bytes, keyBytes }: BucketSize, runBytes: number): number {
   let pages = 0;
   for (let levelBytes = bytes + entries * elementBytes; ; ) {
@@ -146,7 +161,7 @@ function bucketEntry(name: string, rootId: number): BoltEntry {
   return bytesEntry(Buffer.from(name, "latin1"), value);
 }
 
-/** Returns an entry for a key and value that are already encoded. */
+/** Wraps an already encoded key and value as an entry for a bbolt bucket. */
 export function bytesEntry(key: Uint8Array, value: Uint8Array): BoltEntry {
   return {
     keyBytes: key.length,

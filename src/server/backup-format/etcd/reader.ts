@@ -26,14 +26,20 @@ import {
 } from "./schema.ts";
 import { decodeLease, decodeMember, decodeOrigin, idOf, type Origin, toLeaseRecord } from "./values.ts";
 
-/** Everything in a backup except its leases and records. */
+/** The metadata of a backup: everything except its leases and key-value records. */
 export interface EtcdMetadata {
-  /** The cluster and member ids are 0 if etcd wrote the backup, because etcd does not record them. */
+  /**
+   * The ids of the cluster and member that the backup came from, and its Raft log position. The ids are 0 if
+   * etcd wrote the backup.
+   */
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
   /** etcd's storage version. Empty for backups from before etcd 3.6. */
   readonly storageVersion: string;
-  /** MetaStore's additional metadata. Undefined unless MetaStore wrote the file. */
+  /**
+   * Information that MetaStore adds to its backups, such as when and on which member they were taken.
+   * Undefined if etcd wrote the file.
+   */
   readonly origin: Origin | undefined;
 }
 
@@ -135,8 +141,9 @@ async function readMetadata(bolt: BoltReader): Promise<EtcdMetadata> {
 }
 
 /**
- * Decodes the metadata that MetaStore adds to its backups. Returns undefined if it is missing, or stale
- * because etcd has written to the restored database since.
+ * Decodes the metadata that MetaStore adds to its backups. Returns undefined if there is none. Also returns
+ * undefined if the metadata is outdated, which happens when etcd has restored the backup and then modified
+ * the database.
  */
 function originOf(bytes: Buffer | undefined, index: number, revision: number): Origin | undefined {
   const origin = bytes === undefined ? undefined : decodeOrigin(bytes);
@@ -153,8 +160,8 @@ async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
 }
 
 /**
- * Returns the backup's cluster version. A version older than all known ones maps to the oldest supported
- * version, and a newer one to a number that this build rejects.
+ * Returns the cluster version recorded in the backup. An unknown older version is treated as the oldest
+ * supported one. An unknown newer version yields a number that later validation rejects.
  */
 async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   const pairs = await pairsIn(bolt, bucketName.cluster);

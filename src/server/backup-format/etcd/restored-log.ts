@@ -10,7 +10,7 @@ export interface RestoredLog {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly members: readonly Member[];
-  /** Offset of the end of the last record. */
+  /** Number of bytes that the decoded records occupy at the start of the WAL file. */
   readonly sizeBytes: number;
 }
 
@@ -19,9 +19,9 @@ const CONF_CHANGE_ENTRY = 1n;
 const LENGTH_BYTES = 8;
 
 /**
- * Decodes the records that a restore writes at the start of an etcd WAL: the ids, one entry of term 1 per
- * member, a hard state that commits them, and a snapshot record at the last entry. An etcd that bootstraps a
- * cluster writes no such snapshot record, and any later vote or entry comes after it.
+ * Decodes the records that `etcdutl snapshot restore` writes at the start of an etcd WAL. They are the
+ * cluster and member ids, one entry per member, a hard state that commits those entries, and a final snapshot
+ * record. That snapshot record distinguishes a restore from a normal bootstrap.
  *
  * @throws DecodeError if the WAL starts in any other way.
  */
@@ -93,11 +93,11 @@ class Records {
 }
 
 /**
- * A decoded protobuf message. All messages in these records have integers in fields 1 to 3 and at most one
- * bytes field.
+ * The fields of a protobuf message from etcd's WAL. The messages of interest have integers in fields 1 to 3
+ * and at most one bytes field.
  */
 interface Fields {
-  /** The integer fields, indexed by field number. */
+  /** Values of the protobuf message's integer fields, indexed by field number. */
   readonly numbers: readonly (bigint | undefined)[];
   readonly data: Buffer;
 }

@@ -19,7 +19,7 @@ export const bucketName = {
   meta: "meta",
 } as const;
 
-/** Keys in the bucket "meta". */
+/** The keys in the "meta" bucket of etcd's database. */
 export const metaKey = {
   confState: "confState",
   /**
@@ -28,11 +28,17 @@ export const metaKey = {
    */
   index: "consistent_index",
   term: "term",
-  /** Keys of the compaction revisions. The values are encoded like record keys. */
+  /**
+   * The keys under which etcd stores the revisions of the last finished and the last scheduled compaction.
+   * The values use etcd's 17-byte revision encoding.
+   */
   finishedCompaction: "finishedCompactRev",
   scheduledCompaction: "scheduledCompactRev",
   storageVersion: "storageVersion",
-  /** MetaStore's own key, which etcd preserves and ignores. */
+  /**
+   * The key under which MetaStore stores its own backup metadata in etcd's "meta" bucket. etcd keeps this key
+   * but ignores it.
+   */
   origin: "metastore",
 } as const;
 
@@ -45,7 +51,7 @@ export const removedValue = "removed";
 export const revisionBytes = 17;
 export const tombstoneSuffix = 0x74;
 
-/** Key and value of an entry. */
+/** A key and its value in a bucket of etcd's database. */
 export type Pair = readonly [key: Uint8Array, value: Uint8Array];
 
 /**

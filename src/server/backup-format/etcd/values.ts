@@ -20,8 +20,8 @@ export interface Origin {
   readonly takenAtMs: number;
   readonly leaseTimeMs: number;
   /**
-   * Log index and revision at the time of the backup. If the database has moved on from them, this metadata
-   * is stale.
+   * Raft log index and revision at the time of the backup. If the database now has different values, it was
+   * modified later and this metadata is outdated.
    */
   readonly index: number;
   readonly revision: number;
@@ -34,7 +34,7 @@ export function encodeOrigin(origin: Origin): Buffer {
   );
 }
 
-/** Decodes the JSON that encodeOrigin writes. Throws DecodeError. */
+/** Decodes the JSON metadata that MetaStore adds to its backups. Throws DecodeError if it is malformed. */
 export function decodeOrigin(bytes: Buffer): Origin {
   const found = objectOf(bytes);
   return {
@@ -93,9 +93,9 @@ export interface StoredLease {
 }
 
 /**
- * Encodes a `leasepb.Lease`, with the remaining time in an additional field. etcd's own RemainingTTL is left
- * empty: without lease checkpoints (the default), etcd never clears it, so every renewal would grant only
- * that much time.
+ * Encodes a lease in etcd's format (`leasepb.Lease`), with its remaining time in a MetaStore-specific field.
+ * etcd's RemainingTTL field is left empty on purpose. By default etcd never resets that field, so it would
+ * shorten every later renewal.
  */
 export const encodeLease = encoder((writer: Writer, { id, ttlSeconds, leftMs }: StoredLease) => {
   if (leftMs !== undefined) writer.presentInt64(leftTag, leftMs);
@@ -109,8 +109,8 @@ const leftTag = 8_000;
 export const leaseBytesMax = 34;
 
 /**
- * Decodes a lease. If `isOurs`, the remaining time comes from MetaStore's field, otherwise from etcd's.
- * Throws DecodeError.
+ * Decodes a lease from a backup. `isOurs` says that MetaStore wrote the backup, which stores the remaining
+ * time in a different field than etcd does. Throws DecodeError if the lease is malformed.
  */
 export function decodeLease(bytes: Buffer, isOurs: boolean): StoredLease {
   const { id, ttlSeconds, remainingSeconds, leftMs } = decodeStoredLease(bytes);

@@ -40,7 +40,7 @@ import {
 
 /** Number of leases processed before yielding to the event loop. Sorting one takes about a microsecond. */
 const LEASES_PER_BATCH = 1_000;
-/** Number of bytes produced before yielding to the event loop. */
+/** Number of backup bytes that are encoded between two yields to the event loop. */
 const BATCH_BYTES = 1 << 18;
 const leaseKeyBytes = 8;
 
@@ -87,8 +87,8 @@ export function encodeBackup(content: BackupContent, yieldControl: () => Promise
 const noBytes = Buffer.alloc(0);
 
 /**
- * Appends the SHA-256 to `pieces`. Yields to the event loop regularly, because a fast consumer would
- * otherwise keep it busy.
+ * Passes the bytes of a backup through and appends their SHA-256. It yields to the event loop regularly, so
+ * that a fast download cannot block other work.
  */
 async function* withDigest(
   pieces: AsyncIterable<Uint8Array>,
@@ -137,7 +137,7 @@ function metaPairs(
   return pairs.map(([key, value]) => [Buffer.from(key), value]);
 }
 
-/** Returns a bucket with a small number of pairs, which may be unsorted. */
+/** Builds a small bbolt bucket in memory from key-value pairs given in any order. */
 function bucketOf(name: string, pairs: readonly Pair[]): BoltBucket {
   const sorted = [...pairs].sort(([left], [right]) => Buffer.compare(left, right));
   const bytes = pairs.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
@@ -159,8 +159,8 @@ function leaseBucket(leases: LeaseView, leaseTimeMs: number, yieldControl: () =>
 }
 
 /**
- * Yields the leases sorted by id. They arrive in grant order and there may be a million, so they are sorted
- * incrementally.
+ * Yields the leases sorted by id, for a backup. There can be a million leases, so the sort yields to the
+ * event loop regularly.
  */
 async function* leasePages(
   leases: LeaseView,
@@ -206,9 +206,9 @@ function keyBucket(
 }
 
 /**
- * Yields the entries of etcd's key bucket. etcdutl takes the revision of a backup from its last key, so if no
- * record has the current revision, as after a restore with a revision bump, an entry without a value is
- * appended. etcdutl's own --bump-revision writes the same entry.
+ * Yields the entries of etcd's "key" bucket. etcdutl reads a backup's revision from the last entry. If no
+ * record has the current revision, an empty entry for that revision is therefore appended, as `etcdutl
+ * snapshot restore --bump-revision` does.
  */
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,

@@ -5,7 +5,7 @@
 
 import type { FlagSpec } from "./flag-spec.ts";
 
-/** Flags that are safe to ignore. */
+/** etcd flags that MetaStore accepts but can safely ignore. */
 const ignoredFlags: readonly FlagSpec[] = [
   {
     name: "max-wals",
@@ -15,7 +15,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "5",
     support: "ignored",
     help: "Maximum number of WAL files to retain.",
-    reason: "WAL files are deleted once a snapshot covers them",
+    reason: "MetaStore deletes a WAL file as soon as a snapshot includes all of its entries",
   },
   {
     name: "unsafe-no-fsync",
@@ -65,7 +65,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "5s",
     support: "ignored",
     help: "Read timeout of peer connections.",
-    reason: "peer connections use built-in timeouts",
+    reason: "MetaStore uses fixed timeouts for peer connections",
   },
   {
     name: "raft-write-timeout",
@@ -75,7 +75,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "5s",
     support: "ignored",
     help: "Write timeout of peer connections.",
-    reason: "peer connections use built-in timeouts",
+    reason: "MetaStore uses fixed timeouts for peer connections",
   },
   {
     name: "downgrade-check-time",
@@ -95,7 +95,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "",
     support: "ignored",
     help: "Client certificate of the JSON gateway.",
-    reason: "the JSON gateway calls the API in-process, without a connection",
+    reason: "the JSON gateway calls the API within the same process, so it needs no client certificate",
   },
   {
     name: "client-key-file",
@@ -105,7 +105,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "",
     support: "ignored",
     help: "Private key for --client-cert-file.",
-    reason: "the JSON gateway calls the API in-process, without a connection",
+    reason: "the JSON gateway calls the API within the same process, so it needs no client key",
   },
   {
     name: "socket-reuse-port",
@@ -135,7 +135,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "zap",
     support: "ignored",
     help: "Logging library.",
-    reason: "MetaStore has only one logger",
+    reason: "MetaStore does not offer a choice of logging library",
   },
   {
     name: "enable-pprof",
@@ -165,7 +165,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "2s",
     support: "ignored",
     help: "Keepalive interval for the discovery service.",
-    reason: "connections to the discovery service are short-lived",
+    reason: "connections to the discovery service are too short-lived to need keepalive pings",
   },
   {
     name: "discovery-keepalive-timeout",
@@ -175,7 +175,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "6s",
     support: "ignored",
     help: "Keepalive timeout for the discovery service.",
-    reason: "connections to the discovery service are short-lived",
+    reason: "connections to the discovery service are too short-lived to need keepalive pings",
   },
   {
     name: "discovery-fallback",
@@ -189,7 +189,9 @@ const ignoredFlags: readonly FlagSpec[] = [
   },
 ];
 
-/** Flags that an operator may rely on, so that ignoring them would be unsafe. */
+/**
+ * etcd flags that MetaStore rejects. An operator may rely on their effect, so ignoring them would be unsafe.
+ */
 const unsupportedFlags: readonly FlagSpec[] = [
   {
     name: "wal-dir",

@@ -76,9 +76,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "integer",
     default: "0",
     support: "supported",
-    help:
-      "Maximum number of records that a compaction examines in one batch. It can only lower the built-in " +
-      "limit of a few hundred, which 0 selects.",
+    help: "Maximum number of records that a compaction examines in one batch. 0 selects the built-in limit of a few hundred records, and higher values have no further effect.",
   },
   {
     name: "compaction-sleep-interval",

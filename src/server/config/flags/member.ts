@@ -126,9 +126,7 @@ export const memberFlags: readonly FlagSpec[] = [
     type: "boolean",
     default: "false",
     support: "supported",
-    help:
-      "Remove all other members and continue with this member's data. Use it only after a majority is " +
-      "permanently lost. It applies to every start, so remove it afterwards.",
+    help: "Remove all other members from the cluster and continue with this member's data. Use this flag only after a majority of members is permanently lost. It takes effect on every start, so unset it after the recovery.",
   },
   {
     name: "initial-cluster-token",

@@ -6,7 +6,10 @@ import type { FlagSpec } from "../flags/flag-spec.ts";
 import type { RawValue } from "./values.ts";
 
 export interface ConfigFile {
-  /** Values by flag name. Empty values are omitted because they select the default. */
+  /**
+   * The settings in the config file, by flag name. A setting with an empty value is left out, so that the
+   * flag's default applies.
+   */
   readonly values: ReadonlyMap<string, RawValue>;
   readonly warnings: readonly string[];
 }
@@ -78,7 +81,10 @@ export function parseConfigFile(path: string, text: string, flags: readonly Flag
   return { values, warnings };
 }
 
-/** Converts the document to plain values. Alias expansion is limited to prevent a "billion laughs" attack. */
+/**
+ * Converts a parsed YAML document to plain JavaScript values. The expansion of YAML aliases is limited, to
+ * prevent a "billion laughs" attack.
+ */
 function plainValue(path: string, document: Document.Parsed): unknown {
   try {
     return document.toJS({ maxAliasCount: 100 });

@@ -8,7 +8,7 @@ import type { FlagSpec } from "../flags/flag-spec.ts";
 export interface GivenFlags {
   /** Unparsed flag values by flag name. */
   readonly flags: Readonly<Record<string, string>>;
-  /** The arguments that are not among the given flags, in their original order. */
+  /** The command-line arguments that were not recognized as flags, in their original order. */
   readonly rest: readonly string[];
 }
 

@@ -18,11 +18,14 @@ export interface ConfigInput {
   readonly readFile: (path: string) => string;
   /** Whether stderr is a terminal. */
   readonly isTerminal?: boolean;
-  /** The memory that the member may use. Defaults to what this process has. */
+  /** The amount of memory that the member may use. Defaults to the limits of the current process. */
   readonly memory?: AvailableMemory;
 }
 
-/** The winning value of each flag that was set, by flag name. */
+/**
+ * The value of each flag that was set, after applying the precedence of command line, environment and config
+ * file.
+ */
 export interface ResolvedValues {
   readonly values: ReadonlyMap<string, RawValue>;
   readonly warnings: readonly string[];
@@ -144,8 +147,8 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
 }
 
 /**
- * Validates the value of a legacy flag. etcd rejects an invalid value, with this text, even though it ignores
- * the flag.
+ * Throws UsageError if a deprecated flag has a value that is not one of its choices. etcd does the same, with
+ * the same message, even though it ignores the flag.
  */
 function assertValidChoice({ name, choices }: FlagSpec, { text }: RawValue): void {
   if (choices === undefined || choices.includes(text)) return;

@@ -16,7 +16,7 @@ export interface ListenAddress {
   readonly acceptsPlaintext?: boolean;
   /** Path of a Unix socket. If set, `host` is "localhost" and `port` is 0. */
   readonly path?: string;
-  /** The URL as configured, for log messages. */
+  /** The listen URL as the operator wrote it. Used in log messages. */
   readonly url: string;
 }
 

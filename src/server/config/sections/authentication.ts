@@ -8,7 +8,7 @@ import { parseDurationMs, type RawValue } from "../parse/values.ts";
 export interface AuthenticationConfig {
   /** Settings for JSON Web Tokens. Undefined if simple tokens are used. */
   readonly jwt: JwtConfig | undefined;
-  /** A simple token expires after it has been unused for this long. */
+  /** Time without use, in milliseconds, after which an auth token of type "simple" expires. */
   readonly tokenTtlMs: number;
   /** bcrypt cost of new password hashes. Each increment doubles the hashing time. */
   readonly bcryptCost: number;

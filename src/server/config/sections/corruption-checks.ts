@@ -6,11 +6,17 @@
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 
-/** When members compare hashes of their data. An interval of 0 disables that check. */
+/**
+ * Settings for the corruption checks, in which members compare hashes of their data. An interval of 0
+ * disables the corresponding check.
+ */
 export interface CorruptionChecks {
-  /** Whether a starting member compares its hash with its peers' before it serves clients. */
+  /**
+   * Whether a starting member compares a hash of its data with the hashes of its peers before it serves
+   * clients.
+   */
   readonly isAtStart: boolean;
-  /** Interval between checks of the full store. */
+  /** Interval between the corruption checks that hash the whole store, in milliseconds. */
   readonly contentMs: number;
   /** Interval between checks of the hash computed by the latest compaction. */
   readonly compactionMs: number;

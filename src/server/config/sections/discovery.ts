@@ -86,7 +86,10 @@ function tlsOf(settings: Settings, endpoints: readonly string[]): DiscoveryTls |
   return isSecure ? tls : undefined;
 }
 
-/** Returns the credentials. As in etcd, the password may follow the name as NAME:PASSWORD. */
+/**
+ * Returns the user name and password for the discovery service. As in etcd, both can be given together as
+ * NAME:PASSWORD.
+ */
 function userOf(name: string, password: string): { readonly name: string; readonly password: string } {
   const colon = password === "" ? name.indexOf(":") : -1;
   return colon === -1 ? { name, password } : { name: name.slice(0, colon), password: name.slice(colon + 1) };
@@ -98,6 +101,6 @@ function assertExclusive(settings: Settings, flag: string, others: readonly stri
   throw new UsageError(
     `${settings.raw(flag).source} and ${settings.raw(other).source} cannot be used together: both define ` +
       "the initial members",
-    "Remove one of them.",
+    "Remove one of the two conflicting settings.",
   );
 }

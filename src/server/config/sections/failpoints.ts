@@ -22,7 +22,7 @@ export function failpointsOf(env: Readonly<Record<string, string | undefined>>):
   if (address !== "" && match === null)
     throw new UsageError(
       `GOFAIL_HTTP: ${JSON.stringify(address)} is not a valid HOST:PORT`,
-      "For example, use 127.0.0.1:22381.",
+      "Set GOFAIL_HTTP to an address such as 127.0.0.1:22381.",
     );
   return { address: match === null ? undefined : { host: match[1]!, port: Number(match[2]) }, terms };
 }

@@ -51,7 +51,7 @@ function membersByNumber(settings: Settings, name: string, number: number | unde
   if (settings.isSet("initial-cluster")) {
     throw new UsageError(
       `--cluster and ${settings.raw("initial-cluster").source} cannot be used together: both define the initial members`,
-      "Remove one of them.",
+      "Remove one of the two conflicting settings.",
     );
   }
   const urls = parseAdvertiseUrls(settings.raw("cluster"));
@@ -75,8 +75,8 @@ function ownPosition(settings: Settings, urls: readonly string[], number: number
     const found = own === undefined || advertised.length > 1 ? -1 : indexOfUrl(urls, own);
     if (found !== -1) return found;
     throw new UsageError(
-      `--initial-advertise-peer-urls=${advertised.join(",")} does not match one URL of --cluster=${urls.join(",")}`,
-      "With --cluster, a member has exactly one peer URL, which must be in that list.",
+      `--initial-advertise-peer-urls=${advertised.join(",")} must be exactly one of the URLs in --cluster=${urls.join(",")}`,
+      "When --cluster is used, give this member a single peer URL, and include that URL in --cluster.",
     );
   }
   if (number === undefined && urls.length > 1) {
@@ -140,7 +140,7 @@ function stateOf(settings: Settings): "new" | "existing" {
   if (!settings.boolean("join")) return state;
   if (!settings.isSet("cluster") && !settings.isSet("initial-cluster")) {
     throw new UsageError(
-      `${settings.raw("join").source} requires the members of the cluster to join`,
+      `${settings.raw("join").source} requires a list of the cluster's members`,
       "Add --cluster with the peer URLs of all members, including this one, and --id.",
     );
   }

@@ -22,7 +22,10 @@ export interface TlsFiles {
    * --peer-auto-tls).
    */
   readonly pair: PairFiles | undefined;
-  /** Certificate and key to present on outgoing connections instead of `pair`. */
+  /**
+   * A separate certificate and key to present on outgoing connections. If undefined, the certificate for
+   * incoming connections is used.
+   */
   readonly diallingPair: PairFiles | undefined;
   readonly ca: NamedFile | undefined;
   /** Certificate revocation list, in PEM or DER format. */
@@ -132,8 +135,7 @@ function selfSignedOf(settings: Settings, flags: Flags, rules: TlsRules): TlsCon
   if (given !== undefined) {
     throw new UsageError(
       `--${given} cannot be used with --${flags.auto}, which does not verify certificates`,
-      `Remove one of the two flags, or set --${flags.cert} and --${flags.key}. metastore cert init can ` +
-        "generate these files.",
+      `Remove one of the two conflicting flags, or provide a certificate with --${flags.cert} and --${flags.key}. "metastore cert init" can generate the files.`,
     );
   }
   const files = { pair: undefined, diallingPair: undefined, ca: undefined, crl: undefined };
@@ -141,15 +143,15 @@ function selfSignedOf(settings: Settings, flags: Flags, rules: TlsRules): TlsCon
 }
 
 /**
- * Throws UsageError if a flag restricts client certificates. Called when client certificates are not
- * required.
+ * Throws UsageError if a flag such as --client-crl-file is set although client certificates are not required.
+ * The flag would have no effect.
  */
 function assertNoCertificateRules(settings: Settings, { ca, crl, allowedNames, allowedHosts }: Flags): void {
   const unusedFlag = firstSetFlag(settings, [crl, allowedNames, allowedHosts]);
   if (unusedFlag === undefined) return;
   throw new UsageError(
     `--${unusedFlag} has no effect because client certificates are not required`,
-    `Add --${ca} to require and verify them.`,
+    `Add --${ca} to require and verify client certificates.`,
   );
 }
 

@@ -80,7 +80,7 @@ function clientListenersOf(settings: Settings): ListenAddress[] {
     throw new UsageError(
       `--grpc-addr and ${settings.raw("listen-client-urls").source} cannot be used together: both set the ` +
         "client listen address",
-      "Remove one of them.",
+      "Remove one of the two conflicting settings.",
     );
   }
   return [withClientTls(parseHostPort(settings.raw("grpc-addr"), undefined), settings)];

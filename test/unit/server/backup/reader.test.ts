@@ -125,7 +125,10 @@ describe("BackupReader", function () {
     assert.ok(flips > 400, `${flips} flips`);
     const middle = Buffer.from(bytes);
     middle[bytes.length >> 1] = middle[bytes.length >> 1]! ^ 1;
-    await assertRejected(middle, /^the snapshot is corrupt: b\.snap: its SHA-256 does not match$/);
+    await assertRejected(
+      middle,
+      /^the snapshot is corrupt: b\.snap: its SHA-256 does not match its contents$/,
+    );
   });
 
   it("throws only StorageFailure for random corruption under a valid SHA-256", async () => {

@@ -55,7 +55,7 @@ describe("initialMembersOf", () => {
     for (const wrong of ["http://127.0.0.1:9024", "http://127.0.0.1:9022,http://127.0.0.1:9023"]) {
       assert.throws(
         () => load({ flags: { ...flags, "initial-advertise-peer-urls": wrong } }),
-        usageError(/^--initial-advertise-peer-urls=.* does not match one URL of --cluster=/),
+        usageError(/^--initial-advertise-peer-urls=.* must be exactly one of the URLs in --cluster=/),
       );
     }
   });
@@ -132,7 +132,7 @@ describe("initialMembersOf", () => {
     );
     assert.throws(
       () => load({ flags: { join: true } }),
-      usageError(/requires the members of the cluster to join/),
+      usageError(/requires a list of the cluster's members/),
     );
     assert.throws(
       () => load({ flags: { id: 3, cluster, join: true, "initial-cluster-state": "new" } }),
