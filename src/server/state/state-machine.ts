@@ -73,24 +73,15 @@ export interface StateView {
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
   /** Upper bounds for the number and total size of the key-value records that `pages` yields. */
   readonly stats: EngineStats;
-  /**
-   * Ends the reading of this point-in-time state, so that compaction may remove old records again. Call this
-   * exactly once.
-   */
+  /** Ends the read, so that compaction may remove old key-value records again. Call this exactly once. */
   close(): void;
 }
 
-/**
- * The state machine's contents at one applied index, encoded for writing to a snapshot file or sending to a
- * peer.
- */
+/** The state machine's contents at one applied index, encoded for a snapshot file or for a peer. */
 export interface StateSnapshot {
   /** Encoded StateChunk messages. The first one contains the metadata. */
   readonly chunks: MaybeAsyncIterable<Buffer>;
-  /**
-   * Ends the reading of this snapshot, so that compaction may remove old records again. Call this exactly
-   * once.
-   */
+  /** Ends the snapshot read, so that compaction may remove old records again. Call this exactly once. */
   close(): void;
 }
 
@@ -400,10 +391,7 @@ export class StateMachine {
     if (change.type === confChangeType.removeNode) this.#dedup.removeMember(change.nodeId);
   }
 
-  /**
-   * Returns the state machine's metadata for a snapshot: everything except the leases and the key-value
-   * records.
-   */
+  /** Returns the metadata for a snapshot: all state except the leases and the key-value records. */
   meta(): StateMeta {
     const { currentRevision, compactRevision, finishedCompactRevision } = this.store;
     return {

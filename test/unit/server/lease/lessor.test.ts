@@ -52,8 +52,8 @@ describe("Lessor: replicated state", () => {
 
   it("fails an assertion for a grant with id 0 or TTL 0, which the proposer must have replaced", () => {
     const lessor = new Lessor();
-    assert.throws(() => lessor.grant(0n, 5, 0), /must choose/);
-    assert.throws(() => lessor.grant(1n, 0, 0), /must raise/);
+    assert.throws(() => lessor.grant(0n, 5, 0), /non-zero lease id/);
+    assert.throws(() => lessor.grant(1n, 0, 0), /positive TTL/);
   });
 
   it("accepts negative and 64-bit ids", () => {
