@@ -129,7 +129,7 @@ describe("startServer", () => {
     assert.deepEqual([own, storageVersion], ["3.7.4", "3.7.0"]);
   });
 
-  it("reports a newly added second member as a voter, but lists it as a learner until it has joined", async () => {
+  it("returns a newly added second member as a voter from MemberAdd, but shows it as a learner in member lists before it has joined", async () => {
     const { cluster } = fixture.connect(await fixture.start());
     const { member, members } = await cluster.memberAdd(["http://127.0.0.1:46017"]);
     assert.equal(member.isLearner, false);
@@ -155,7 +155,7 @@ describe("startServer", () => {
     assert.equal((await fixture.connect(again).cluster.memberList()).members.length, 2);
   });
 
-  it("fails and removes the newly created member directory if the member has lost its data and a peer that starts later knows it", async () => {
+  it("fails on a wiped member, and removes its new member directory, once a peer that remembers the member comes up", async () => {
     const [first, second] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
       string,
       string,
@@ -184,7 +184,7 @@ describe("startServer", () => {
     }
   });
 
-  it("adopts corrected flags after a first start that failed on a peer port in use or waited for a mistyped peer URL", async () => {
+  it("starts with corrected flags after a first start failed on a busy peer port or was stuck on a mistyped peer URL", async () => {
     const [taken, free, unreachable] = (await freePorts(3)).map(
       (port) => `http://127.0.0.1:${port}`,
     ) as string[];

@@ -222,7 +222,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
     });
   }
 
-  it("rejects a directory on which etcd is waiting for a quorum and has written nothing", async () => {
+  it("rejects the directory while etcd is running on it, even if etcd is still waiting for a quorum", async () => {
     const [own, other, client] = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     const dataDir = restore({
       name: "a",

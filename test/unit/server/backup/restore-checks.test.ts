@@ -28,7 +28,7 @@ describe("assertRestoredMembers", () => {
     assertRestoredMembers({ self: members[0]!, members, state: "new", token: "" }, 1n, restored(1, 2));
   });
 
-  it("accepts any flags for a single member that was restored alone", () => {
+  it("accepts a different peer URL in the flags if both the flags and the restored data describe a one-member cluster", () => {
     check(9, [9], 1n, [1]);
   });
 

@@ -185,7 +185,7 @@ describe("restoreSnapshot", function () {
     await assert.rejects(truncated, StorageFailure);
   });
 
-  it("keeps a key whose lease is missing, without a lease, and names it in a warning", async () => {
+  it("restores a key without its lease if that lease is missing from the backup, and names the key in a warning", async () => {
     const state = createState();
     for (const id of [7n, 8n]) state.lessor.grant(id, 60, 0);
     const puts = [
@@ -234,7 +234,7 @@ describe("restoreSnapshot", function () {
     assert.equal(await warningsWith("rocksdb"), "");
   });
 
-  it("records a bumped revision in later backups as the last entry of the key bucket, where etcdutl reads it", async () => {
+  it("makes later backups store the revision from --bump-revision as the last entry of the key bucket, where etcdutl reads it", async () => {
     const fs = new SimFs({ seed: 1 });
     const { revision } = await restore(fs, backup, { bumpRevision: 1_000 });
     const { state, storage } = await opened(fs);

@@ -18,7 +18,7 @@ const old: RemoteCluster = {
 };
 const recreated: RemoteCluster = { clusterId: newClusterOf(initial).identity.clusterId, members: [] };
 
-describe("BootstrapCheck, when a member without data finds an old cluster", () => {
+describe("BootstrapCheck, when a member without data finds its peers still running an old cluster", () => {
   /**
    * Creates a check whose peers b and c give these responses, one pair per poll. Undefined means unreachable.
    */
@@ -38,7 +38,7 @@ describe("BootstrapCheck, when a member without data finds an old cluster", () =
     return { cluster, context: { clock, log: silentLogger } };
   }
 
-  it("waits until every peer reports the new cluster, not counting unreachable peers", async () => {
+  it("waits until every peer reports the new cluster, and keeps waiting while a peer is unreachable", async () => {
     const polls = [
       [old, old],
       [recreated, old],
@@ -57,7 +57,7 @@ describe("BootstrapCheck, when a member without data finds an old cluster", () =
     await assert.rejects(cluster.waitForOldClusterToEnd(context, AbortSignal.abort()), { code: "stopped" });
   });
 
-  it("fails instead of waiting if the cluster token is the default", async () => {
+  it("fails instead of waiting for the old cluster to end if --initial-cluster-token has its default value", async () => {
     const { cluster } = checkWith([[old, old]], { ...initial, token: defaultClusterToken });
     await assert.rejects(cluster.decide(), /already been bootstrapped/);
   });

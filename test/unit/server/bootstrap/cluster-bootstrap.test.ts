@@ -171,7 +171,7 @@ describe("decideClusterStart", () => {
     }
   });
 
-  it("explains how to proceed if the cluster expects, has removed, or has already seen this member", async () => {
+  it("explains why this member cannot bootstrap if a running cluster expects it to join, has removed it, or knows that it ran before", async () => {
     const { identity } = await decideClusterStart({
       ...{ initial: initial(ports, 1, "new"), onDisk: undefined, fetchMembers: unreachable },
     });

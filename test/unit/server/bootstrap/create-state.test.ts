@@ -6,7 +6,7 @@ import { memberStateOver } from "../../../simulation/members/state-member.ts";
 import { bytes, putOf, rangeOf, yieldControl } from "../mvcc/store-fixture.ts";
 
 describe("openDurableState", () => {
-  it("resumes a compaction promptly after a long read that blocked it", async () => {
+  it("finishes a compaction within a minute after the end of a long read that blocked it", async () => {
     const clock = new SimClock();
     const readEnds = createDeferred<void>();
     let isReadBeginning = false;

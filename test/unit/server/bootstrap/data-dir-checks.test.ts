@@ -50,11 +50,11 @@ describe("Data directory checks on restart", () => {
     start({ name: "default", peerUrls: ["http://localhost:2380"] }, [local, ...three.slice(1)]);
   });
 
-  it("accept a numeric name that another member has if the peer URL is this member's own", () => {
+  it("accept a --name such as 2 that belongs to another member, if the peer URL is this member's own", () => {
     start({ name: "2", peerUrls: [url(3)] }, members(["1", "2", "3"]));
   });
 
-  it("accept a member with a new peer URL whose numeric name another member also has", () => {
+  it("accept a changed peer URL if --name is a number that this member shares with another member", () => {
     start({ name: "3", peerUrls: [url(9)] }, members(["2", "3", "3"]));
   });
 

@@ -6,7 +6,7 @@ import {
 import type { MemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { StoppedMemberFixture, self } from "../backup/stopped-fixture.ts";
 
-describe("Marker file of a member that has lost its data", () => {
+describe("The marker file that records that a member has lost its data", () => {
   let fixture: StoppedMemberFixture;
   let storage: MemberStorage;
   beforeEach(async () => {
@@ -26,7 +26,7 @@ describe("Marker file of a member that has lost its data", () => {
     );
   const dataLossMessage = /has already been bootstrapped/;
 
-  it("makes every later start fail", async () => {
+  it("makes every later start of the member fail", async () => {
     for (let i = 0; i < 2; i++) await assert.rejects(start(false), dataLossMessage);
   });
 

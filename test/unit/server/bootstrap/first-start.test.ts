@@ -44,7 +44,7 @@ async function memberIn(fs: SimFs, decide: () => Promise<ClusterStart>): Promise
 const untouched: HardState = { term: 0, vote: 0n, commit: 0 };
 const first: Entry = { term: 1, index: 1, type: entryType.normal, data: Buffer.alloc(0) };
 
-describe("openByFlags", () => {
+describe("openByFlags (opening a data directory left by an earlier start)", () => {
   it("re-creates the directory with the identity from the flags if the member has never seen an election", async () => {
     assert.equal(await memberIn(new SimFs({ seed: 1 }), decided), flagged.memberId);
     assert.equal(await memberIn(await leftBehind(untouched, []), decided), flagged.memberId);
@@ -54,7 +54,7 @@ describe("openByFlags", () => {
     );
   });
 
-  it("keeps the stored identity once the member has voted or received a leader's entry", async () => {
+  it("keeps the stored member id, whatever the flags say, once the member has voted or received a leader's entry", async () => {
     const entry = { ...first, term: 2 };
     assert.equal(
       await memberIn(await leftBehind({ term: 2, vote: 7n, commit: 0 }, []), decided),
@@ -66,7 +66,7 @@ describe("openByFlags", () => {
     );
   });
 
-  it("joins instead of bootstrapping if the directory holds a vote, so that the term is preserved", async () => {
+  it("joins the cluster instead of bootstrapping it if the directory holds a Raft vote", async () => {
     const bootstrap = async (): Promise<ClusterStart> => ({
       ...{ kind: "bootstrap", identity: flagged, members: [], changes: [] },
     });
@@ -77,7 +77,7 @@ describe("openByFlags", () => {
     assert.deepEqual(begin?.identity, before);
   });
 
-  it("falls back to the stored identity if the flags are rejected, or fails and removes the member's data if the log is empty", async () => {
+  it("keeps the stored member id if the flags are rejected; if the log is empty, it fails instead and removes the member's data", async () => {
     const waiting = await leftBehind({ term: 1, vote: 0n, commit: 1 }, [first]);
     assert.equal(await memberIn(waiting, rejected), before.memberId);
     const empty = await leftBehind(untouched, []);

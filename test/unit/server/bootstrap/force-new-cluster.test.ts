@@ -95,7 +95,7 @@ describe("forceNewCluster", () => {
     await second.close();
   });
 
-  it("keeps its data if it is forced again while it is the only member", async () => {
+  it("keeps the data if --force-new-cluster is used a second time on the only remaining member", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().write(0);
     for (let start = 1; start <= 2; start++) {
       const storage = await fixture.open();

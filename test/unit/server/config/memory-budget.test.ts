@@ -49,7 +49,7 @@ describe("Memory budget", () => {
     assert.equal(onDisk.quotaBytes, Number.MAX_SAFE_INTEGER);
   });
 
-  it("leaves enough in every budget for a request of the default maximum size, even with only 64 MiB of memory", () => {
+  it("keeps each memory limit above the default maximum request size, even on a host with only 64 MiB of memory", () => {
     const { adviceFor: _, ...budget } = memoryBudgetOf(memoryOf(64, 16));
     for (const bytes of Object.values(budget)) assert.ok(bytes > limits.requestSizeBytesMax);
   });

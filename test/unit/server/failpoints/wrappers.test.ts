@@ -78,7 +78,7 @@ describe("FailpointHooks", () => {
     assert.equal(hooks.beforeReady(), undefined);
   });
 
-  it("fails received and local snapshots at separate failpoints", async () => {
+  it("has one failpoint that fails saving a snapshot from the leader, and another that fails saving a local snapshot", async () => {
     const { snapshots, failpoints } = setUp();
     failpoints.set("snapDBDirSyncError", 'return("no sync")');
     await assert.rejects(snapshots.write(metadata, [], 100), /^Error: no sync$/);

@@ -18,7 +18,7 @@ function recordsOf(lessor: Lessor): LeaseRecord[] {
 const sorted = (records: readonly LeaseRecord[]): LeaseRecord[] =>
   records.toSorted((left, right) => (left.id < right.id ? -1 : 1));
 
-describe("LeaseView", () => {
+describe("LeaseView (a point-in-time copy of all leases)", () => {
   it("iterates over the leases in the order in which they were granted", () => {
     const lessor = new Lessor();
     for (const id of [5n, 1n, 9n]) lessor.grant(id, 10, 2_000);
@@ -66,7 +66,7 @@ describe("LeaseView", () => {
     );
   });
 
-  it("keeps two open views independent of each other", () => {
+  it("shows the leases as of its own opening, even while a second copy that was opened at another time is in use", () => {
     const lessor = lessorOf(10);
     const [first, firstRecords] = [lessor.openSnapshot(), recordsOf(lessor)];
     lessor.revoke(3n);

@@ -113,7 +113,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(follower.isPrimary, false);
   });
 
-  it("stores no deadline for a lease whose proposer did not know the lease clock, so that the next leader starts its full TTL", () => {
+  it("stores no deadline for a lease granted through a follower, so that the next leader gives the lease its full TTL", () => {
     const follower = new Lessor();
     assert.equal(follower.proposalLeaseTimeMs(5_000), LEASE_TIME_UNKNOWN);
     follower.grant(1n, 10, LEASE_TIME_UNKNOWN);
@@ -189,7 +189,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 13_500, false)?.ttlSeconds, -2);
   });
 
-  it("preserves the remaining time of a lease with a replicated deadline, as of the last lease clock tick, across a leader change", () => {
+  it("lets a new leader continue a lease's countdown from the last replicated time, if the lease's deadline is replicated", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.nextTick(5_000), { leaseTimeMs: 4_000, fixed: [] });
     lessor.tick({ leaseTimeMs: 4_000, fixed: [] });
@@ -199,7 +199,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(next.proposalLeaseTimeMs(70_500.7), 4_500);
   });
 
-  it("gives a lease with a replicated deadline at least leaseRemainingSecondsMin, but no more than its TTL, after a leader change", () => {
+  it("extends an almost expired lease to leaseRemainingSecondsMin after a leader change, but never beyond its TTL", () => {
     const lessor = new Lessor();
     const leastMs = limits.leaseRemainingSecondsMin * 1000;
     lessor.grant(1n, 100, 0);
@@ -213,7 +213,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(200_000 + leastMs, 9), [1n]);
   });
 
-  it("takes over leases incrementally after promotion; until its takeover, a lease can be renewed, queried and revoked but does not expire", () => {
+  it("starts expiry timers in batches on a new leader; a lease without a timer yet can be renewed, queried and revoked", () => {
     const lessor = new Lessor();
     for (const id of [1n, 2n, 3n, 4n]) lessor.grant(id, 10, LEASE_TIME_UNKNOWN);
     lessor.promote(1_000);
@@ -227,7 +227,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(12_000, 9), [3n]);
   });
 
-  it("ignores state left over from its own earlier leadership epoch", () => {
+  it("ignores late failures of commands that it proposed during an earlier term as leader", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(6_000)!;
     assert.equal(tick.fixed.length, 1);
@@ -241,7 +241,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.nextWakeMs(), 30_000);
   });
 
-  it("excludes a renewal from the reported TTL until a quorum has confirmed the leader", () => {
+  it("does not include a renewal in a lease's reported TTL until a quorum has confirmed that this member still leads", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.renew(1n, 6_000), { kind: "needsFloat" });
     assert.equal(lessor.timeToLive(1n, 6_000, false)?.ttlSeconds, 5);
@@ -254,7 +254,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 6_000, false)?.ttlSeconds, 10);
   });
 
-  it("gives a floating lease (one without a replicated deadline) its full TTL after a leader change", () => {
+  it("gives a lease its full TTL after a leader change if its deadline was kept only in the old leader's memory", () => {
     const lessor = createFloating();
     const next = restart(lessor);
     promote(next, 70_000);
@@ -310,8 +310,8 @@ describe("Lessor: renewals", () => {
   });
 });
 
-describe("Lessor: replicating the deadlines of idle leases in periodic tick commands", () => {
-  it("replicates the deadline after 40 % of the TTL without renewal", () => {
+describe("Lessor: periodic log entries (ticks) that replicate the deadlines of idle leases", () => {
+  it("include a lease's deadline once the lease has not been renewed for 40 % of its TTL", () => {
     const lessor = createFloating();
     assert.equal(lessor.nextTick(4_999), undefined);
     const tick = lessor.nextTick(5_000);
@@ -322,7 +322,7 @@ describe("Lessor: replicating the deadlines of idle leases in periodic tick comm
     assert.deepEqual(lessor.nextTick(6_000), { leaseTimeMs: 5_000, fixed: [] });
   });
 
-  it("does not replicate the deadline of a frequently renewed lease", () => {
+  it("omit the deadline of a frequently renewed lease", () => {
     const lessor = createFloating();
     for (let nowMs = 1_000; nowMs < 60_000; nowMs += 3_333) {
       assert.equal(lessor.renew(1n, nowMs).kind, "renewed");
@@ -330,7 +330,7 @@ describe("Lessor: replicating the deadlines of idle leases in periodic tick comm
     }
   });
 
-  it("sends a renewal through the Raft log while a tick with the lease's deadline is in flight", () => {
+  it("force a lease's renewal through the Raft log while a tick with that lease's deadline is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     assert.deepEqual(lessor.renew(1n, 5_100), { kind: "needsFloat" });
@@ -343,7 +343,7 @@ describe("Lessor: replicating the deadlines of idle leases in periodic tick comm
     assert.equal(next.nextWakeMs(), 10_000);
   });
 
-  it("still renews through the Raft log if an earlier renewal is applied while a tick is in flight", () => {
+  it("still force renewals through the Raft log if an earlier renewal is applied while the tick is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.float([1n]);
@@ -352,7 +352,7 @@ describe("Lessor: replicating the deadlines of idle leases in periodic tick comm
     assert.deepEqual(lessor.renew(1n, 5_300), { kind: "needsFloat" });
   });
 
-  it("replicates a deadline in a later tick if the first tick was rejected", () => {
+  it("include a lease's deadline again later if the first tick with that deadline was rejected", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.tickFailed(tick);
@@ -363,13 +363,13 @@ describe("Lessor: replicating the deadlines of idle leases in periodic tick comm
     lessor.tickFailed(tick);
   });
 
-  it("skips an idle lease whose deadline another tick has replicated meanwhile", () => {
+  it("omit a lease whose deadline another tick has already replicated", () => {
     const lessor = createFloating();
     lessor.tick({ leaseTimeMs: 100, fixed: [{ id: 1n, deadlineMs: 9_000 }] });
     assert.deepEqual(lessor.nextTick(9_000), { leaseTimeMs: 8_000, fixed: [] });
   });
 
-  it("spreads more than leasesPerCommandMax idle leases over several ticks", () => {
+  it("hold at most leasesPerCommandMax leases each, and leave the rest to the next tick", () => {
     const lessor = new Lessor();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 10, 0);
@@ -379,7 +379,7 @@ describe("Lessor: replicating the deadlines of idle leases in periodic tick comm
     assert.equal(lessor.nextTick(5_000)?.fixed.length, 1);
   });
 
-  it("replicates the current lease time as the deadline of an expired lease", () => {
+  it("give an already expired lease the current time as its deadline", () => {
     const lessor = createFloating();
     assert.deepEqual(lessor.nextTick(30_000), {
       leaseTimeMs: 29_000,

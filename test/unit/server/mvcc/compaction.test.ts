@@ -51,7 +51,7 @@ describe("Compactor", () => {
     assert.equal(compactor.finishedRevision, 5_001);
   });
 
-  it("passes isBehind to pause() once the backlog exceeds half of the running compaction", async () => {
+  it("tells its pause() callback that it is behind once the revisions queued for compaction exceed half of those being compacted", async () => {
     const engine = createEngine(6_000);
     const flags: boolean[] = [];
     const pause = (_batchMs: number, isBehind: boolean): Promise<void> => {
@@ -92,7 +92,7 @@ describe("Compactor", () => {
     { why: "reports a disk failure", error: new StorageFailure("the disk is gone", "Check it.") },
     { why: "is closed during a compaction", error: new RequestError("stopped") },
   ]) {
-    it(`stops silently and does not retry if the engine ${why}`, async () => {
+    it(`stops compacting and does not retry if the storage engine ${why}`, async () => {
       const engine = createEngine(3_000);
       let calls = 0;
       engine.compactStep = (() => {
@@ -179,7 +179,7 @@ describe("Compactor", () => {
     assert.throws(() => compactor.schedule(5), { name: "AssertionError" });
   });
 
-  it("waits only for readers that have pinned a revision below the compaction's", async () => {
+  it("delays a compaction only for readers that still need a revision below the compact revision", async () => {
     const engine = createEngine(1_000);
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
     const unpins = [compactor.pin(-1), compactor.pin(499), compactor.pin(500)];

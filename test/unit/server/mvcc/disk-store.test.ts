@@ -278,7 +278,7 @@ describe("Store with the disk engine", () => {
     await engine.close();
   });
 
-  it("keeps serving other watchers if a watcher that pinned history closes and a compaction proceeds", async () => {
+  it("keeps serving other watchers when closing one watcher unblocks a compaction that was waiting for it", async () => {
     let before = 0;
     for (let seed = 1; seed <= 25; seed++) {
       const driver = await openStore(seed, slowDatabase(seed), { deletesPerSliceMax: 3 });

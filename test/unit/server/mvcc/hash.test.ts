@@ -247,7 +247,7 @@ describe("hashKv", () => {
     assert.deepEqual(await started.store.hashKv(0), await finished.store.hashKv(0));
   });
 
-  it("finds the only record that survives a compaction at any position, searching from the end of the history", async () => {
+  it("returns the right hash during a compaction, wherever the only surviving old record is in the history", async () => {
     const revisions = 2_000;
     const compactRevision = 1_501;
     for (const position of [2, 255, 256, 257, 511, 512, 769, 1_231, 1_232, 1_744, 1_745, 1_998]) {

@@ -63,7 +63,7 @@ describe("A crash during a large delete on the disk engine", () => {
       }
     });
 
-    it(`lets a repeated delete remove all keys, also from snapshots, ${when}`, async () => {
+    it(`does not prevent a repeated delete from removing all keys from the store and from later snapshots, ${when}`, async () => {
       for (let seed = 1; seed <= 20; seed++) {
         const { again } = await crashWithinDelete(seed, isRestarted);
         await again.deleteRange(deleteOf("k", "l"));

@@ -109,7 +109,7 @@ describe("OperationCounts", () => {
     );
   });
 
-  it("counts each key of a revoked lease as a delete, and several as one transaction", () => {
+  it("counts one delete per key of a revoked lease, plus one transaction if the lease had several keys", () => {
     const { store } = createStore();
     for (const key of ["a", "b"]) store.put(putOf(key));
     assert.deepEqual(

@@ -23,15 +23,15 @@ function nameOf(prefetch: PrefetchRequest): string {
 
 const namesOf = (readSet: readonly PrefetchRequest[]): string[] => readSet.map(nameOf);
 
-describe("The read set (keys to prefetch)", () => {
-  it("of a put is its key, and of a delete is its key or the first page of its range", () => {
+describe("The list of keys to load from disk before a request runs", () => {
+  it("holds the key of a put or single-key delete, and the first page of keys of a range delete", () => {
     assert.deepEqual(namesOf(readSetOfPut(putOf("a"))), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a"), 7)), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a", "c"), 7)), ["page [a, c) of 7"]);
     assert.deepEqual(namesOf(readSetOfKeys(["a", "b"].map(bytes))), ["a", "b"]);
   });
 
-  it("of a range has the range's revision and fetch limit", () => {
+  it("holds the keys of a range request, with the revision to read and the number of keys to fetch", () => {
     const names = (...args: Parameters<typeof rangeOf>): string[] =>
       namesOf(readSetOfRange(rangeOf(...args)));
     assert.deepEqual(names("a"), ["a"]);
@@ -45,7 +45,7 @@ describe("The read set (keys to prefetch)", () => {
     assert.deepEqual(names("a", { rangeEnd: "c", limit: 3, minModRevision: 2 }), ["[a, c)"]);
   });
 
-  it("of a transaction covers its compares and both branches, at every depth", () => {
+  it("covers a transaction's compares and both of its branches, including nested transactions", () => {
     const txn = txnOf({
       compare: [compareOf("a"), compareOf("b", { rangeEnd: bytes("c") })],
       success: [
@@ -62,7 +62,7 @@ describe("The read set (keys to prefetch)", () => {
     assert.deepEqual(namesOf(readSetOfTxn(txn, { compactRevision: 3 })), names);
   });
 
-  it("of a transaction omits ranges at a compacted revision", () => {
+  it("omits a transaction's range reads at a compacted revision", () => {
     const historical = { revision: 4 };
     const success = [op.put("a"), op.range("b", historical), op.range("c", { rangeEnd: "d", ...historical })];
     const namesAt = (compactRevision: number, isCounted: boolean): string[] =>
@@ -76,7 +76,7 @@ describe("The read set (keys to prefetch)", () => {
     );
   });
 
-  it("passes hasOnlyCurrentKeys only if it has no range and no past revision", () => {
+  it("satisfies hasOnlyCurrentKeys() only if it names single keys at the current revision", () => {
     assert.equal(hasOnlyCurrentKeys([]), true);
     assert.equal(hasOnlyCurrentKeys(readSetOfKeys(["a", "b"].map(bytes))), true);
     for (const prefetch of [rangeOf("a", { revision: 5 }), rangeOf("a", { rangeEnd: "c" })])

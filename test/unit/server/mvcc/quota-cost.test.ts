@@ -3,12 +3,12 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { putCost, txnCost } from "../../../../src/server/mvcc/quota-cost.ts";
 import { op, putOf, txnOf } from "./store-fixture.ts";
 
-describe("quota cost", () => {
-  it("of a put is its key and value plus 256 bytes", () => {
+describe("The size that a request counts against the storage quota", () => {
+  it("is the size of the key and value plus 256 bytes for a put", () => {
     assert.equal(putCost(putOf("key", "value")), 256 + 3 + 5);
   });
 
-  it("of a transaction is that of the puts in its more expensive branch, including nested ones", () => {
+  it("is, for a transaction, the total of the puts in its larger branch, including nested puts", () => {
     assert.equal(txnCost(txnOf({ success: [op.range("a"), op.del("b", "\0")] })), 0);
     assert.equal(
       txnCost(txnOf({ success: [op.put("a"), op.put("b")], failure: [op.put("a", "x".repeat(100))] })),

@@ -19,11 +19,11 @@ describe("MVCC records", () => {
     assert.equal(putRecord({ ...fields, lease: BigInt("0") }).lease, 0n);
   });
 
-  it("puts and tombstones have the same field order, so that V8 sees one object shape", () => {
+  it("have the same field order for puts and tombstones, so that V8 sees one object shape", () => {
     assert.deepEqual(Object.keys(putRecord(fields)), Object.keys(tombstoneRecord(bytes("k"), 1, 0)));
   });
 
-  it("encoded as a KeyValue, a put has all fields and a tombstone only its key and revision", () => {
+  it("keep all fields of a put, but only the key and revision of a tombstone, when encoded as a KeyValue", () => {
     assert.deepEqual(shown(putRecord(fields)), {
       key: "k",
       createRevision: 3,

@@ -110,7 +110,7 @@ describe("Request validation", () => {
     assert.equal(txnCode({ compare: tooMany.map(() => compareOf("")) }, limits.txnOpsMax), "tooManyOps");
   });
 
-  it("limits each nested transaction to its parent's limit minus the parent's longest list", () => {
+  it("reduces the operation limit of a nested transaction by the length of its parent's longest list (compare, success or failure)", () => {
     const inner = op.txn({ success: [op.range("a"), op.range("b")] });
     assert.equal(txnCode({ success: [inner] }, 3), "none");
     assert.equal(txnCode({ success: [inner, op.range("c")] }, 3), "tooManyOps");

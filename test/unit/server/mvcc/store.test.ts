@@ -184,7 +184,7 @@ describe("MVCC Store", () => {
     assert.ok(iterations >= 20, `${iterations} yields for twelve reads of 25,000 keys`);
   });
 
-  it("runs only one time slice per event-loop iteration across all long reads", async () => {
+  it("makes concurrent long reads take turns, so that only one of them runs per event-loop iteration", async () => {
     let slices = 0;
     let slicesMax = 0;
     const { store } = createStore({

@@ -15,7 +15,7 @@ describe("RecordEvents (the watch events of one record)", () => {
     assert.equal(events.plain().encoded, undefined);
   });
 
-  it("reuses the plain event if there is no previous value", () => {
+  it("returns the same event object with and without prev_kv if the key has no previous value", () => {
     const source = new ModelSource();
     const [record] = source.apply([{ kind: "put", key: "a" }]);
     const events = new RecordEvents(record!);

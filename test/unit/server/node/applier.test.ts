@@ -77,7 +77,7 @@ function setUp() {
 }
 
 describe("Applier", () => {
-  it("resolves only the proposals made by the current process (incarnation), but applies all commands", () => {
+  it("applies every command, but delivers results only for commands that this server process proposed", () => {
     const { results, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
     command({ kind: "put", request: putRequest("a", "2") }, { proposer: 1n, incarnationId: 8 });
@@ -88,7 +88,7 @@ describe("Applier", () => {
     assert.deepEqual([index, term], [3, 3]);
   });
 
-  it("uses the cached command for entries that the current process proposed, and decodes all others", async () => {
+  it("reuses the cached, already decoded command for a log entry that this process proposed, and decodes other entries", async () => {
     const { cached, command, state } = setUp();
     const valueNow = async (): Promise<string | undefined> =>
       (await state.store.range(rangeRequest("a"))).kvs[0]?.value;
@@ -101,7 +101,7 @@ describe("Applier", () => {
     assert.equal(await valueNow(), "in the log");
   });
 
-  it("reports a state machine rejection to the caller and rethrows any other error", () => {
+  it("reports a request error from the state machine to the proposer, and rethrows any other error", () => {
     const { results, command, state } = setUp();
     command({ kind: "leaseRevoke", request: { id: 5n } });
     assert.deepEqual(results, [[1, "etcdserver: requested lease not found"]]);
@@ -135,7 +135,7 @@ describe("Applier", () => {
     assert.throws(() => apply(entryType.confChange, newerChange), /newer version/);
   });
 
-  it("reports a rejection from a time-sliced transaction and continues with the next entry", async () => {
+  it("reports the rejection of a transaction that runs across several event-loop iterations, then applies the next entry", async () => {
     const { applier, results, command } = setUp();
     for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
     results.length = 0;
@@ -160,7 +160,7 @@ describe("Applier", () => {
     ]);
   });
 
-  it("applies later entries only after a time-sliced command finishes, and not if stopped meanwhile", async () => {
+  it("waits for a long-running command before applying later entries, and skips those entries if it is stopped meanwhile", async () => {
     for (const isStopped of [false, true]) {
       const { applier, results, command, state } = setUp();
       for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
@@ -187,7 +187,7 @@ describe("Applier", () => {
     }
   });
 
-  it("passes an accepted membership change to Raft, and a rejected one with node id 0", () => {
+  it("passes an accepted membership change to Raft, and turns a rejected one into a no-op by setting its node id to 0", () => {
     const { results, installed, change, seen } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"]);
     change(confChangeType.addNode, 6n, ["http://a:1"]);
@@ -207,7 +207,7 @@ describe("Applier", () => {
     assert.deepEqual(results, []);
   });
 
-  it("applies a duplicated command once, and skips commands from a member's process once a later one has proposed", () => {
+  it("applies a duplicated command once, and skips a command from before a member's restart once a newer one has been applied", () => {
     const { results, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
     const again = (sequence: number, incarnationId = incarnation.incarnationId): void => {
@@ -229,7 +229,7 @@ describe("Applier", () => {
     assert.deepEqual([state.store.currentRevision, seen], [before + 6, ["outdated"]]);
   });
 
-  it("reports empty entries, lease grants and lease revocations to its sink", () => {
+  it("notifies its listener of empty entries, lease grants and lease revocations", () => {
     const { seen, apply, command } = setUp();
     apply(entryType.normal, Buffer.alloc(0));
     command({ kind: "leaseGrant", id: 9n, ttl: 20, leaseTimeMs: 0 });

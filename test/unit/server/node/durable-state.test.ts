@@ -83,7 +83,7 @@ describe("DurableState (a member with the disk engine)", function () {
     });
   }
 
-  it("persists the membership with its log index, so one of two voters cannot serve alone after a restart", async () => {
+  it("remembers a newly added second voter across a restart, so that the member does not start serving alone", async () => {
     for (let seed = 1; seed <= 12; seed++) {
       const { disk } = await startBothEngines(seed);
       await disk.settle(disk.put("a1", "1"));

@@ -23,8 +23,8 @@ const ID = simIdentity.memberId;
 const OTHER = 2n;
 const THIRD = 3n;
 
-describe("A member that the peer network has suspended", () => {
-  it("rejects writes, linearizable reads and membership changes until the latest suspension has expired", async () => {
+describe("A member that is suspended because a peer suggests that its data is outdated", () => {
+  it("rejects writes, linearizable reads and membership changes until the most recent suspension has expired", async () => {
     const fixture = new NodeFixture();
     const network = new ScriptedNetwork(() => fixture.clock);
     await fixture.start({ network });
@@ -101,7 +101,7 @@ describe("MemberNode in a cluster of three", () => {
       .map(({ data }) => decodeCommand(data).command);
   }
 
-  it("forwards a lease grant without a lease clock timestamp after it was deposed", async () => {
+  it("forwards a lease grant without a start time for the TTL after it has lost leadership", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     depose();
     await follow(300);
@@ -123,7 +123,7 @@ describe("MemberNode in a cluster of three", () => {
     await fixture.pass(50);
   }
 
-  it("forwards lease requests to the new leader if that leader confirmed their read barrier", async () => {
+  it("forwards lease requests to the new leader if leadership changed while they were waiting for a ReadIndex response", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     await fixture.settle(fixture.node.leaseRenew(1n));
     network.isCooperative = false;
@@ -166,7 +166,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("omits the lease clock timestamp from a lease grant as soon as it hears of another leader", async () => {
+  it("omits the TTL's start time, which only the leader may set, from a lease grant as soon as it hears of another leader", async () => {
     network.isCooperative = false;
     depose();
     // The grant is made before the Raft loop has run another cycle.
@@ -175,7 +175,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(forwardedLeaseTimes(), [-1]);
   });
 
-  it("omits the lease clock timestamp from a lease grant during a leadership transfer", async () => {
+  it("omits the TTL's start time, which only the leader may set, from a lease grant during a leadership transfer", async () => {
     network.isCooperative = false;
     fixture.node.moveLeader(OTHER).catch(() => {});
     fixture.node.leaseGrant(1n, 60).catch(() => {});
@@ -189,7 +189,7 @@ describe("MemberNode in a cluster of three", () => {
     return forwarded().flatMap((command) => (command.kind === "leaseGrant" ? [command.leaseTimeMs] : []));
   }
 
-  it("drops a forwarded lease grant that carries another member's lease clock timestamp", async () => {
+  it("drops a forwarded lease grant in which a follower has set the TTL's start time", async () => {
     const grant: Command = { kind: "leaseGrant", id: 9n, ttl: 60, leaseTimeMs: 3_600_000 };
     const data = encodeCommand({ proposer: THIRD, incarnationId: 5, sequence: 1 }, grant);
     const entries = [{ term: 0, index: 0, type: entryType.normal, data }];

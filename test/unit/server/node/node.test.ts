@@ -310,7 +310,7 @@ describe("Leases on a single MemberNode", () => {
     assert.deepEqual(await fixture.settle(fixture.node.leases()), []);
   });
 
-  it("do not get their full TTL after a restart if they have not been renewed for a long time", async () => {
+  it("keep only their remaining time across a restart if they have not been renewed for a long time", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     await fixture.settle(fixture.node.leaseRenew(1n));
     await fixture.pass(40_000);
@@ -346,7 +346,7 @@ describe("Leases on a MemberNode with the smallest --max-request-bytes", () => {
     assert.deepEqual(new Set(ttls), new Set([20]));
   });
 
-  it("can be renewed and then expire after all of them were idle at the same time", async () => {
+  it("can still be renewed, and still expire, after 200 of them were idle at the same time", async () => {
     for (const id of ids) await fixture.settle(fixture.node.leaseRenew(id));
     await fixture.pass(12_000);
     const before = fixture.node.raftIndex;

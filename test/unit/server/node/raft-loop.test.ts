@@ -273,7 +273,7 @@ describe("RaftLoop", () => {
     assert.ok(fixture.counts.leaderChanges > 0);
   });
 
-  it("passes confirmed read states to its sink", () => {
+  it("passes confirmed ReadIndex results to its listener", () => {
     const fixture = setUp();
     fixture.lead();
     fixture.raw.readIndex(Buffer.from([5]));
@@ -323,7 +323,7 @@ describe("RaftLoop", () => {
     assert.equal(fixture.texts().at(-1), "z");
   });
 
-  it("keeps between entriesKept and twice that many applied entries, even for a small value", () => {
+  it("keeps between 10 and 20 applied entries in memory if entriesKept is 10", () => {
     const fixture = setUp({ entriesKept: 10 });
     fixture.lead();
     const held: number[] = [];
@@ -335,7 +335,7 @@ describe("RaftLoop", () => {
     assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
   });
 
-  it("pauses writes, reads and ticks at the beforeReady failpoint, and processes one Ready each time the pause ends", async () => {
+  it("holds back writes, reads and ticks while the beforeReady failpoint is paused, and processes one Raft Ready per resume", async () => {
     const fixture = setUp();
     fixture.lead();
     const [first, second] = [createDeferred<void>(), createDeferred<void>()];
@@ -407,7 +407,7 @@ describe("RaftLoop", () => {
     assert.deepEqual(stepped, [toSelf]);
   });
 
-  it("neither sends a commit index that covers a membership change nor applies the change before that index is durable", () => {
+  it("waits until the commit index of a membership change is durable before applying the change or sending that index to peers", () => {
     const hardState = { term: 1, vote: ID, commit: 3 };
     const entry = (index: number, type: Entry["type"] = entryType.normal): Entry => ({
       term: 1,

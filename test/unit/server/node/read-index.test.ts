@@ -42,7 +42,7 @@ describe("ReadIndexQueue", () => {
     for (const each of waiting) assert.equal(await outcome(each), "done");
   });
 
-  it("does not serve a read from a round that started before it", async () => {
+  it("does not serve a read from a ReadIndex request that was sent before the read arrived", async () => {
     const { clock, fixture, reads } = setUp();
     const early = reads.waitForReadIndex();
     clock.runDeferred();
@@ -67,7 +67,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(await outcome(read), "done");
   });
 
-  it("retries with a new context and accepts the response to any attempt of the round", async () => {
+  it("retries an unanswered ReadIndex request with a new context, and accepts a late response to the first attempt", async () => {
     const { clock, fixture, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.advance(600);
@@ -79,7 +79,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(reads.slowTotal, 1);
   });
 
-  it("ignores a response to an earlier round", async () => {
+  it("ignores a late response to a ReadIndex request that was sent for earlier reads", async () => {
     const { clock, fixture, reads } = setUp();
     const first = reads.waitForReadIndex();
     clock.advance(600);
@@ -99,7 +99,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(reads.failedTotal, 1);
   });
 
-  it("fails a round when its leader is lost, and retries a leaderless round as soon as there is a leader", async () => {
+  it("fails waiting reads when the leader changes, but retries reads that began without a leader as soon as there is one", async () => {
     const { clock, fixture, reads } = setUp();
     const lost = reads.waitForReadIndex();
     clock.runDeferred();

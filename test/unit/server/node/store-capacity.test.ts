@@ -37,7 +37,7 @@ async function compact(fixture: NodeFixture): Promise<void> {
 }
 
 describe("A member with limited memory", () => {
-  it("waits for compactions while it replays a log that writes more than its memory holds", async () => {
+  it("limits its peak memory use while replaying a log whose writes, before compaction, exceed its memory", async () => {
     const fixture = await started({ snapshotEntriesMin: 1_000_000 });
     for (let round = 0; round < 12; round++) {
       await putKeys(fixture, 10, "x".repeat(100_000));
@@ -68,7 +68,7 @@ describe("A member with limited memory", () => {
     assert.match(failures[0].hint, /^Add memory for 40\d{4}/);
   });
 
-  it("rejects a snapshot that does not fit, without counting its tombstones", async () => {
+  it("rejects a received snapshot that does not fit in memory, but does not count tombstones toward the snapshot's size", async () => {
     const fixture = await started({});
     const check = (): void => {
       const onChunk = snapshotSizeCheck((sizeBytes) => assertReceivable(sizeBytes, memory));
@@ -93,7 +93,7 @@ describe("A member with limited memory", () => {
     assert.equal(reports, 1);
   });
 
-  it("admits a write after deleting and compacting, even if the tombstones alone exceed the quota", async () => {
+  it("accepts a write after its keys are deleted and compacted, even if the remaining tombstones exceed the quota", async () => {
     const fixture = await started({ quotaBytes: 10_000 });
     await putKeys(fixture, 50, "");
     await deleteAll(fixture);
@@ -103,7 +103,7 @@ describe("A member with limited memory", () => {
     assert.equal(fixture.node.fitsQuota(300), true);
   });
 
-  it("counts keys with a lease against its memory if its records are on disk", async () => {
+  it("counts keys that have a lease against its memory limit, even with the disk engine", async () => {
     const fixture = await started(
       { memory: { ...memory, storeBytes: 10_000 } },
       new SimDiskDatabase({ seed: 1 }),

@@ -16,7 +16,7 @@ import {
 
 const NOWHERE = "http://127.0.0.1:1";
 
-describe("A peer of two processes that run on copies of one data directory", () => {
+describe("A member contacted by two processes that run on copies of one data directory", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -63,7 +63,7 @@ describe("A peer of two processes that run on copies of one data directory", () 
     await until(() => isConnected(copy, 2n), "connected");
   });
 
-  it("rejects the second process while the first is reconnecting its only stream", async () => {
+  it("rejects the second process even while the first is replacing its only connection", async () => {
     const other = await fixture.member(2n);
     other.network.setPeers([{ id: 1n, peerUrls: [NOWHERE] }]);
     other.network.start(other.handler);

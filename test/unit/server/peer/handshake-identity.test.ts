@@ -27,7 +27,7 @@ describe("The identity check in the peer handshake", () => {
   }
 
   for (const dialling of [1, 2]) {
-    it(`stops a member that has lost its data before any message is exchanged (member ${dialling} dials)`, async () => {
+    it(`shuts down a member that has lost its data, before any Raft message is exchanged (member ${dialling} dials)`, async () => {
       const [stale, empty] = await two();
       stale.identityInfo = identityWith("x", [1n, 2n]);
       empty.identityInfo = withoutData;
@@ -45,7 +45,7 @@ describe("The identity check in the peer handshake", () => {
     });
   }
 
-  it("rejects a connection from a peer of the old cluster to a member restored from a backup, without stopping that member", async () => {
+  it("keeps a member restored from a backup running, but does not connect it to a peer of the old cluster", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n, 2n]);
     members[1].identityInfo = { ...withoutData, isRestored: true };
@@ -55,7 +55,7 @@ describe("The identity check in the peer handshake", () => {
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("rejects a member that has served with another cluster fingerprint, even if its first command is not known to be committed", async () => {
+  it("rejects a member that has run before and whose log starts with another cluster's first command, even an uncommitted one", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n, 2n]);
     members[1].identityInfo = identityWith("", [], "y");
@@ -64,7 +64,7 @@ describe("The identity check in the peer handshake", () => {
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("admits a member that has not served yet, even if its uncommitted first command has another cluster fingerprint", async () => {
+  it("admits a member that has never served, even if the uncommitted first command in its log differs from the cluster's", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n]);
     members[1].identityInfo = identityWith("", [], "y");
@@ -72,7 +72,7 @@ describe("The identity check in the peer handshake", () => {
     await until(() => isConnected(members[0], 2n) && isConnected(members[1], 1n), "connected");
   });
 
-  it("stops neither member if both have served and still have their data", async () => {
+  it("connects two members that have run before and still have their data, and shuts down neither", async () => {
     const members = await two();
     for (const member of members) member.identityInfo = identityWith("x", [1n, 2n]);
     for (const member of members) startWithPeers(member, members);
@@ -83,7 +83,7 @@ describe("The identity check in the peer handshake", () => {
     );
   });
 
-  it("rejects connections between clusters with the same ids but different fingerprints, and logs the peer on both sides", async () => {
+  it("rejects connections between two clusters that have the same ids but different data, and logs the peer on both sides", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x");
     members[1].identityInfo = identityWith("y");
@@ -101,7 +101,7 @@ describe("The identity check in the peer handshake", () => {
     }
   });
 
-  it("stops a member only if a majority responds with another cluster fingerprint at the URLs in the membership", async () => {
+  it("shuts a member down only if a majority of the voters, dialled at their current member URLs, belong to another cluster", async () => {
     const self = await fixture.member(1n);
     const others = [await fixture.member(2n), await fixture.member(3n)];
     self.members.push(...others.flatMap(({ members }) => members));
@@ -125,7 +125,7 @@ describe("The identity check in the peer handshake", () => {
     await until(() => self.handler.stops[0]?.kind === "otherCluster", "stopped");
   });
 
-  it("connects members if one has no cluster fingerprint, as after an upgrade", async () => {
+  it("connects two members if one does not yet have the fingerprint that identifies its cluster, as after an upgrade", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x");
     for (const member of members) startWithPeers(member, members);

@@ -8,13 +8,13 @@ describe("peerLimits", () => {
     assert.ok(peerLimits.bulkQueueBytesMax > peerLimits.frameBytesTarget);
   });
 
-  it("admit a restarted process before it could conclude that it is a duplicate", () => {
+  it("let peers accept a restarted member before that member would conclude that another process is using its id", () => {
     const { processSilenceMs, redialMsMax, duplicateReportMsMin, linkHeartbeatMs } = peerLimits;
     assert.ok(processSilenceMs > linkHeartbeatMs, "an idle connection must not count as silent");
     assert.ok(processSilenceMs + 2 * redialMsMax < duplicateReportMsMin);
   });
 
-  it("keep a member with outdated data suspended for longer than the interval between a peer's connection attempts", () => {
+  it("make the suspension of a member with outdated data outlast the interval between a peer's connection attempts, which renew it", () => {
     const { suspensionMs, redialMsMax, dialStaggerMs, announcedUrlsMax } = peerLimits;
     assert.ok(suspensionMs > redialMsMax + announcedUrlsMax * dialStaggerMs);
   });

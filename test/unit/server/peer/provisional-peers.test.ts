@@ -12,7 +12,7 @@ import {
   until,
 } from "./peer-fixture.ts";
 
-describe("A member whose membership is out of date", () => {
+describe("A member whose member list is out of date", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -30,7 +30,7 @@ describe("A member whose membership is out of date", () => {
     return [behind, leader];
   }
 
-  it("exchanges messages, calls and a snapshot with an unknown leader without dialling it", async () => {
+  it("exchanges Raft messages, RPCs and a snapshot with a leader that is not in the list, without dialling that leader", async () => {
     const [behind, leader] = await behindAndLeader();
     leader.network.send([message(messageType.app, 3n, 1n)]);
     leader.network.sendSnapshot(snapshotMessage(3n, 1n), stateOf([Buffer.from("x")]));
@@ -44,20 +44,20 @@ describe("A member whose membership is out of date", () => {
     assert.equal(behind.observer.count("roundTrip", 3n), 0);
   });
 
-  it("stays connected to its leader while it replays a membership without the leader", async () => {
+  it("stays connected to its leader while it replays an old member list that lacks the leader", async () => {
     const [joiner, leader] = (await fixture.cluster(2)) as [TestMember, TestMember];
     joiner.network.setPeers([]);
     leader.network.send([message(messageType.app, 2n, 1n)]);
     await until(() => joiner.handler.messages.length === 1, "the append arrives");
   });
 
-  it("starts dialling a peer that was admitted provisionally once the log adds it as a member", async () => {
+  it("starts dialling a peer that it had accepted as an unknown sender once the log adds that peer as a member", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.network.setPeers(peersOf([leader], 1n));
     await until(() => behind.observer.count("roundTrip", 3n) > 0, "dialled");
   });
 
-  it("disconnects a peer that was admitted provisionally once the log removes it", async () => {
+  it("tells a peer that it had accepted as an unknown sender of its removal once the log removes that peer", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.removedIds.add(3n);
     behind.network.setPeers([]);
@@ -67,7 +67,7 @@ describe("A member whose membership is out of date", () => {
     );
   });
 
-  it("writes the data-loss marker and stops if it is an empty sole voter and an added member connects", async () => {
+  it("records that it has lost its data and shuts down if it is an empty sole voter and a member that was added later connects", async () => {
     let markerWrites = 0;
     const rolledBack = await fixture.member(1n, { markSuperseded: async () => void markerWrites++ });
     const added = await fixture.member(2n);

@@ -227,7 +227,7 @@ describe("Raft: divergent logs", () => {
     );
   });
 
-  it("ignores the completion of an old write if its entries were overwritten and then restored", () => {
+  it("does not mark an entry durable when an old write completes, if the entry was since overwritten and appended again", () => {
     const { raw, receive, collect } = setUp();
     const append = (term: number, entryTerm: number): Message => {
       receive({ type: messageType.app, term, index: 10, logTerm: 1, entries: tail(entryTerm) });

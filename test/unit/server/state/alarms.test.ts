@@ -52,7 +52,7 @@ describe("Alarms", () => {
     assert.ok(performance.now() - startMs < 1_000);
   });
 
-  it("restores the alarms from its own list", () => {
+  it("restores the same alarms from the output of list()", () => {
     const alarms = new Alarms();
     alarms.apply(raise);
     const copy = new Alarms();

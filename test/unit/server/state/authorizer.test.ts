@@ -248,7 +248,7 @@ describe("Authorizer", () => {
     { kind: "leaseRevoke", request: { id: 1n } },
   ];
 
-  it("rejects commands without credentials, allows every command from root or the member itself, and denies admin commands to other users", () => {
+  it("rejects commands without credentials, allows all commands from root or the server itself, and denies admin commands to others", () => {
     const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(

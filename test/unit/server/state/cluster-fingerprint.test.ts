@@ -7,7 +7,7 @@ import {
 const id = { proposer: 7n, incarnationId: 1_000, sequence: 1 };
 const later = { proposer: 8n, incarnationId: 2_000, sequence: 1 };
 
-describe("ClusterFingerprint", () => {
+describe("ClusterFingerprint (tells apart clusters that have the same ids)", () => {
   it("is derived from the first command and does not change afterwards", () => {
     const fingerprint = new ClusterFingerprint();
     assert.deepEqual([fingerprint.text, fingerprint.isUnset], ["", true]);
@@ -17,7 +17,7 @@ describe("ClusterFingerprint", () => {
     assert.notEqual(clusterFingerprintOf(id), clusterFingerprintOf({ ...id, incarnationId: 1_001 }));
   });
 
-  it("is derived again after restoring an empty fingerprint, as from a backup", () => {
+  it("is cleared by a restore from a backup, and is then derived from the next command", () => {
     const fingerprint = new ClusterFingerprint();
     fingerprint.setIfUnset(id);
     fingerprint.restore("");

@@ -21,7 +21,7 @@ describe("CommandDedup", () => {
     }
   });
 
-  it("reports commands from an earlier process (incarnation) of a member as outdated, and tracks members separately", () => {
+  it("reports a command as outdated if its member has since proposed from a newer process, and tracks each member separately", () => {
     const dedup = new CommandDedup();
     assert.equal(dedup.record(5n, 9, 1), "first");
     assert.equal(dedup.record(6n, 9, 1), "first");

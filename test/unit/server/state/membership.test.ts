@@ -85,7 +85,7 @@ describe("Membership", () => {
     assert.deepEqual(members.get(3n)?.peerUrls, ["http://three:2380", "http://three:2381"]);
   });
 
-  it("rejects a learner beyond the change's learnersMax", () => {
+  it("rejects adding a learner beyond the learner limit that the membership change carries", () => {
     const members = membership();
     assertRejected(
       members,

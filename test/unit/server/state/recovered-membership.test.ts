@@ -62,11 +62,11 @@ describe("recoverMembership", () => {
     assert.deepEqual([namesUpTo(5), namesUpTo(6)], [["m1", "m2"], ["m1"]]);
   });
 
-  it("returns no cluster fingerprint if the first command is not known to be committed", () => {
+  it("does not derive the fingerprint that identifies the cluster from a first command that may be uncommitted", () => {
     assert.equal(recoverMembership(createState(), entries, 3).clusterFingerprint, "");
   });
 
-  it("returns no members and no cluster fingerprint for an empty state and log", () => {
+  it("returns no members and no cluster-identifying fingerprint if the state and the log are empty", () => {
     assert.deepEqual(recoverMembership(createState(), [], 0), { members: [], clusterFingerprint: "" });
   });
 });

@@ -193,7 +193,7 @@ describe("StateMachine", () => {
     assert.deepEqual(state.position.confState.learners, [6n]);
   });
 
-  it("advances the applied index together with the revision during a time-sliced delete", async () => {
+  it("advances the applied index and the revision together when a large delete runs in several steps", async () => {
     const state = createState({ deletesPerSliceMax: 1 });
     for (const [i, key] of ["a", "b", "c"].entries()) {
       state.beginEntry({ index: i + 1, term: 1 });
@@ -221,7 +221,7 @@ describe("StateMachine", () => {
     assert.equal(copy.recordCommandId({ ...id, sequence: 2 }), "first");
   });
 
-  it("treats late commands of a removed member as outdated", () => {
+  it("treats a command as outdated if it is applied after the member that proposed it was removed", () => {
     const state = createState();
     for (const nodeId of [5n, 6n]) {
       const context = encodePeerUrls([`http://m${nodeId}:2380`]);
@@ -265,7 +265,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("produces an incremental snapshot that is complete together with an earlier snapshot's records, and a full one after a compaction", async () => {
+  it("restores the same state from a full snapshot, or from an incremental one combined with the earlier snapshot's records", async () => {
     const counts = { continued: 0, whole: 0 };
     for (let seed = 1; seed <= 60; seed++) {
       const state = createState();
@@ -411,7 +411,7 @@ describe("StateMachine", () => {
     assert.throws(() => createState().beginRestore().finish(), /must contain its metadata/);
   });
 
-  it("prefetches every key that its commands access, so a prefetching engine matches the memory engine", async () => {
+  it("reaches the same state on an engine that must load keys before each command as on the memory engine", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const memory = createState();
       const loading = createLoadingState();
@@ -423,7 +423,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("deletes, on revoking a lease, the keys that earlier commands of the same prefetch batch have attached to it", async () => {
+  it("deletes a revoked lease's keys even if they were attached by earlier commands in the same batch", async () => {
     const { state, apply, close } = createLoadingState();
     const revoke: Command = { kind: "leaseRevoke", request: { id: 7n } };
     await apply([grant(7n), put("a", "v", 7n)], true);

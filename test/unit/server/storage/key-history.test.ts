@@ -22,7 +22,7 @@ describe("KeyHistory", () => {
     assert.equal(new KeyHistory(put("a", 2, 0)).newest(1), undefined);
   });
 
-  it("compact() drops the records before the newest one at the compact revision", () => {
+  it("compact() keeps the key's version that is current at the compact revision and drops older versions", () => {
     const history = createHistory();
     assert.equal(history.compact(1), true);
     assert.equal(history.newest(2)?.modRevision, 2);

@@ -50,7 +50,7 @@ describe("KeyOrder", () => {
     ["descending", (i: number) => 1_000_000 - i],
     ["scattered", (i: number) => (i * 7_919) % 1_000_003],
   ] as const) {
-    it(`sorts ${name} keys across several sorted runs, and separates deleted keys`, async () => {
+    it(`sorts ${name} keys that span several sort batches, and returns live and deleted keys separately`, async () => {
       const keys = Array.from({ length: 5 * RUN + 17 }, (_, i) => String(place(i)).padStart(7, "0"));
       const isDead = (key: string): boolean => key.endsWith("3");
       const sorted = [...keys].sort();
@@ -61,7 +61,7 @@ describe("KeyOrder", () => {
     });
   }
 
-  it("joins a key's records from several sorted runs into one history, oldest first, and reports each join", async () => {
+  it("merges a key's records from several sort batches into one history, oldest first, and reports each merged record", async () => {
     const joined: [revision: number, history: KeyHistory][] = [];
     const order = new KeyOrder((record, history) => joined.push([record.modRevision, history]));
     const revisions: number[] = [];

@@ -149,7 +149,7 @@ describe("RecordLog", () => {
     }
   });
 
-  it("ends open cursors on replaceBy()", () => {
+  it("ends its open cursors when replaceBy() replaces its contents", () => {
     const log = createLog(100);
     const open = log.cursor(0, 9_999);
     assert.equal((open.next(10) as readonly VersionedRecord[]).length, 10);

@@ -12,7 +12,7 @@ function revisionsOf(
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
-describe("CatchUpPass (one scan of history for lagging watchers)", () => {
+describe("CatchUpPass (one history scan for lagging watchers)", () => {
   it("puts at most 1,000 revisions in one response, with the current revision in the header", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 2_100; i++) fixture.put("a");
@@ -99,7 +99,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.equal(fixture.hub.metrics().watchers, 1);
   });
 
-  it("shares a batch only among watchers that see the same events", () => {
+  it("shares one list of events only among watchers that receive exactly the same events", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2 });
     fixture.put("a", "b");
     fixture.put("a");
@@ -138,7 +138,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     ]);
   });
 
-  it("does not modify a batch once one of its watchers has received it", () => {
+  it("delivers each revision once to watchers that share a list of events, even if new commits arrive between deliveries", () => {
     const fixture = new WatchFixture({ timeSliceMs: 0 });
     fixture.put("a");
     fixture.put("a");
@@ -157,7 +157,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     }
   });
 
-  it("stops when a stream's sink is full and continues from the same position after the stream resumes", () => {
+  it("pauses when a watch stream's send buffer is full, and continues from the same revision when the stream resumes", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -173,7 +173,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.deepEqual(revisionsOf(sink.take()), [[4, 5]]);
   });
 
-  it("suspends delivery to the remaining watchers if their stream fills up while batches are being sent", () => {
+  it("postpones delivery to a stream's remaining watchers once the stream's send buffer is full", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 3; i++) fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -189,7 +189,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.equal(sink.take().length, 2);
   });
 
-  it("includes revisions that are committed during the pass", () => {
+  it("includes revisions that are committed during the scan", () => {
     const fixture = new WatchFixture({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 5; i++) fixture.put("a");
     fixture.clock.readStepMs = 1;
@@ -206,7 +206,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.deepEqual(revisions, [2, 3, 4, 5, 6, 7, 8, 9, 10]);
   });
 
-  it("cancels only the watchers whose next revision is compacted during the pass", () => {
+  it("cancels only the watchers whose next revision is compacted during the scan", () => {
     const fixture = new WatchFixture({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     fixture.clock.readStepMs = 1;
@@ -227,7 +227,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.deepEqual(revisionsOf(deliveries), [[], [8, 9, 10]]);
   });
 
-  it("does not cancel a watcher whose unsent batch already covers the compacted revisions", () => {
+  it("does not cancel a watcher if the compacted revisions have already been read for it but not yet sent", () => {
     const fixture = new WatchFixture({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     fixture.clock.readStepMs = 1;
@@ -242,7 +242,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.equal(deliveries[0]!.canceled, false);
   });
 
-  it("rereads a watcher's unsent events if another watcher has filled the stream", () => {
+  it("delivers a watcher's events later if another watcher has filled the send buffer of their shared stream", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2 });
     fixture.put("b");
     fixture.put("a");
@@ -261,7 +261,7 @@ describe("CatchUpPass (one scan of history for lagging watchers)", () => {
     assert.deepEqual(revisionsOf(sink.take()), [[2, 5]]);
   });
 
-  it("tolerates a sink that closes its stream when it receives a batch", () => {
+  it("tolerates a watch stream being closed from inside the callback that sends its events", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 1 });
     for (let i = 0; i < 3; i++) fixture.put("a");
     const { stream, sink } = fixture.open();

@@ -56,7 +56,7 @@ describe("CatchUp of lagging watchers", () => {
     assert.equal(sink.take().length, 2_050);
   });
 
-  it("reads history in short time slices", () => {
+  it("reads the history in short steps, yielding to the event loop between them", () => {
     const fixture = new WatchFixture({ stepsPerTimeCheck: 1, pageRecordsMax: 1 });
     for (let i = 0; i < 50; i++) fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -107,7 +107,7 @@ describe("CatchUp of lagging watchers", () => {
     assert.equal(fixture.clock.timerCount, 0);
   });
 
-  it("tolerates a sink that closes its stream when a watcher is cancelled as compacted", () => {
+  it("tolerates a watch stream being closed from inside the callback that reports a compacted revision", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 5; i++) fixture.put("a");
     fixture.source.compact(4);
@@ -120,7 +120,7 @@ describe("CatchUp of lagging watchers", () => {
     assert.equal(fixture.hub.metrics().watchers, 0);
   });
 
-  it("delivers nothing after the hub is closed", () => {
+  it("delivers nothing after the watch subsystem is closed", () => {
     const fixture = new WatchFixture({ timeSliceMs: 0, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 5; i++) fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -184,7 +184,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.openCursors, 0);
   });
 
-  it("delivers each commit once, including commits that arrive while buffered commits are being matched", async () => {
+  it("delivers each commit once, even if it arrives while commits that were buffered during the scan are being delivered", async () => {
     const slow = createSlowFixture(1, { timeSliceMs: 0, stepsPerTimeCheck: 1 });
     const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -204,7 +204,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.recordsRead, 1);
   });
 
-  it("reads concurrent commits from history if they overflow the buffer", async () => {
+  it("reads commits that arrive during the scan from history if there are too many to buffer in memory", async () => {
     const slow = createSlowFixture(3, { batchBytesMax: 20 });
     const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -222,7 +222,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.openCursors, 0);
   });
 
-  it("counts previous values toward the size of the commit buffer", async () => {
+  it("counts prev_kv values toward the size limit for commits that are buffered during the scan", async () => {
     const slow = createSlowFixture(1, { batchBytesMax: 100 });
     const { fixture, source, clock, stream } = slow;
     fixture.commit({ kind: "put", key: "a", value: "x".repeat(200) });
@@ -258,7 +258,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     }
   });
 
-  it("ignores a pending page of a replaced history, whether it arrives or fails", async () => {
+  it("ignores the result or failure of a page that was loading when a snapshot replaced the store", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { fixture, source, clock, stream } = slow;
@@ -323,7 +323,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(slow.sink.deliveries.filter(({ compactRevision }) => compactRevision === 6).length, 1);
   });
 
-  it("closes the cursor and ignores the result or failure of a page that was loading when the hub closed", async () => {
+  it("closes the cursor and ignores the result or failure of a page that was loading when the watch subsystem closed", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { source, clock, stream, sink } = slow;

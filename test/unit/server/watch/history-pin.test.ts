@@ -2,7 +2,7 @@ import { strict as assert } from "node:assert";
 import { HistoryPin, leaveHistoryPin } from "../../../../src/server/watch/history-pin.ts";
 
 describe("HistoryPin", () => {
-  it("stops holding back compaction exactly once, after its creator and all watchers have released it", () => {
+  it("unblocks compaction exactly once, after its creator and all watchers that need the old revisions have released it", () => {
     let ends = 0;
     const pin = new HistoryPin(5, () => ends++);
     const watchers: { pin: HistoryPin | undefined }[] = [{ pin: undefined }, { pin: undefined }];

@@ -94,7 +94,7 @@ describe("WatchHub: events", () => {
     assert.equal(delivery!.fragment, true);
   });
 
-  it("delivers a very large commit from history, exactly once, without delaying unaffected watchers", () => {
+  it("delivers the events of a very large commit exactly once, without delaying watchers of other keys", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes("l") }));
@@ -113,7 +113,7 @@ describe("WatchHub: events", () => {
     assert.deepEqual(sink.take().flatMap(describeEvents), ["put k1@5"]);
   });
 
-  it("does not cancel a synced watcher if a very large commit is compacted before it has been read", () => {
+  it("does not cancel an up-to-date watcher if a very large commit is compacted before its events are delivered", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2 });
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("k"), rangeEnd: bytes("l"), prevKv: true }));
@@ -141,7 +141,7 @@ describe("WatchHub: events", () => {
     );
   });
 
-  it("matches a very large commit in time slices and defers later events meanwhile", () => {
+  it("matches a very large commit against the watchers in several steps, and holds back later events until that is done", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream, sink } = fixture.open();
     for (const key of ["a", "c", "z"]) stream.create(createRequest({ key: bytes(key) }));
@@ -173,7 +173,7 @@ describe("WatchHub: events", () => {
     assert.equal(sink.take().length, 1);
   });
 
-  it("loses no events if a snapshot arrives while a very large commit is being matched", () => {
+  it("loses no events if a Raft snapshot arrives while a very large commit is being matched against the watchers", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream, sink } = fixture.open();
     for (const key of ["c", "z"]) stream.create(createRequest({ key: bytes(key) }));
@@ -241,7 +241,7 @@ describe("WatchHub: events", () => {
 });
 
 describe("WatchHub: slow streams", () => {
-  it("keeps only a position for a watcher whose sink is full, and continues from it after the sink resumes", () => {
+  it("buffers no events for a watcher whose stream is full, and delivers the missed events once the stream resumes", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     const other = fixture.open();
@@ -263,7 +263,7 @@ describe("WatchHub: slow streams", () => {
     assert.equal(fixture.hub.metrics().slow, 0);
   });
 
-  it("does not count a watcher as slow if it has no events while its sink is full", () => {
+  it("does not count a watcher as slow if its stream is full but it has no events to receive", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     sink.capacity = 1;
@@ -272,7 +272,7 @@ describe("WatchHub: slow streams", () => {
     assert.equal(fixture.hub.metrics().slow, 0);
   });
 
-  it("cancels a watcher whose position was compacted while it was behind", () => {
+  it("cancels a lagging watcher whose next revision has been compacted", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     sink.capacity = 1;
@@ -292,7 +292,7 @@ describe("WatchHub: slow streams", () => {
 });
 
 describe("WatchHub: after a Raft snapshot has replaced the store", () => {
-  it("delivers the revisions of a snapshot to a synced watcher exactly once", () => {
+  it("delivers the snapshot's new revisions to an up-to-date watcher exactly once", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -308,7 +308,7 @@ describe("WatchHub: after a Raft snapshot has replaced the store", () => {
     assert.deepEqual(revisions, [2, 3, 4, 5, 6]);
   });
 
-  it("does not cancel a synced watcher whose last event was compacted long ago", () => {
+  it("does not cancel an up-to-date watcher because revisions without events for it were compacted", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -321,7 +321,7 @@ describe("WatchHub: after a Raft snapshot has replaced the store", () => {
     assert.deepEqual(sink.take().map(describeEvents), [[], ["put a@7"]]);
   });
 
-  it("delivers no duplicates if a snapshot arrives during a catch-up pass", () => {
+  it("delivers no duplicate events to a lagging watcher that was reading history at that moment", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2, stepsPerTimeCheck: 1, timeSliceMs: 1 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     fixture.clock.readStepMs = 1;

@@ -37,8 +37,8 @@ function createFixtureWithDeferredEvents() {
   return { fixture, eventsInTheEnd };
 }
 
-describe("LargeCommits (matching of large revisions against watchers in time slices)", () => {
-  it("releases the history that it has pinned if the hub is closed during matching", () => {
+describe("LargeCommits (matching a large commit against watchers in steps)", () => {
+  it("stops blocking compaction if the watch subsystem is closed before the matching ends", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream } = fixture.open();
     stream.create(createRequest({ key: bytes("c") }));
@@ -49,7 +49,7 @@ describe("LargeCommits (matching of large revisions against watchers in time sli
     assert.deepEqual([fixture.source.pins.length, fixture.clock.timerCount], [0, 0]);
   });
 
-  it("also handles a commit with few records that match very many ranges", () => {
+  it("treats a commit as large if its few records match very many watched ranges", () => {
     const fixture = new WatchFixture({ dispatchMatchesMax: 5 });
     const { stream, sink } = fixture.open();
     for (const end of ["l", "m", "n"])
@@ -67,7 +67,7 @@ describe("LargeCommits (matching of large revisions against watchers in time sli
     assert.equal(sink.take().length, 3, "the watchers must be synced again");
   });
 
-  it("yields to the event loop if each record matches many ranges whose watchers filter it out", () => {
+  it("yields to the event loop even if all watchers of the matching ranges filter out the events", () => {
     const fixture = new WatchFixture({ dispatchMatchesMax: 5, stepsPerTimeCheck: 5 });
     const { stream, sink } = fixture.open();
     fixture.put("k1", "k2", "k3");
@@ -84,7 +84,7 @@ describe("LargeCommits (matching of large revisions against watchers in time sli
     assert.deepEqual([fixture.source.pins, sink.take()], [[], []]);
   });
 
-  it("visits watchers that filter out deletes only once, however many keys are deleted", () => {
+  it("does not delay other watchers for long if many watchers filter out the events of a large delete", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 10, timeSliceMs: 0 });
     const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
     fixture.put(...keys);
@@ -105,7 +105,7 @@ describe("LargeCommits (matching of large revisions against watchers in time sli
     assert.equal(sink.take().length, 51);
   });
 
-  it("loses no deferred event that is compacted before another large commit arrives", () => {
+  it("delivers events that were queued behind a large commit, even if they are compacted and another large commit follows", () => {
     const { fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
     fixture.put("a", "b", "c");
     assert.deepEqual(eventsInTheEnd(), ["put w@3", "put w@4"]);
@@ -116,7 +116,7 @@ describe("LargeCommits (matching of large revisions against watchers in time sli
     );
   });
 
-  it("loses no deferred event that is compacted before a commit arrives without its records", () => {
+  it("delivers events that were queued behind a large commit, even if they are compacted and the next commit must be read from history", () => {
     const { fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
     fixture.source.apply(["a", "b", "c"].map((key) => ({ kind: "delete", key }) as const));
     fixture.hub.notify(5, undefined);
@@ -128,7 +128,7 @@ describe("LargeCommits (matching of large revisions against watchers in time sli
     );
   });
 
-  it("loses no deferred event while a real store removes compacted records", async () => {
+  it("delivers events that were queued behind a large commit, even while a real MVCC store compacts them", async () => {
     const { store } = createStore();
     const clock = new ManualClock();
     const source = store.watchSource;

@@ -4,7 +4,7 @@ import { PreviousValues } from "../../../../src/server/watch/previous-values.ts"
 import { bytes, ModelSource } from "./watch-fixture.ts";
 
 describe("PreviousValues", () => {
-  it("returns up to previousBytesMax of previous values per revision and omits the rest", () => {
+  it("returns the prev_kv values of one revision until their total size exceeds previousBytesMax, and omits the rest", () => {
     const source = new ModelSource();
     const value = "x".repeat(limits.previousBytesMax / 2);
     source.apply([

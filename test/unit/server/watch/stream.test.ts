@@ -223,7 +223,7 @@ describe("HubStream: cancelling a watcher and closing the stream", () => {
     assert.deepEqual(sink.take(), []);
   });
 
-  it("cancels a watcher that is catching up, and one that is behind", () => {
+  it("sends no events to a watcher that is cancelled while it waits for past revisions or for a full stream to drain", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -263,7 +263,7 @@ describe("HubStream: cancelling a watcher and closing the stream", () => {
     });
   });
 
-  it("may be closed by its sink in the middle of a commit", () => {
+  it("sends nothing more if the stream is closed from inside its send callback while a commit is being delivered", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -318,7 +318,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take(), []);
   });
 
-  it("sends no progress while a watcher is catching up", () => {
+  it("sends no progress notification while one of the stream's watchers is still reading past revisions", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -332,7 +332,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take().map(describeEvents), [["put a@2"], []]);
   });
 
-  it("sends no progress while a watcher waits for a future revision", () => {
+  it("sends no progress notification while a watcher waits for a future start revision", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2, progressNotify: true }));
@@ -345,7 +345,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.equal(sink.take().length, 1);
   });
 
-  it("sends no progress while the sink is full", () => {
+  it("sends no progress notification while the stream's send buffer is full", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     sink.capacity = 1;
@@ -381,7 +381,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ revision: 2 })]);
   });
 
-  it("sends no periodic progress to a watcher that is behind", () => {
+  it("sends no periodic progress notification to a watcher that has undelivered events", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();

@@ -4,7 +4,7 @@ import { WatchBatch } from "../../../../src/server/watch/watch-batch.ts";
 import { ModelSource } from "./watch-fixture.ts";
 
 describe("WatchBatch", () => {
-  it("adds each event only once and can separate the last revision from earlier ones", () => {
+  it("ignores an event that is added twice in a row, and can return the events before its last revision", () => {
     const source = new ModelSource();
     const eventOf = (key: string) =>
       source

@@ -50,7 +50,7 @@ describe("WatcherIndex", () => {
     assert.deepEqual(collect(index, "c"), []);
   });
 
-  it("removes a group together with its last watcher", () => {
+  it("is empty once all watchers are removed, and ignores the removal of unknown watchers", () => {
     const index = new WatcherIndex(createPrng(1));
     const watchers = [createWatcher("a", ""), createWatcher("a", ""), createWatcher("a", "c")];
     for (const watcher of watchers) index.add(watcher);

@@ -2,7 +2,7 @@ import { strict as assert } from "node:assert";
 import { createWatchOptions, watchVariantCount } from "../../../../src/server/watch/watcher.ts";
 
 describe("createWatchOptions", () => {
-  it("assigns the same variant number to two sets of options if and only if they produce the same events", () => {
+  it("gives two sets of watch options the same number if and only if their prev_kv setting and event filters are equal", () => {
     const seen = new Map<number, string>();
     for (let bits = 0; bits < 16; bits++) {
       const [prevKv, isPutDropped, isDeleteDropped, fragment] = [1, 2, 4, 8].map((bit) => (bits & bit) !== 0);

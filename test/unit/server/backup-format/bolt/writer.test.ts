@@ -77,7 +77,7 @@ describe("encodeBolt", () => {
     );
   });
 
-  it("streams its output, buffering at most one run of pages", async () => {
+  it("streams the database file, reading less than 300 kB of entries ahead of its output", async () => {
     let consumed = 0;
     function* pages(): Generator<ReturnType<typeof bytesEntry>[]> {
       for (const [key, value] of numbered(2_000, 1_000)) {

@@ -63,7 +63,7 @@ describe("EtcdReader", () => {
     assert.deepEqual([currentRevision, compactRevision, finishedCompactRevision], [1_005, 1_005, -1]);
   });
 
-  it("ignores the origin that MetaStore recorded in a backup if the index or revision has changed since", async () => {
+  it("ignores a backup's note of which member it came from if the backup's index or revision no longer matches the note", async () => {
     const origin = {
       ...{ clusterId: 0xc1n, memberId: 0x51n, memberName: "n1", productVersion: "0.1.0" },
       ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },
@@ -83,7 +83,7 @@ describe("EtcdReader", () => {
       assert.deepEqual([stale.origin, stale.header.clusterId, stale.meta.leaseTimeMs], [undefined, 0n, 0]);
   });
 
-  it("maps etcd cluster versions up to 3.6 to the baseline version, and those after 3.7 to an unsupported version", async () => {
+  it("maps etcd's cluster version to MetaStore's: up to 3.6 to the oldest supported version, and after 3.7 to an unsupported one", async () => {
     const versionOf = async (text: string) =>
       (await open({ cluster: [["clusterVersion", text]] })).metadata.meta.clusterVersion;
     assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [

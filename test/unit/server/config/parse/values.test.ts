@@ -68,7 +68,7 @@ describe("Parsing of flag values", () => {
     assert.deepEqual(parseList(raw("")), []);
   });
 
-  it("recognizes the default value in any notation", () => {
+  it("recognizes a flag's default value in another notation, such as 60s for 1m", () => {
     const spec = (type: FlagSpec["type"], fallback: string): FlagSpec => ({
       name: "x",
       family: "etcd",

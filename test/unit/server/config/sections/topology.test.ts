@@ -40,7 +40,7 @@ describe("topologyOf", () => {
     assert.deepEqual(given.advertiseClientUrls, ["http://host.example:5"]);
   });
 
-  it("records whether advertised URLs were set, and otherwise derives them from the actual ports", () => {
+  it("records whether --advertise-client-urls was set, and can derive client URLs from the bound ports", () => {
     const url = "http://127.0.0.1:0";
     assert.equal(load({ flags: { "listen-client-urls": url } }).isAdvertiseGiven, false);
     const named = { "listen-client-urls": url, "advertise-client-urls": "http://a:1" };

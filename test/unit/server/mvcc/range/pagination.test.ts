@@ -53,7 +53,7 @@ describe("PageReader", () => {
 });
 
 describe("pagesKept", () => {
-  it("returns the non-empty pages of a cursor, yields to the event loop after empty ones, and calls check() before each page", async () => {
+  it("returns a cursor's non-empty pages, yields to the event loop after empty ones, and runs a check callback before each page", async () => {
     const batches: RecordPage[] = [[], [put("a", 2, 0)], [], [], [put("b", 3, 0)]];
     let [index, yields, checks] = [0, 0, 0];
     const cursor: KeptCursor = {

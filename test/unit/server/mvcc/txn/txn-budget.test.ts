@@ -35,7 +35,7 @@ describe("The limit on the keys that a transaction examines", () => {
     );
   });
 
-  it("counts the keys that the transaction itself puts towards later ranges", () => {
+  it("assumes that each range read also examines the keys that the same transaction has put", () => {
     const intervals: RequestOp[] = times(1_000, range);
     const countNone = (): number => 0;
     assert.equal(
@@ -56,7 +56,7 @@ describe("The limit on the keys that a transaction examines", () => {
     );
   });
 
-  it("charges a range for the keys that it must examine", () => {
+  it("counts all keys of a range, unless the request's limit or count_only makes a full scan unnecessary", () => {
     const visited = (rest: Parameters<typeof rangeOf>[1]): number =>
       keysVisited(rangeOf("a", { rangeEnd: "b", ...rest }), 1_000);
     assert.equal(visited({}), 1_000);

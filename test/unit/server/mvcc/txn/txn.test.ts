@@ -125,7 +125,7 @@ describe("Store.txn", () => {
     assert.deepEqual(response.header, { clusterId: 0n, memberId: 0n, revision: 2, raftTerm: 0 });
   });
 
-  it("reports the first error of the chosen operations before changing anything", () => {
+  it("reports the first failing operation of the selected branch, and applies none of the operations", () => {
     const fixture = createStore();
     const { store } = fixture;
     for (let i = 0; i < 5; i++) store.put(putOf("a", String(i)));

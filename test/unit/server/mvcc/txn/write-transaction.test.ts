@@ -16,7 +16,7 @@ function createTransactions(): {
 }
 
 describe("WriteTransaction", () => {
-  it("numbers its changes from 0, and increments the revision with the first change", () => {
+  it("gives its changes sub-revisions starting at 0, and increments the revision only with the first change", () => {
     const writes = createTransactions().at(4);
     assert.equal(writes.revision, 4);
     writes.deleteKey(bytes("x"));

@@ -36,7 +36,7 @@ describe("DiskStallDetector", () => {
     assert.equal(stallTicks(25, 2).length, 2);
   });
 
-  it("reports no stall if the followers are slow too, or commit nothing without the leader's disk", () => {
+  it("reports no early stall of the leader's disk if the followers are slow too, and no stall if they commit nothing", () => {
     assert.deepEqual(stallTicks(49, 6), []);
     assert.deepEqual(stallTicks(99, 100), []);
   });

@@ -38,7 +38,7 @@ describe("FastElection", () => {
     assert.deepEqual(events, ["forget", "campaign at 0"]);
   });
 
-  it("delays its campaign by one time slot for each remaining voter with a lower id", () => {
+  it("waits 100 ms longer before campaigning for each surviving voter that has a lower id", () => {
     const { election, clock, events } = setUp(5n, { voters: [1n, 2n, 3n, 4n, 5n] });
     election.onPeerGone(2n);
     clock.advance(299);
@@ -47,7 +47,7 @@ describe("FastElection", () => {
     assert.deepEqual(events, ["forget", "campaign at 300"]);
   });
 
-  it("campaigns once per round for three rounds, then relies on the election timeout", () => {
+  it("campaigns three times after the leader dies, then leaves further attempts to the election timeout", () => {
     const { election, clock, events } = setUp(3n);
     election.onPeerGone(2n);
     clock.advance(10_000);

@@ -81,7 +81,7 @@ describe("LeaderForwarding", () => {
     assert.deepEqual(requested, ["member 8"]);
   });
 
-  it("does not retry an at-most-once operation if the leader stopped during it, but does after notLeader", async () => {
+  it("does not retry a non-idempotent operation if the leader stopped while running it, but retries after a not-leader error", async () => {
     const { raw, forwarding, requested, here, there, pass } = setUp();
     raw.leader = 7n;
     const stopped = forwarding.runAtMostOnce(here, async () => {

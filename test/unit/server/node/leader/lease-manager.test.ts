@@ -118,7 +118,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("proposes one command for the first renewals of all leases that are renewed in one event-loop iteration", async () => {
+  it("proposes a single command for several leases that get their first renewal in the same event-loop iteration", async () => {
     const { manager, settle, kinds } = setUp();
     for (const id of [1n, 2n, 3n]) await manager.grant(id, 60);
     const renewals = [1n, 2n, 3n].map((id) => manager.renew(id));
@@ -126,7 +126,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("proposes a lease clock tick once per second only while a lease needs it", async () => {
+  it("proposes a command that advances the replicated lease clock once per second, but not while there are no leases", async () => {
     const { manager, pass, kinds } = setUp();
     await pass(5_000);
     assert.equal(kinds("leaseTick"), 0);
@@ -195,7 +195,7 @@ describe("LeaseManager", () => {
     assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
   });
 
-  it("renews through the Raft log again if a timed-out tick that replicates the lease's deadline may still be applied", async () => {
+  it("renews a lease through the Raft log if a proposal to replicate its deadline has timed out and may still be applied", async () => {
     const { manager, lessor, proposed, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 10);
     await settle(manager.renew(1n));
@@ -211,7 +211,7 @@ describe("LeaseManager", () => {
     assert.equal([...lessor.openSnapshot().leases][0]!.deadlineMs, undefined);
   });
 
-  it("keeps renewing in memory if the tick that would replicate the lease's deadline was definitely rejected", async () => {
+  it("keeps renewing a lease in memory if the proposal to replicate its deadline was definitely rejected", async () => {
     for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
       const { manager, fixture, pass, settle, kinds } = setUp();
       await manager.grant(1n, 10);
@@ -225,7 +225,7 @@ describe("LeaseManager", () => {
     }
   });
 
-  it("splits more than leasesPerCommandMax leases over several leaseFloat commands", async () => {
+  it("splits the simultaneous renewals of more than leasesPerCommandMax leases over several log entries", async () => {
     const { manager, lessor, settle, kinds } = setUp();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 60, 0);
@@ -257,7 +257,7 @@ describe("LeaseManager", () => {
     assert.equal(await settle(manager.renew(1n)), 10);
   });
 
-  it("counts the full TTL from the renewal's response, however slow the quorum was", async () => {
+  it("restarts a lease's TTL when the renewal is answered, even if the quorum was slow to confirm the leader", async () => {
     const { manager, lessor, fixture, pass, settle } = setUp();
     await manager.grant(1n, 4);
     const confirmed = createDeferred<void>();
@@ -272,7 +272,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.has(1n), false);
   });
 
-  it("preserves the full TTL across a leader change if a tick replicated the old deadline during the renewal", async () => {
+  it("keeps a renewed lease's full TTL across a leader change, even if its old deadline was replicated during the renewal", async () => {
     const { clock, manager, lessor, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 20);
     await settle(manager.renew(1n));
@@ -289,7 +289,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 20);
   });
 
-  it("resets leases without a replicated deadline to their full TTL only when it becomes leader in a new term", async () => {
+  it("resets a lease whose deadline is not replicated to its full TTL on becoming leader in a new term, but not in the same term", async () => {
     const { manager, clock, settle, lessor } = setUp();
     await manager.grant(1n, 10);
     await settle(manager.renew(1n));
@@ -339,7 +339,7 @@ describe("LeaseManager", () => {
     assert.notEqual(others[0], first);
   });
 
-  it("revokes leases and proposes ticks in a new leadership epoch even if old proposals never complete", async () => {
+  it("revokes leases and advances the lease clock after a re-election, even if proposals of its earlier term never complete", async () => {
     const { manager, lessor, pass, fixture, kinds } = setUp();
     for (let id = 1n; id <= 20n; id++) await manager.grant(id, 2);
     await manager.grant(99n, 60);

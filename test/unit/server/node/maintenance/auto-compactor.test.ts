@@ -80,7 +80,7 @@ describe("AutoCompactor", () => {
     [1_000, 10_000],
     [100_000, 20_000],
   ] as const) {
-    it(`compacts early once history exceeds a retention of ${retentionRevisions} by ${beyondMax} revisions`, async () => {
+    it(`compacts ahead of schedule once the history has ${beyondMax} more revisions than the ${retentionRevisions} to retain`, async () => {
       const { fixture, compacted, pass } = setUp({ kind: "revision", retentionRevisions });
       fixture.kv.currentRevision = retentionRevisions + beyondMax - 2;
       await pass(1);

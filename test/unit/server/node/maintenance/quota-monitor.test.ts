@@ -99,7 +99,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(fixture.raised, []);
   });
 
-  it("clears the alarm if the quota was full only between two checks", async () => {
+  it("clears the alarm even if the quota was exceeded only briefly, between two periodic usage checks", async () => {
     const { fixture, check, checkFiveTimes } = setUp();
     await check(500);
     fixture.raised = [1n];
@@ -111,7 +111,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(fixture.raised, [1n], "an alarm raised by an operator must stay");
   });
 
-  it("clears an alarm that is applied up to a minute after the write that was rejected", async () => {
+  it("clears the alarm even if it takes effect up to a minute after the rejected write that caused it", async () => {
     for (const [seconds, left] of [
       [1, []],
       [30, []],
@@ -154,7 +154,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(remembered, [false]);
   });
 
-  it("persists the quota-full flag as soon as a write is rejected, without waiting for a check", async () => {
+  it("records on disk that the quota is full as soon as a write is rejected, without waiting for the periodic usage check", async () => {
     const { fixture, check, remembered } = setUp();
     await check(700);
     fixture.quotaRejections++;
@@ -169,7 +169,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(remembered, [true], "the flag must stay set because the alarm is raised again");
   });
 
-  it("does not clear an alarm that was raised while there was free space", async () => {
+  it("does not clear an alarm that was raised, for example by an operator, while the quota was not full", async () => {
     const { fixture, checkFiveTimes } = setUp();
     fixture.raised = [1n];
     await checkFiveTimes(500);

@@ -58,7 +58,7 @@ describe("ClusterVersionUpgrade", () => {
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
-  it("does not wait for a member that has never started, unless it is connected with an older build", () => {
+  it("upgrades without waiting for a member that has never started, unless that member is connected and runs an older build", () => {
     const { upgrade, proposed, known } = setUp([2n, NEVER_STARTED], { 2: clusterVersionKnown });
     known.set(NEVER_STARTED, clusterVersionKnown - 2);
     upgrade.proposeIfSupported();

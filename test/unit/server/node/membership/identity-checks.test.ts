@@ -38,7 +38,7 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
 }
 
 describe("IdentityChecks", () => {
-  it("derives the cluster fingerprint on disk from the first command in the log, even if it is uncommitted", () => {
+  it("derives the fingerprint that identifies the cluster from the first command in the log, even an uncommitted one", () => {
     const { checks, log } = setUp();
     assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
@@ -48,14 +48,14 @@ describe("IdentityChecks", () => {
     assert.equal(checks.clusterFingerprint, "");
   });
 
-  it("has no cluster fingerprint after a restore until a command enters the log", () => {
+  it("has no fingerprint to identify the cluster after a restore from a backup, until a command enters the log", () => {
     const { checks, log } = setUp({ snapshotIndex: 9 });
     assert.ok(checks.isRestored && checks.fingerprintOnDisk === undefined);
     log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
     assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
   });
 
-  it("uses the state machine's cluster fingerprint once a command has been applied", () => {
+  it("takes the fingerprint that identifies the cluster from the state machine once a command has been applied", () => {
     const { checks, state } = setUp({ snapshotIndex: 9 });
     state.recordCommandId(id);
     assert.ok(
@@ -65,7 +65,7 @@ describe("IdentityChecks", () => {
     );
   });
 
-  it("treats a peer as started if the applied membership has its name", () => {
+  it("considers a peer to have run before if the applied membership contains the name that the peer published", () => {
     const { checks, state } = setUp();
     assert.ok(!checks.hasStarted(2n));
     state.membership.setAttributes(2n, "m2", []);
@@ -73,7 +73,7 @@ describe("IdentityChecks", () => {
     assert.ok(!checks.hasStarted(9n));
   });
 
-  it("treats a peer as started while an unapplied entry has its name, until that entry is overwritten", () => {
+  it("considers a peer to have run before while an unapplied log entry publishes the peer's name, but not once it is overwritten", () => {
     const { checks, log } = setUp();
     const command = { kind: "memberAttributes", memberId: 2n, name: "m2", clientUrls: [] } as const;
     log.append([entry(1, 2), { ...entry(2, 2), data: encodeCommand(id, command) }]);
@@ -82,14 +82,14 @@ describe("IdentityChecks", () => {
     assert.ok(!checks.hasStarted(2n));
   });
 
-  it("reports isReplayed once the commit index found at startup is applied", () => {
+  it("reports the log as replayed once the member has applied up to the commit index that it found at startup", () => {
     const { checks, state } = setUp({ commit: 2 });
     assert.ok(!checks.isReplayed);
     state.beginEntry({ index: 2, term: 2 });
     assert.ok(checks.isReplayed);
   });
 
-  it("does not report isEmpty while the log has unapplied entries", () => {
+  it("does not report the member as empty while its log has unapplied entries", () => {
     const { checks, state, log } = setUp();
     log.append([entry(1, 2)]);
     assert.ok(!checks.isEmpty);
@@ -97,7 +97,7 @@ describe("IdentityChecks", () => {
     assert.ok(checks.isEmpty);
   });
 
-  it("reports isOnlyVoterWithout only for a sole voter whose log never mentions the peer", () => {
+  it("reports that a peer is unknown to a one-voter cluster only if the peer was never removed and no member is being added", () => {
     const { checks, state, log } = setUp();
     assert.ok(!checks.isOnlyVoterWithout(9n) && !checks.hasRemovedMembers);
     state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });

@@ -78,7 +78,7 @@ describe("LearnerAutoPromotion", () => {
     assert.equal(await runChecks(), 1);
   });
 
-  it("waits until the learner reaches the commit index of the previous check", async () => {
+  it("promotes a learner only once its log reaches the commit index that the leader had at the previous periodic check", async () => {
     const { fixture, raw, runChecks } = setUp();
     raw.committed = 200;
     assert.equal(await runChecks(), 0);

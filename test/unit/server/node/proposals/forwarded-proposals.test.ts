@@ -147,7 +147,7 @@ describe("ForwardedProposals", () => {
     assert.ok(!isAdmitted(1n, 7, 6) && !isAdmitted(1n, 8, 5), "this member has no such pending proposal");
   });
 
-  it("caches the decoded command for the applier, on the leader only", () => {
+  it("caches a forwarded command in decoded form until it is applied, but only on the leader", () => {
     let isLeader = false;
     const forwarded = createForwarded({ isLeader: () => isLeader });
     const put = valid[0] as Entry;
@@ -167,7 +167,7 @@ describe("ForwardedProposals", () => {
     );
   });
 
-  it("bounds the size of the cache if Raft drops the proposals", () => {
+  it("bounds its cache of decoded commands even if the proposals are never applied", () => {
     const forwarded = createForwarded({ isLeader: () => true });
     const large = (i: number): Entry =>
       command({ kind: "put", request: putRequest(`${i}`, "v".repeat(1_000_000)) });

@@ -11,12 +11,12 @@ const entryOf = (proposer: bigint, incarnationId: number) => ({
 });
 
 describe("incarnationIdAt (id of one process lifetime of a member)", () => {
-  it("returns the start time if this member has not used it before", () => {
+  it("returns the process's start time as the id if this member has not used that id before", () => {
     const entries = [entryOf(1n, 499), entryOf(2n, 500)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 600, entries }), 500);
   });
 
-  it("skips ids that an earlier incarnation has used in the state or the log", () => {
+  it("skips ids that this member's earlier processes have used, according to the applied state or the log", () => {
     const entries = [entryOf(1n, 501), entryOf(1n, 502)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 500, entries }), 503);
     assert.equal(incarnationIdAt(501, { memberId: 1n, applied: 0, entries }), 503);

@@ -32,7 +32,7 @@ describe("PendingProposals", () => {
     assert.equal(proposals.cachedCommand(given), undefined);
   });
 
-  it("matches a log entry only if it has the bytes that were proposed or re-proposed", () => {
+  it("recognizes a log entry as a pending proposal only if it has the bytes of the original proposal or of its retry", () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     void proposals.register(1, Buffer.from("first"), { term: 1, retryData: Buffer.from("again") });
     const matches = (text: string): boolean => proposals.matches(1, Buffer.from(text));
@@ -108,7 +108,7 @@ describe("PendingProposals", () => {
     await assert.rejects(late.promise(), /request timed out/);
   });
 
-  it("chooses the timeout error by the time at which the proposal was registered", async () => {
+  it("passes a timed-out proposal's start time to the callback that chooses the timeout error", async () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     clock.advance(300);
@@ -180,7 +180,7 @@ describe("PendingProposals", () => {
     assert.deepEqual(offered, ["1", "3", "4"]);
   });
 
-  it("re-proposes only the last overdue proposal as a probe, and the earlier ones once the probe completes", () => {
+  it("retries only the newest of several overdue proposals, and retries the older ones once that one completes", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];
@@ -205,7 +205,7 @@ describe("PendingProposals", () => {
     assert.deepEqual(offered, ["1", "2"]);
   });
 
-  it("re-proposes earlier pending commands when a later one is rejected", () => {
+  it("retries older overdue proposals once the retry of a newer one completes with an error", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];

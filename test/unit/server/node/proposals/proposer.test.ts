@@ -62,7 +62,7 @@ function setUp() {
 const rejection = (code: string) => (error: unknown) => error instanceof RequestError && error.code === code;
 
 describe("Proposer", () => {
-  it("proposes a command with this process's incarnation id, wakes the Raft loop, and returns the apply result", async () => {
+  it("tags a command with the id of this server process, proposes it, wakes the Raft loop, and returns the result of applying it", async () => {
     const { taken, proposals, proposer, state } = setUp();
     const result = proposer.propose(revoke, false);
     const { id, command } = decodeCommand(taken[0]!);
@@ -118,7 +118,7 @@ describe("Proposer", () => {
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
-  it("re-proposes a lease grant to a new leader under the same id without its lease clock timestamp, but no other leader-only command", () => {
+  it("re-proposes a pending lease grant to a new leader without the TTL's start time, but does not re-propose a lease expiry", () => {
     const { raw, taken, proposals, proposer } = setUp();
     const grant = { kind: "leaseGrant", id: 5n, ttl: 10 } as const;
     void proposer.propose({ ...grant, leaseTimeMs: 70_000 }, true);
@@ -142,7 +142,7 @@ describe("Proposer", () => {
     assert.equal(taken.length, 1);
   });
 
-  it("proposes a membership change with this process's incarnation id, and rejects with noLeader if Raft drops it", async () => {
+  it("tags a membership change with the id of this server process, and rejects with noLeader if Raft drops the change", async () => {
     const { raw, changes, proposals, proposer } = setUp();
     const members = [{ id: 9n }];
     const result = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
@@ -156,7 +156,7 @@ describe("Proposer", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("submitCommand throws immediate rejections and delivers the result synchronously when it is applied", () => {
+  it("submitCommand() throws if the command cannot be proposed, and otherwise calls the listener synchronously with the result", () => {
     const { raw, taken, proposals, proposer, state } = setUp();
     const heard: unknown[] = [];
     const listener = {

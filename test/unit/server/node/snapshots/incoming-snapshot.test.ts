@@ -9,7 +9,7 @@ async function* sender(...bytes: number[]): AsyncGenerator<Uint8Array> {
 }
 
 describe("IncomingSnapshot", () => {
-  it("yields chunks until the snapshot is no longer needed, then closes the source", async () => {
+  it("yields chunks until the member no longer needs the snapshot, then throws and closes the incoming stream", async () => {
     let isNeeded = true;
     let hasLeft = false;
     async function* chunks(): AsyncGenerator<Uint8Array> {

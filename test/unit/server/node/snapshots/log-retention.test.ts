@@ -24,7 +24,7 @@ describe("LogRetention", () => {
     retention = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
   });
 
-  it("retains the entries after a snapshot until its receiver has them", () => {
+  it("keeps the log entries that follow a snapshot sent to a follower until that follower has them", () => {
     assert.equal(retention.droppable(500), 500);
     retention.begin(2n, 100);
     retention.begin(3n, 200);
@@ -38,7 +38,7 @@ describe("LogRetention", () => {
     assert.equal(retention.droppable(500), 500);
   });
 
-  it("does not retain entries again if a member that has caught up falls behind", () => {
+  it("stops keeping log entries for a snapshot's receiver once it has caught up, even if it falls behind again", () => {
     retention.begin(2n, 100);
     matchIndexes.set(2n, 500);
     retention.droppable(500);
@@ -51,13 +51,13 @@ describe("LogRetention", () => {
     assert.equal(retention.droppable(500), 500);
   });
 
-  it("retains entries only from the newer snapshot when a second one is sent to the same peer", () => {
+  it("keeps only the log entries after the newer snapshot when a second snapshot is sent to the same peer", () => {
     retention.begin(2n, 100);
     retention.begin(2n, 300);
     assert.equal(retention.droppable(500), 300);
   });
 
-  it("stops retaining entries, starting with the oldest snapshot, if the log exceeds bytesMax", () => {
+  it("stops keeping log entries for snapshot receivers when the log reaches its size limit, starting with the oldest snapshot", () => {
     retention.begin(2n, 100);
     retention.begin(3n, 200);
     log.sizeBytes = bytesMax / 2;
@@ -69,7 +69,7 @@ describe("LogRetention", () => {
     assert.equal(retention.droppable(500), 500);
   });
 
-  it("stops retaining a snapshot's subsequent entries after LOG_RETENTION_MS_MAX", () => {
+  it("stops keeping log entries for a snapshot's receiver after LOG_RETENTION_MS_MAX", () => {
     retention.begin(2n, 100);
     nowMs = LOG_RETENTION_MS_MAX;
     assert.equal(retention.droppable(500), 100);

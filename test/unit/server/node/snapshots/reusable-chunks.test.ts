@@ -18,12 +18,12 @@ async function continued(later: string, headChunks: number, earlier: string, ear
 }
 
 describe("ReusableChunks", () => {
-  it("inserts the previous snapshot's record chunks between the new snapshot's leading (non-record) chunks and its own records", async () => {
+  it("builds a snapshot from the new metadata chunks, then the previous snapshot's key records, then the new key records", async () => {
     assert.equal(await continued("abxy", 2, "HIJKLM", 3), "abKLMxy");
     assert.equal(await continued("abxy", 1, "H", 1), "abxy");
   });
 
-  it("appends the previous records if the new snapshot has no records of its own", async () => {
+  it("ends a snapshot with the previous snapshot's key records if there are no new ones", async () => {
     assert.equal(await continued("ab", 2, "HKL", 1), "abKL");
   });
 

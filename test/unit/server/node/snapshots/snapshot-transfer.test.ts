@@ -168,7 +168,7 @@ describe("SnapshotTransfer", () => {
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
-  it("installs in order: WAL record, state, sync, release of the WAL, removal of old files", async () => {
+  it("installs a snapshot in this order: record it in the WAL, restore the state, sync, release WAL segments, remove old files", async () => {
     const { transfer, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("gone", "1") });
     await transfer.receive(message, stream(otherState()));

@@ -155,7 +155,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(other.events, []);
   });
 
-  it("ignores the entry minimum once the entries add up to appliedLogBytesMax", async () => {
+  it("takes a snapshot once the applied entries total appliedLogBytesMax, even if they are fewer than the minimum count", async () => {
     const { snapshotter, events, settle } = setUp();
     const [large] = entries(1, limits.appliedLogBytesMax / 2);
     snapshotter.applied([large!]);
@@ -166,7 +166,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("takes a snapshot once the log has grown by logBytesMax, however large the state is", async () => {
+  it("takes a snapshot each time the log has grown by logBytesMax, even if that is small compared with the previous snapshot", async () => {
     const { snapshotter, events, settle } = setUp({ logBytesMax: 20_000 });
     for (const count of [10, 10, 10]) {
       snapshotter.applied(entries(count, 500));
@@ -210,7 +210,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("reports a failed write, closes the state view and keeps the old files", async () => {
+  it("reports a failure to write the snapshot, releases the state that it was reading, and keeps the old files", async () => {
     const { snapshotter, events, failures, settle } = setUp({ writeFails: true });
     snapshotter.applied(entries(10, 500));
     await settle();

@@ -114,7 +114,7 @@ describe("Admission of peer connections", () => {
     assert.equal(outcome(request({}, "client")), "removed");
   });
 
-  it("accepts a removal notice (status 410) only from the dialled member of the same cluster", () => {
+  it("believes a response that this member was removed (status 410) only if it comes from the dialled peer in the same cluster", () => {
     const { admission, response } = fixture();
     assert.equal(outcome(response({}, 410)), "removed: removed");
     assert.equal(outcome(response({}, 404)), undefined);
@@ -124,7 +124,7 @@ describe("Admission of peer connections", () => {
   });
 
   describe("on a member whose log is behind", () => {
-    it("keeps admitting the leader while the member replays memberships that do not contain the leader", () => {
+    it("keeps accepting the leader while the member replays old membership changes from before the leader joined", () => {
       const { admission, request, status } = fixture();
       status.hasLeaderContact = true;
       admission.setPeers([2n, 4n]);
@@ -132,7 +132,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(request({ from: 4n })), "admitted");
     });
 
-    it("accepts an unknown sender only while the member has no leader, but keeps accepting that sender once it is connected", () => {
+    it("accepts an unknown sender only while the member has no leader, but keeps accepting a sender that is already connected", () => {
       const { request, status, silenceMs } = fixture();
       status.hasLeaderContact = true;
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "unknown-member");
@@ -163,8 +163,8 @@ describe("Admission of peer connections", () => {
     });
   });
 
-  describe("with a sender that is not a verified member", () => {
-    it("never admits a sender with a client's certificate, and never stops the member because of its claims", () => {
+  describe("when the sender cannot be verified as a member", () => {
+    it("rejects a sender that presents a client's certificate, and never shuts this member down because of what it claims", () => {
       for (const identity of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
         for (const from of [2n, UNKNOWN]) {
           for (const fingerprint of ["x", "y"]) {
@@ -178,7 +178,7 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("stops a member without data only if a verified member reports that it has served before", () => {
+    it("shuts down a member with no data only if a verified member reports that the empty member has run before", () => {
       const { request, response } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       assert.equal(outcome(request({ from: UNKNOWN })), "data-lost");
       assert.equal(outcome(request({}, "host")), "data-lost");
@@ -187,14 +187,14 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
-    it("stops a member with a wiped data directory whose original peers were all replaced, but only if the peer listener trusts every sender", () => {
+    it("shuts down a wiped member on the report of a peer that it does not know, but only if the peer port trusts every sender", () => {
       const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");
       assert.equal(outcome(request(successor, "host")), "data-lost");
     });
 
-    it("dials the URLs that a sender announces only if it is a verified member, and with peer TLS only https URLs", () => {
+    it("dials the URLs that a sender announces only if the sender is a verified member, and only https URLs if peer TLS is on", () => {
       const peerUrls = ["http://a:1", "https://b:1"];
       const announced = (verdict: Verdict) => verdict.isAdmitted && verdict.announcedUrls;
       const { request } = fixture({}, { hasPeerTls: true });
@@ -212,13 +212,13 @@ describe("Admission of peer connections", () => {
       return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));
     };
 
-    it("suspends a member whose data was rolled back, when a peer connects that its log does not contain", () => {
+    it("suspends the member, as its data may have been rolled back, if a peer of the same cluster connects that is not in its log", () => {
       assert.equal(alone()({}), "superseded: suspended");
       assert.equal(alone()({ hasReceiverStarted: false }), "unknown-member");
       assert.equal(alone()({ fingerprint: "" }), "unknown-member");
     });
 
-    it("stops the member on an unknown sender's report only if the member is empty and requires no certificates, and otherwise suspends it", () => {
+    it("suspends the member if an unknown peer reports another leader; it shuts down only if it is empty and trusts that peer", () => {
       for (const fingerprint of ["x", "junk"]) {
         for (const [isEmpty, credential, expected] of [
           [false, "member", "suspended"],
@@ -237,13 +237,13 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("lets the member continue after --force-new-cluster unless its former peers have a leader", () => {
+    it("keeps the member serving after --force-new-cluster, unless a connecting peer reports that the old cluster has a leader", () => {
       const forced = alone({ hasRemovedMembers: true });
       assert.equal(forced({ lastIndex: 99 }), "unknown-member");
       assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
     });
 
-    it("suspends a member that lost its disk if the old cluster has a leader or a longer log, unless the member was restored from a backup", () => {
+    it("suspends a member that lost its disk if the old cluster has a leader or a longer log, but not one restored from a backup", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
       assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
       assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
@@ -251,10 +251,10 @@ describe("Admission of peer connections", () => {
     });
   });
 
-  describe("with peers that have a different cluster fingerprint", () => {
+  describe("when peers have the same cluster id but the data of another cluster", () => {
     const [second, third] = [2n, 3n].map((from) => ({ from, fingerprint: "y" }));
 
-    it("stops the member only if a majority of the voters report that fingerprint in responses from their member URLs", () => {
+    it("shuts this member down only if a majority of the voters, dialled at their member URLs, belong to the other cluster", () => {
       const { request, response } = fixture();
       assert.equal(outcome(response(second)), "fingerprint");
       assert.equal(outcome(response(second)), "fingerprint");
@@ -263,7 +263,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response(third)), "fingerprint: otherCluster");
     });
 
-    it("does not count a connected peer, or a response older than foreignReportMsMax, towards the majority that stops the member", () => {
+    it("does not count a connected peer, or a response older than foreignReportMsMax, toward the majority that shuts this member down", () => {
       const { response, clock, silenceMs } = fixture();
       response(second);
       clock.advance(peerLimits.foreignReportMsMax);
@@ -272,7 +272,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response(second)), "fingerprint");
     });
 
-    it("does not stop a member that is still replaying its log, or that is a learner in a cluster with one voter", () => {
+    it("does not shut down a member that is still replaying its log, or a learner in a cluster with one voter", () => {
       const replaying = fixture({ isReplayed: false });
       for (const fields of [second, third]) assert.equal(outcome(replaying.response(fields)), "fingerprint");
       const { response, members } = fixture();
@@ -289,7 +289,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(request({ process: "second" })), "admitted");
     });
 
-    it("prefers a live connection, and replaces one that has been silent for processSilenceMs", () => {
+    it("keeps the connected process, and admits the other only after the connection has been silent for processSilenceMs", () => {
       const { admission, request, silenceMs } = fixture();
       request();
       silenceMs.set(2n, peerLimits.processSilenceMs - 1);
@@ -302,7 +302,7 @@ describe("Admission of peer connections", () => {
       assert.ok(verdict.isAdmitted && verdict.replacesProcess);
     });
 
-    it("does not stop the member if an unverified sender reports a duplicate of it", () => {
+    it("does not shut this member down if an unverified sender claims that another process uses this member's id", () => {
       const { request, clock } = fixture();
       for (let elapsedMs = 0; elapsedMs <= 2 * peerLimits.duplicateReportMsMin; elapsedMs += 1_000) {
         assert.equal(outcome(request({ connectedProcess: "other", from: UNKNOWN })), "duplicate-self");
@@ -311,7 +311,7 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("stops the member once a peer has reported a duplicate of it for duplicateReportMsMin, with no gap longer than duplicateReportGapMsMax", () => {
+    it("shuts this member down once a peer has kept reporting another process with its id for duplicateReportMsMin, with no gap over duplicateReportGapMsMax", () => {
       const { response, clock } = fixture();
       const report = () => outcome(response({ connectedProcess: "other" }, 412));
       report();

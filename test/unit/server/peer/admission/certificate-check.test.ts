@@ -46,7 +46,7 @@ describe("The check of peer certificates", () => {
     );
   });
 
-  it("classifies a certificate as a member's, a host's or a client's, depending on its contents and the TLS flags", async () => {
+  it("classifies a certificate as belonging to the claimed member, to some other host or to a client, by its contents and the TLS flags", async () => {
     const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
     const source = (rules: Partial<TlsSource["rules"]> = {}, dialling?: CertifiedKey): TlsSource => ({
       rules: { isClientCertRequired: true, ...rules },
@@ -113,7 +113,7 @@ describe("The check of peer certificates", () => {
       return response.slice(9, 12);
     }
 
-    it("does not let a client certificate from the same CA connect, stop the member or trigger a dial", async () => {
+    it("rejects an ordinary client's certificate from the same CA, and neither shuts down nor dials the URLs that the client announces", async () => {
       const ca = await createCa("CA");
       const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
       let [markerWrites, dials] = [0, 0];

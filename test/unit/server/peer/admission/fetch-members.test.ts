@@ -36,7 +36,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
     ]);
   });
 
-  it("detects a duplicate process only if both the member id and the cluster fingerprint match", async () => {
+  it("reports another process as a duplicate of this member only if it has the same member id and the same cluster's data", async () => {
     const member = await fixture.member(5n);
     const urls = ["http://127.0.0.1:1", member.url];
     const find = (memberId: bigint, fingerprint: string) =>

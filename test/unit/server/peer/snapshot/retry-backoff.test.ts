@@ -27,7 +27,7 @@ describe("RetryBackoff", () => {
     assert.equal(backoff.begin(2n, callback("after reset")), peerLimits.snapshotRetryMsMin);
   });
 
-  it("delays callbacks that join a running backoff, for that peer only", () => {
+  it("runs a callback that is added during a peer's backoff when that backoff ends, and does not delay other peers", () => {
     const { clock, called, callback, backoff } = setUp();
     assert.equal(backoff.join(2n, callback("none")), false);
     backoff.begin(2n, callback("first"));

@@ -118,7 +118,7 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
     );
   });
 
-  it("ends the backoff when the peer reconnects, since it may now have disk space", async () => {
+  it("ends the retry delay after a disk-full error when the peer reconnects, since the peer may now have disk space", async () => {
     const limits = { snapshotRetryMsMin: 60_000 };
     const [a, b] = await fixture.cluster(2, { limits });
     b!.handler.onSnapshot = async () => {

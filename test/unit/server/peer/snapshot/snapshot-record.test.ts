@@ -38,7 +38,7 @@ describe("Snapshot record encoding", () => {
     });
   });
 
-  it("applies the limit on listed cluster members to the whole record if its protobuf message field is repeated", () => {
+  it("rejects a record that exceeds the limit on listed members by repeating a protobuf field", () => {
     const voters = Array.from({ length: 6_000 }, (_, i) => BigInt(i + 1));
     const message = snapshotMessage(1n, 2n);
     const metadata = { index: 9, term: 2, confState: { ...emptyConfState, voters } };

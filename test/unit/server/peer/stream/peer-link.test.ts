@@ -47,7 +47,7 @@ describe("PeerLink", () => {
     }, "the peer is reported again");
   });
 
-  it("keeps connectedSinceMs at the first connection when this member later dials the peer too", async () => {
+  it("keeps the time of a peer's first incoming connection as connectedSinceMs when this member later dials that peer", async () => {
     const [a, b] = [await fixture.member(1n), await fixture.member(2n)];
     startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
     startWithPeers(b, [a]);
@@ -117,7 +117,7 @@ describe("PeerLink", () => {
     assert.equal(a.observer.count("disconnected", 2n), 1);
   });
 
-  it("stays connected if a peer's URLs change before it moves, and then connects to the new URL", async () => {
+  it("stays connected at a peer's old URL after the member list changes, and connects to the new URL once the peer has moved", async () => {
     const [a, b] = [await fixture.member(1n), await fixture.member(2n)];
     startWithPeers(a, [b]);
     // Member b cannot dial back, so only member a's connections exist.

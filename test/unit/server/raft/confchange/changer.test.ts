@@ -103,7 +103,7 @@ describe("Changer and restoreMembership", () => {
     assert.deepEqual(three.config.incoming, [1n, 2n, 3n], "the original membership must be unchanged");
   });
 
-  it("starts a new peer as recently active, with next at the last index (or 1 for an empty log)", () => {
+  it("marks a new peer as recently active, and sets its next index to the log's last index (or 1 for an empty log)", () => {
     for (const [lastIndex, next] of [
       [10, 10],
       [0, 1],

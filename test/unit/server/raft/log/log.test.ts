@@ -75,7 +75,7 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, true);
   });
 
-  it("keeps later entries unstable after a partial write, without returning them for persisting again", () => {
+  it("keeps entries unstable while their write is in flight, without handing them out to be persisted a second time", () => {
     const { log, persist } = setUp(2, 3);
     log.unstable.acceptInProgress();
     persist(4);
@@ -86,7 +86,7 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, false);
   });
 
-  it("does not return durable entries for persisting, even if they were never marked as in progress", () => {
+  it("does not hand out already durable entries to be persisted, even if their write was never marked as started", () => {
     const { log, persist } = setUp(2, 2);
     persist(4);
     assert.equal(log.unstable.hasNextEntries(), false);

@@ -67,7 +67,7 @@ describe("UnstableLog", () => {
     assert.deepEqual([log.offset, log.length, log.offsetInProgress], [7, 1, 7]);
   });
 
-  it("keeps a snapshot until it is installed, and ignores stableTo for the snapshot's index", () => {
+  it("keeps a snapshot until it is reported as installed, even if the entry at its index is reported as durable", () => {
     const { log, lines } = setUp();
     log.truncateAndAppend(entries(5, 7, 1));
     log.restore(snapshot(20, 3));

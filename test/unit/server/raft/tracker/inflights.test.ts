@@ -45,7 +45,7 @@ describe("Inflights", () => {
     assert.deepEqual([inflights.count, inflights.isFull], [0, false]);
   });
 
-  it("frees appends up to an index that falls inside an append", () => {
+  it("frees only the in-flight append messages whose last entry is at or below the acknowledged index", () => {
     const inflights = new Inflights(300, Number.POSITIVE_INFINITY);
     for (let i = 1; i <= 200; i++) inflights.add(i * 10, 1);
     inflights.freeThrough(5);

@@ -31,7 +31,7 @@ describe("DiskEngine compaction", () => {
     assert.deepEqual(failures, []);
   });
 
-  it("has the compaction in its recovered checkpoint whenever compacted records are missing after a crash", async () => {
+  it("recovers the new compact revision after a crash whenever the compaction had already removed records", async () => {
     let removed = 0;
     for (let seed = 1; seed <= 60; seed++) {
       const database = new SimDiskDatabase({ seed });

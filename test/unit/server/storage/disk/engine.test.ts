@@ -64,7 +64,7 @@ engineSuite("DiskEngine with frequent flushes", () => flushingEngine(7));
 engineSuite("DiskEngine without flushes", unflushedEngine);
 
 describe("DiskEngine", () => {
-  it("recovers synced records, counts, the checkpoint with its named entries, and lease attachments after a restart", async () => {
+  it("recovers synced records, key counts, the state machine's metadata and the keys' leases after a restart", async () => {
     const database = new PlainDiskDatabase();
     const first = await open(database);
     assert.equal(first.recovered.meta, undefined);
@@ -396,7 +396,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("limits a page read for a large write to about a megabyte, even if the page has few records", async () => {
+  it("ends a page of prefetched records at about a megabyte, even if the page has only a few records", async () => {
     const engine = await open(new PlainDiskDatabase());
     const value = "x".repeat(400_000) as ByteString;
     const records = Array.from({ length: 8 }, (_, i) => ({ ...put(`k${i}`, 2 + i, 0), value }));
@@ -432,7 +432,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("keeps each write to a slow database far below the memory that a read may use", async () => {
+  it("keeps each write batch below a quarter of the read memory limit (readBytesMax), even if the database is slow", async () => {
     const readBytesMax = 160_000;
     const database = new PlainDiskDatabase();
     const write = database.write.bind(database);

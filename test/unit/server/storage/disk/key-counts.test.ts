@@ -44,7 +44,7 @@ class StoredCounts {
 }
 
 describe("KeyCounts (live key counts in buckets of the key space)", () => {
-  it("counts any interval as whole buckets plus at most two partial ranges, after any creations and deletions", () => {
+  it("counts the keys of any range by adding whole buckets and leaving at most two partial buckets to scan", () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 9_999 }), { minLength: 1, maxLength: 40 }),
@@ -122,7 +122,7 @@ describe("KeyCounts (live key counts in buckets of the key space)", () => {
     assert.equal(stored.read().total, 1_000);
   });
 
-  it("merges buckets incrementally if many were emptied or left sparse", () => {
+  it("merges empty buckets over several calls instead of all at once", () => {
     const counts = new KeyCounts();
     const stored = new StoredCounts();
     const alive = new Set(Array.from({ length: 100_000 }, (_, i) => keyOf(i)));
@@ -139,7 +139,7 @@ describe("KeyCounts (live key counts in buckets of the key space)", () => {
     assert.equal(stored.size, 1);
   });
 
-  it("returns each change once, and gives the same counts after they are loaded again", () => {
+  it("returns each changed bucket once for saving, and gives the same counts after the saved buckets are loaded", () => {
     const counts = new KeyCounts();
     const alive = new Set(Array.from({ length: 5_000 }, (_, i) => keyOf(i)));
     for (const key of alive) counts.change(key, 1);

@@ -33,7 +33,7 @@ async function listOf(point: ReadPoint, limit: number): Promise<string[]> {
 }
 
 describe("scan (key range scan of the disk engine)", () => {
-  it("examines only as many keys of the unflushed in-memory layers as the limit requires", async () => {
+  it("examines only about as many unflushed in-memory keys as the range's limit requires", async () => {
     const layers = [new CountingLayer(1), new CountingLayer(5_001)];
     for (let i = 0; i < 10_000; i++)
       layers[i < 5_000 ? 0 : 1]!.append(put(`k${100_000 + i}`, i + 2, 0), undefined);
@@ -44,7 +44,7 @@ describe("scan (key range scan of the disk engine)", () => {
     assert.equal((await listOf(point, 0)).length, 10_000);
   });
 
-  it("returns a prefix of the unlimited result for any limit, with random puts and deletes in the database and the in-memory layers", async () => {
+  it("returns the first keys of the full result for any limit, when random puts and deletes are partly on disk and partly in memory", async () => {
     const layout = new DiskLayout(1);
     for (let seed = 1; seed <= 100; seed++) {
       const prng = createPrng(seed);

@@ -101,7 +101,7 @@ describe("Wal", () => {
     assert.equal(found.hardState.commit, 3);
   });
 
-  it("makes the commit index durable before the callback if isCommitAwaited is set", async () => {
+  it("makes a new commit index durable before the callback if the caller asks for that with isCommitAwaited", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     const { syncs } = wal.stats;
@@ -232,7 +232,7 @@ describe("Wal", () => {
     assert.deepEqual(found.snapshotRecord, metadata(1000, 4));
   });
 
-  it("keeps the entries after a snapshot only if the log has the snapshot's term at its index", async () => {
+  it("keeps the entries after a snapshot only if the log's entry at the snapshot's index has the snapshot's term", async () => {
     const agreeing = await newLog();
     await appended(agreeing.wal, { entries: entries(1, 5) });
     await agreeing.wal.appendSnapshotRecord(metadata(3, 1));
@@ -282,7 +282,7 @@ describe("Wal", () => {
     assert.equal(fs.operations, operations + 1);
   });
 
-  it("postpones the idle-time sync marker while writes continue", async () => {
+  it("does not write the marker that confirms earlier writes as durable until writes have paused", async () => {
     const { wal, fs, clock } = await newLog();
     for (let i = 1; i <= 5; i++) {
       await appended(wal, { entries: [entry(i, 1)] });
@@ -420,7 +420,7 @@ describe("Wal", () => {
     assert.ok(begun >= 2, `${begun} crashes with two segments`);
   });
 
-  it("keeps writes to a segment whose directory entry was left unsynced by a failed sync", async () => {
+  it("loses no later write to a new segment after a restart, even if syncing that segment's directory entry had failed", async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const { wal, fs, failed } = await newLog(new SimFs({ seed }));
       await appended(wal, { entries: entries(1, 1) });

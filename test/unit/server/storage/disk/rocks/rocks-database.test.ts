@@ -170,7 +170,7 @@ describe("RocksDatabase", () => {
     });
   });
 
-  describe(`with the module${rocksSkipReason === undefined ? "" : ` (skipped: ${rocksSkipReason})`}`, function () {
+  describe(`with the real rocksdb-native module${rocksSkipReason === undefined ? "" : ` (skipped: ${rocksSkipReason})`}`, function () {
     this.timeout(isFull ? 600_000 : 60_000);
     before(function () {
       skipIf(this, rocksSkipReason);

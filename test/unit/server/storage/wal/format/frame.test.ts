@@ -148,7 +148,7 @@ describe("WAL frame", () => {
     );
   });
 
-  it("has at least two bits set in every inner sector, so that one bit flip cannot make the frame look like a torn write", () => {
+  it("has at least two 1 bits in every disk sector that it fills, so that one bit flip cannot look like an unwritten sector", () => {
     fc.assert(
       fc.property(run, fc.nat(20), (from, markers) => {
         const builder = new FrameBuilder(undefined);
