@@ -160,7 +160,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("shows an iterator created during a write either all of that write or none of it", async () => {
+    it("applies a write atomically, so that an iterator created meanwhile sees all of its keys or none", async () => {
       for (let i = 0; i < 30; i++) {
         const written = put(Object.fromEntries(["a", "b", "c", "d"].map((key) => [key, String(i)])));
         const seen = await scan(everything);
@@ -450,7 +450,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       );
     });
 
-    it("recovers a prefix of whole writes that includes every synced write after its process is killed (add-on-crash)", async () => {
+    it("keeps every synced write and no partial write after its process is killed (add-on-crash)", async () => {
       for (let seed = SEED; seed < SEED + (isFull ? 40 : 4); seed++) {
         const killed = await source.kill(seed);
         try {

@@ -45,7 +45,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.deepEqual(await subject.stats(), { liveKeys: 0, records: 0, sizeBytes: 0, sizeInUseBytes: 0 });
     });
 
-    it("E1: a record is visible to every read as soon as it is appended", async () => {
+    it("makes a record visible to every read as soon as it is appended (guarantee E1)", async () => {
       const subject = await create();
       const record = put("a", 2, 0);
       await subject.append([record]);
@@ -58,7 +58,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).liveKeys, 1);
     });
 
-    it("E1: prefetched keys reflect later appends and can still be read at the previous revision", async () => {
+    it("serves both the new and the previous revision of a prefetched key after an append (guarantee E1)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b", "d"].map((key, sub) => put(key, 2, sub)));
@@ -92,7 +92,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(engine.latest(bytes("d"))?.value, "d@4.0");
     });
 
-    it("E2: prefetched keys can be read at every revision since they were loaded", async () => {
+    it("serves a prefetched key at every revision since the prefetch (guarantee E2)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append([put("a", 2, 0)]);
@@ -117,14 +117,14 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.deepEqual(seen, [before, before, before, after, [1, "b@5.0", "b@5.0"]]);
     });
 
-    it("E1: appending records out of order throws AssertionError", async () => {
+    it("throws AssertionError if records are appended out of revision order (guarantee E1)", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 1)]);
       await assert.rejects(subject.append([put("b", 2, 1)]), { name: "AssertionError" });
       await assert.rejects(subject.append([put("b", 1, 9)]), { name: "AssertionError" });
     });
 
-    it("E2: a read sees the newest record at or below its revision, and a tombstone reads as absent", async () => {
+    it("reads the newest record at or below the requested revision, and treats a tombstone as absent (guarantee E2)", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       await subject.append([put("a", 3, 0), put("a", 3, 1)]);
@@ -147,7 +147,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.latest(bytes("a")))?.modRevision, 7);
     });
 
-    it("E2: an interval can be a single key, half-open, open-ended or empty", async () => {
+    it("reads a single key, a half-open range, an open-ended range and an empty range (guarantee E2)", async () => {
       const subject = await create();
       await subject.append(["a", "b", "b\0", "c", "\xff"].map((key, sub) => put(key, 2, sub)));
       const keys = async (start: string, end: string): Promise<string[]> =>
@@ -165,7 +165,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(await subject.count({ start: bytes("c"), end: bytes("b") }, 1), 0);
     });
 
-    it("E2: a limit truncates the records but not the count", async () => {
+    it("returns at most the limit of records from a range read, but counts all keys in the range (guarantee E2)", async () => {
       const subject = await create();
       await subject.fill(300, (i) => put(`k${String(i).padStart(3, "0")}`, 2 + i, 0));
       await subject.append([tombstone("k000", 302, 0)]);
@@ -180,7 +180,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       }
     });
 
-    it("E2: ranges of any length stop exactly at their end, with and without a limit", async () => {
+    it("stops a range read exactly at the end key, with and without a limit (guarantee E2)", async () => {
       const subject = await create();
       const name = (i: number): string => `k${String(i).padStart(3, "0")}`;
       await subject.fill(300, (i) => put(name(i), 2 + i, 0));
@@ -201,7 +201,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       }
     });
 
-    it("E3: compaction removes superseded records and old tombstones, but keeps a tombstone at the compact revision", async () => {
+    it("compacts away superseded records and old tombstones, but keeps a tombstone at the compact revision (guarantee E3)", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       await subject.append([put("b", 3, 0)]);
@@ -229,7 +229,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E3: a key that is recreated during a compaction survives it", async () => {
+    it("keeps a deleted key that is created again while a compaction is running (guarantee E3)", async () => {
       const subject = await create();
       await subject.fill(3_000, (i) => put(`k${i}`, 2 + i, 0));
       await subject.append([...Array(3_000).keys()].map((i) => tombstone(`k${i}`, 4_000, i)));
@@ -247,7 +247,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E3: a higher compact revision restarts a running compaction, and a lower one continues it", async () => {
+    it("extends a running compaction to a higher revision, but does not cut it back to a lower one (guarantee E3)", async () => {
       const subject = await create();
       await subject.fill(5_000, (i) => put(`k${i % 10}`, 2 + i, 0));
       assert.equal(await subject.engine.compactStep(3_000, 1), false);
@@ -258,7 +258,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).records, 10);
     });
 
-    it("E4: an open cursor continues in order while records are appended and compacted", async () => {
+    it("keeps a history cursor in revision order while records are appended and compacted (guarantee E4)", async () => {
       const subject = await create();
       await subject.fill(2_000, (i) => put(`k${i % 50}`, 2 + i, 0));
       const open = subject.engine.records(0, 2_500);
@@ -275,7 +275,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("E4: a cursor that has caught up returns records that are appended later", async () => {
+    it("returns newly appended records from a history cursor that has already read all earlier ones (guarantee E4)", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       const open = subject.engine.records(0, 10);
@@ -286,7 +286,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       open.close();
     });
 
-    it("E5: a view is unaffected by later writes and by changes to the arrays it returns", async () => {
+    it("keeps a point-in-time read view unchanged after later writes, or if the caller modifies a result (guarantee E5)", async () => {
       const subject = await create();
       const { loader } = subject.engine;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
@@ -309,7 +309,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(view.latest(bytes("a"))?.modRevision, 2);
     });
 
-    it("E5: an engine with a loader throws AssertionError for keys that were not prefetched", async () => {
+    it("throws AssertionError for a key that was not prefetched, if the engine requires prefetching (guarantee E5)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
@@ -330,7 +330,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       engine.append([put("a", 4, 0)]);
     });
 
-    it("a replacement of the content (snapshot restore) is invisible until it is committed, and then replaces all data and ends open cursors", async () => {
+    it("hides a snapshot restore until it is committed, and then replaces all data and ends open cursors", async () => {
       const subject = await create();
       await subject.fill(100, (i) => put(`k${i}`, 2 + i, 0));
       await subject.append([tombstone("k1", 200, 0)]);
@@ -357,7 +357,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).records, 1);
     });
 
-    it("the size counts all records, and the size in use only those that a compaction would keep", async () => {
+    it("reports a total size that counts all records, and an in-use size that omits what a compaction would remove", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0, "x".repeat(1_000))]);
       const one = await subject.stats();

@@ -79,7 +79,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.deepEqual(byType(b.handler.messages), byType(sent));
       });
 
-      it("from one peer keep their order, among appends and among other messages", async () => {
+      it("from one peer arrive in order within each of two classes: Raft appends and all other messages", async () => {
         const [a, b] = await pair();
         const count = 1_000;
         for (let i = 1; i <= count; i += 4) {
@@ -267,7 +267,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(a.network.connectedSinceMs(99n), undefined);
       });
 
-      it("notify a removed member of its removal, without affecting the member that rejects it", async () => {
+      it("tell a removed member that it was removed, and send no such notice to the remaining member", async () => {
         const [a, b] = await pair();
         fixture.markRemoved(1n, 2n);
         a.network.setPeers([]);

@@ -341,7 +341,7 @@ export function storeSuite(
       assert.ok(txnCount > numRuns / 2, `only ${txnCount} generated transactions were valid`);
     });
 
-    it("behaves like the original after a restore from a snapshot taken during compactions", async () => {
+    it("returns the same results after a restore as the store that the snapshot came from, even with compactions", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { maxLength: 30 }),

@@ -33,7 +33,7 @@ import {
 export function describeCalls(create: TransportFactory): void {
   const { start, rawSession } = useTransports(create);
 
-  describe("unary calls", () => {
+  describe("gRPC transport, serving unary calls", () => {
     it("sends the handler's result, whether it is a value, a Promise or a Pending", async () => {
       const { client } = await start({
         "/t.T/Pending": {
@@ -277,7 +277,7 @@ export function describeCalls(create: TransportFactory): void {
     });
   });
 
-  describe("streams", () => {
+  describe("gRPC transport, serving streaming calls", () => {
     it("serves a server stream and ends it with OK or an error", async () => {
       const { client } = await start({
         "/t.T/Count": {
@@ -429,7 +429,7 @@ export function describeCalls(create: TransportFactory): void {
       assert.equal(two["grpc-status"], "13");
     });
 
-    it("notifies the handler of a server stream when a second request ends the call", async () => {
+    it("cancels the handler of a server-streaming call if the client sends a second request message", async () => {
       let isNotified = false;
       const { port } = await start({
         "/t.T/Pour": {
@@ -484,7 +484,7 @@ export function describeCalls(create: TransportFactory): void {
     });
   });
 
-  describe("the call observer (for metrics)", () => {
+  describe("The gRPC transport's call observer (for metrics)", () => {
     it("receives the start, message sizes and status code of each call once", async () => {
       const lines: string[] = [];
       const { client } = await start(

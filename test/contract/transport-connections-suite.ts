@@ -35,7 +35,7 @@ import {
 export function describeConnections(name: string, create: TransportFactory): void {
   const { start, rawSocket, rawSession } = useTransports(create);
 
-  describe("listening", () => {
+  describe("gRPC transport, listening for connections", () => {
     it("serves HTTP/1.1 and gRPC on the same port", async () => {
       const http = createHttpServer((request, response) => response.end(`${request.method} ${request.url}`));
       const { client, port } = await start(
@@ -139,7 +139,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
     });
   });
 
-  describe("TLS", () => {
+  describe("gRPC transport with TLS", () => {
     const cert = readFileSync(new URL("../support/fixtures/tls/localhost.cert.pem", import.meta.url));
     const key = readFileSync(new URL("../support/fixtures/tls/localhost.key.pem", import.meta.url));
     const open = { rules: { isClientCertRequired: false }, material: { cert, key } };
@@ -205,7 +205,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
     });
   });
 
-  describe("hostile clients", () => {
+  describe("gRPC transport with hostile clients", () => {
     it("rejects a header that declares 100 MB without buffering it, and closes the connection", async () => {
       const clock = new SystemClock();
       const sweeps: (() => void)[] = [];
@@ -293,7 +293,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal((await call(client, "/t.T/Echo", Buffer.from("alive"))).toString(), "alive");
     });
 
-    it("defers calls while unread responses exceed http2QueuedBytesMax", async () => {
+    it("delays new calls while the responses that the client has not read exceed http2QueuedBytesMax", async () => {
       const responses = 96;
       let served = 0;
       const { port } = await start({
@@ -422,7 +422,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
     });
   });
 
-  describe("closing", () => {
+  describe("gRPC transport, shutting down", () => {
     it("lets open calls finish within the grace period", async () => {
       let hasBegun = false;
       const handle = async (): Promise<Buffer> => {

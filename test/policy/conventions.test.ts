@@ -224,7 +224,7 @@ describe("The source code", () => {
     assert.deepEqual(named, []);
   });
 
-  it("is checked by layer rules that detect an upward import and an import cycle", function () {
+  it("has import rules that detect an import cycle and an import of src/server from src/lib", function () {
     this.timeout(60_000);
     // The violations go into a temporary project, because other tests read src/ concurrently.
     const project = mkdtempSync(join(tmpdir(), "metastore-layers-"));

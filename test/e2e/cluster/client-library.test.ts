@@ -148,7 +148,7 @@ async function assertWatchAndLeaseSurvive(cluster: Cluster, options: ConnectOpti
   }
 }
 
-describe(`Client library: a watch and a lease under ${reconnects} reconnects, a compaction, paused members and a leadership transfer`, function () {
+describe(`Client library under ${reconnects} reconnects and other cluster faults`, function () {
   this.timeout(180_000);
   let folder = "";
   let cluster: Cluster | undefined;
@@ -161,12 +161,12 @@ describe(`Client library: a watch and a lease under ${reconnects} reconnects, a 
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it("delivers every event once and keeps the lease alive on MetaStore", async () => {
+  it("delivers every watch event once and keeps a lease alive, against MetaStore", async () => {
     cluster = await Cluster.start({ kind: "metastore", size: 3, folder, isProxied: false });
     await assertWatchAndLeaseSurvive(cluster, {});
   });
 
-  it("delivers every event once and keeps the lease alive on etcd with auth tokens that expire after 3 s", async function () {
+  it("delivers every watch event once and keeps a lease alive, against etcd with auth tokens that expire after 3 s", async function () {
     const program = process.env["ETCD_PROGRAM"] ?? findProgram("etcd");
     if (program === undefined) skip(this, "etcd is not on the PATH");
     const flags = ["--auth-token-ttl", "3"];

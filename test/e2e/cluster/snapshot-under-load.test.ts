@@ -26,7 +26,7 @@ describe("Snapshot catch-up under a steady write load", function () {
   this.timeout(2 * TIMEOUT_MS);
 
   for (const storage of ["memory", "rocksdb"] as const) {
-    it(`needs only one snapshot, even if more entries are written meanwhile than the log normally retains (${storage})`, async function () {
+    it(`sends a follower only one snapshot, even if more entries are written during the transfer than the log normally retains (${storage})`, async function () {
       if (storage === "rocksdb") skipIf(this, rocksSkipReason);
       const folder = mkdtempSync(join(tmpdir(), "metastore-catch-up-"));
       const flags = [`--snapshot-catchup-entries=${CATCH_UP_ENTRIES}`];

@@ -112,7 +112,7 @@ describe("Alert rules of docs/operations/monitoring.md", function () {
     }
   });
 
-  it("have each fired in one of the tests above", () => {
+  it("have each been triggered by at least one test in this file", () => {
     assert.deepEqual([...fired].sort(), rules.map(({ alert }) => alert).sort());
   });
 });

@@ -174,7 +174,7 @@ describe("docs/operations/troubleshooting.md", () => {
     const isOnDiskToo = dataFlows.has(title) && rocksSkipReason === undefined;
     const storages = diskFlows.has(title) ? ["rocksdb"] : isOnDiskToo ? ["memory", "rocksdb"] : ["memory"];
     for (const storage of storages) {
-      it(`keeps the data when the steps of "${title}" are followed (${storage})`, async function () {
+      it(`has steps in the section "${title}" that keep a stored key when they are run (${storage})`, async function () {
         this.timeout(90_000);
         skipIf(this, storage === "rocksdb" && rocksSkipReason);
         const folder = mkdtempSync(join(tmpdir(), "metastore-page-"));

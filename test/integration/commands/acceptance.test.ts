@@ -426,7 +426,7 @@ describe("CLI commands against a single server", function () {
     assert.match(version.server, /^3\./);
   });
 
-  it("names our own package in help and hints when started by npx", async () => {
+  it('shows commands as "npx metastore-kv ..." in help and hints when started by npx', async () => {
     const byNpx = { ...env, npm_command: "exec" };
     const help = await metastore(["lease", "grant", "--help"], { env: byNpx });
     assert.match(help.stdout.toString("utf8"), /\$ npx metastore-kv lease grant 60\n/);

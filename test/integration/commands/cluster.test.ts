@@ -105,7 +105,7 @@ describe("membership commands against three servers", function () {
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
-  it("add and remove a member over plain HTTP, without confusing it with a key of the same name", async () => {
+  it("add and remove a member over plain HTTP, but delete only the key if a key is named like a member number", async () => {
     const at = `http://127.0.0.1:${keyPort}`;
     const posted = await fetch(`${at}/4`, {
       method: "POST",

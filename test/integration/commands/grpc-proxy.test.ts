@@ -260,7 +260,7 @@ describe("metastore grpc-proxy", function () {
     assert.equal(String(stdout), `started gRPC proxy on ${at}\n`);
   });
 
-  it("refuses to start with its own address as an endpoint, as does the gateway (CVE-2020-15114)", async () => {
+  it('refuses to start if an endpoint is its own listen address, and so does "metastore gateway" (CVE-2020-15114)', async () => {
     const port = await freePort();
     for (const command of ["gateway", "grpc-proxy"]) {
       const flags = [`--endpoints=${server.endpoint},localhost:${port}`, `--listen-addr=127.0.0.1:${port}`];

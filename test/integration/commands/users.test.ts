@@ -79,7 +79,7 @@ describe("user, role and auth commands", function () {
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
   });
 
-  it("del reports the keys deleted before a later transaction was denied", async () => {
+  it('"del" with many keys reports how many it had deleted before permission was denied for a later key', async () => {
     const keys = Array.from({ length: 127 }, (_, i) => `config/${i}`).join(" ");
     const { exitCode, stderr } = await run(`del config/a ${keys} other -o json`, "", "alice:her own");
     const { error } = JSON.parse(stderr);

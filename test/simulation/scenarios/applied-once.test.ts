@@ -10,7 +10,7 @@ async function digests(cluster: ScriptedCluster) {
 }
 
 describe("A snapshot that starts during a large range deletion", () => {
-  it("does not record the deletion as applied, so a member that restarts from it matches the others", async () => {
+  it("does not mark the unfinished deletion as applied, so a member restarted from the snapshot matches its peers", async () => {
     let snapshotsDuringDelete = 0;
     // Only member 3 takes snapshots, after each batch of entries.
     const cluster = new ScriptedCluster([1n, 2n, 3n], (id) =>
@@ -58,7 +58,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     );
   });
 
-  it("does not record the deletion as applied, so a lagging follower that installs it matches the others", async () => {
+  it("does not mark the unfinished deletion as applied, so a follower that installs the snapshot matches its peers", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries: 1 } }));
     await cluster.begin();
     await cluster.pass(500);
@@ -84,7 +84,7 @@ describe("A snapshot that starts during a large range deletion", () => {
 });
 
 describe("A member that restarts twice after its wall clock was set back", () => {
-  it("does not mistake commands of its previous incarnation for its own", async () => {
+  it("does not confuse its new proposals with those that it made before the last restart", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -145,7 +145,7 @@ describe("A member that restarts twice after its wall clock was set back", () =>
 });
 
 describe("A member whose wall clock shows the same time at every start", () => {
-  it("does not mistake its new commands for those of an earlier incarnation", async () => {
+  it("applies its new writes instead of treating them as duplicates of writes from before a restart", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const [member] = cluster.followers as [ScriptedMember];

@@ -27,7 +27,7 @@ async function assertSame(cluster: ScriptedCluster): Promise<void> {
 }
 
 describe("A Raft term", () => {
-  it("is led by only one incarnation, even if the candidate's disk stalls and it crashes", async () => {
+  it("is not led again by a restarted member, even if that member crashed as a candidate with a stalled disk", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;

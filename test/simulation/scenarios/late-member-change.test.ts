@@ -4,7 +4,7 @@ import { put, ScriptedCluster, urlOf } from "../members/scripted-cluster.ts";
 const SLOW = 3n;
 
 describe("A member that receives a snapshot while it is still applying older membership changes", () => {
-  it("ends up with the voters of the snapshot", async () => {
+  it("ends up with the set of voters that the snapshot records", async () => {
     let gate: Promise<void> | undefined;
     const cluster = new ScriptedCluster([1n, 2n, SLOW], (id) => ({
       node: {

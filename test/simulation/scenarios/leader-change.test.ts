@@ -75,7 +75,7 @@ describe("A forwarded write whose leader crashes", () => {
   });
 });
 
-describe("A forwarded write whose leader stays in office", () => {
+describe("A write that a follower forwards while the leader does not change", () => {
   it("completes within two election timeouts and is applied once after a failed leadership transfer", async () => {
     const { cluster, leader, origin, other } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.timeoutNow;
@@ -105,7 +105,7 @@ describe("A forwarded write whose leader stays in office", () => {
     for (const member of cluster.members) assert.deepEqual(await versions(member), { a: 1, b: 1, c: 1 });
   });
 
-  it("is retried only one command at a time while the cluster is slow to commit", async () => {
+  it("is rarely forwarded again while commits are slow: 200 pending writes cause at most 8 retries", async () => {
     const { cluster, leader, origin, other } = await setUp();
     let forwarded = 0;
     cluster.onSend = (from, { type, entries }) => {
@@ -185,7 +185,7 @@ describe("A leader whose disk stalls", () => {
 });
 
 describe("A membership change forwarded to a leader whose disk then fails", () => {
-  it("times out with an unknown outcome instead of being rejected as conflicting with itself", async () => {
+  it("times out instead of being rejected because a membership change is already in progress", async () => {
     const { cluster, leader, origin } = await setUp();
     leader.holdDisk();
     const added = origin.node.memberAdd([urlOf(4n)], true).then(

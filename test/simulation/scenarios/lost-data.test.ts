@@ -32,7 +32,7 @@ for (const hasDatabase of [false, true]) {
       assert.deepEqual(await keysOf(cluster.member(1n)), ["acked"]);
     });
 
-    it("are detected from a peer's log entries that the peer does not know to be committed", async () => {
+    it("are rejected at startup even if their peer does not yet know that the lost entries were committed", async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ hasDatabase }));
       for (const id of [1n, 2n]) await cluster.start(id);
       await cluster.until(() => [1n, 2n].every((id) => cluster.member(id).isServing));
@@ -72,7 +72,7 @@ for (const hasDatabase of [false, true]) {
       for (const id of [1n, 2n]) assert.deepEqual(await keysOf(cluster.member(id)), ["real"]);
     });
 
-    it("do not lead a newly bootstrapped cluster that has no commands yet", async () => {
+    it("do not take over a newly bootstrapped cluster that has not committed any write yet", async () => {
       const cluster = await served(hasDatabase);
       await cluster.settle(put(cluster.leader, "old"));
       await cluster.pass(200);

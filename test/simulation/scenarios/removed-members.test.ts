@@ -4,7 +4,7 @@ import { makeMessage } from "../../../src/server/raft/messages.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
 
 describe("Removing one of two members", () => {
-  it("is not announced as committed until the leader's commit index is durable", async () => {
+  it("is not reported to the follower as committed until the leader has written its commit index to disk", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const { leader } = cluster;

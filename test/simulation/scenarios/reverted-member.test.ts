@@ -22,8 +22,8 @@ async function setUp() {
   return { cluster, member };
 }
 
-describe("A member that is reverted with its memory", () => {
-  it("applies the log and does not acknowledge a write that reuses an id", async () => {
+describe("A member that is rolled back to an earlier VM snapshot, memory included", () => {
+  it("does not acknowledge a new write whose proposal id is already in the Raft log", async () => {
     const { cluster, member } = await setUp();
     const write = put(member, "dropped");
     member.resume();

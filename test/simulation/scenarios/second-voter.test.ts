@@ -25,7 +25,7 @@ describe("A voter added to a single-voter cluster", () => {
     assert.equal((await keyValues(second)).length, 2);
   });
 
-  it("joins as a learner even if the request goes to a member that does not yet know that only one voter is left", async () => {
+  it("does not become a voter at once, even if the request goes to a member with an outdated list of two voters", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);

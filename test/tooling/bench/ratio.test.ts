@@ -21,20 +21,20 @@ describe("Benchmark statistics", () => {
     );
   });
 
-  it("computes ratios per repetition instead of dividing the medians", () => {
+  it("compares two servers by the median of their ratios in each repetition, not by the ratio of their medians", () => {
     // In the second repetition, the machine ran both servers at half speed.
     assert.deepEqual(ratioOf([100, 50], [50, 25], same), { median: 2, min: 2, max: 2 });
     assert.deepEqual(ratioOf([100, 30], [50, 30], same), { median: 1.5, min: 1, max: 2 });
   });
 
-  it("classifies a ratio as above or below 1 only if all repetitions agree", () => {
+  it("classifies the ratio between two servers as above or below 1 only if all repetitions agree", () => {
     assert.equal(sideOf(spreadOf([1.1, 1.2])), "above");
     assert.equal(sideOf(spreadOf([0.8, 0.9])), "below");
     assert.equal(sideOf(spreadOf([0.9, 1.3])), "same");
     assert.equal(sideOf(spreadOf([1, 1.3])), "same");
   });
 
-  it("prints a ratio with its range, unless the minimum equals the maximum", () => {
+  it("prints a median ratio with its minimum and maximum, unless those two are equal", () => {
     assert.equal(spreadText(spreadOf([1.234, 2, 3])), "2.00 (1.23..3.00)");
     assert.equal(spreadText(spreadOf([2])), "2.00");
   });

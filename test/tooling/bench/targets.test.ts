@@ -9,7 +9,7 @@ const run = (perSecond: number, cpuUs: number, p50Us = 1): Measurement => ({
 });
 
 describe("Benchmark targets", () => {
-  it("are met if the median ratio is at the bound or better", () => {
+  it("are met if throughput and CPU use, relative to the baseline server, are at the target ratio or better", () => {
     const target = { perSecondMin: 2, cpuMax: 0.5 };
     assert.equal(verdict(target, [run(200, 50)], [run(100, 100)]), "yes");
     assert.equal(verdict(target, [run(199, 50)], [run(100, 100)]), "no: throughput");
@@ -17,29 +17,29 @@ describe("Benchmark targets", () => {
     assert.equal(verdict(target, [run(100, 100)], [run(100, 100)]), "no: throughput, CPU");
   });
 
-  it("append the measured ratio to the verdict of a latency target", () => {
+  it("for latency are reported as met or missed together with the measured ratio", () => {
     assert.equal(verdict({ p50Max: 1 }, [run(1, 1, 3)], [run(1, 1, 2)]), "no: p50; p50 1.50");
     assert.equal(verdict({ p50Max: 1 }, [run(1, 1, 1)], [run(1, 1, 2)]), "yes; p50 0.50");
   });
 
-  it("are formatted as a comma-separated list of bounds", () => {
+  it('are printed as a list such as "throughput ≥ 1.2, CPU ≤ 0.7"', () => {
     assert.equal(
       targetText({ perSecondMin: 1.2, cpuMax: 0.7, p50Max: 1 }),
       "throughput ≥ 1.2, CPU ≤ 0.7, p50 ≤ 1",
     );
   });
 
-  it("exist for every point of the full comparison with etcd", () => {
+  it("exist for every workload configuration in the full benchmark against etcd", () => {
     const plan = planOf({ only: undefined, clients: undefined, members: undefined, isQuick: false });
     assert.equal(plan.length, 21);
     for (const point of plan) assert.notEqual(etcdTargetOf(point), undefined, JSON.stringify(point));
   });
 });
 
-describe("Benchmark plan", () => {
+describe("The benchmark's selection of workloads", () => {
   const all = { only: undefined, clients: undefined, members: undefined, isQuick: false };
 
-  it("adds three-member puts unless --members is set or --only excludes put", () => {
+  it("includes put workloads on a three-member cluster, unless --members is set or --only excludes put", () => {
     const onThree = (plan: readonly { readonly members: number }[]): number =>
       plan.filter(({ members }) => members === 3).length;
     assert.equal(onThree(planOf(all)), 2);
@@ -48,7 +48,7 @@ describe("Benchmark plan", () => {
     assert.equal(onThree(planOf({ ...all, only: ["range", "txn"], members: 3 })), 4);
   });
 
-  it("applies --clients to every workload", () => {
+  it("uses the client count from --clients for every workload", () => {
     const plan = planOf({ ...all, only: ["put", "watch"], clients: [7], members: 1 });
     assert.deepEqual(
       plan.map(({ workload, clients }) => [workload, clients]),

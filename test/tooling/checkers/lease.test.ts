@@ -19,7 +19,7 @@ const alive = (atMs: number) => ({ kind: "alive" as const, atMs });
 const violated = (history: LeaseHistory, changed: Partial<typeof options> = {}): string[] =>
   checkLeases([history], { ...options, ...changed }).map(({ guarantee }) => guarantee.replace("lease: ", ""));
 
-describe("checkLeases", () => {
+describe("checkLeases (the checker of recorded lease histories)", () => {
   it("accepts a lease that lasts for its TTL and then expires", () => {
     const observations = [alive(9_000), gone(10_500)];
     assert.deepEqual(violated(lease({ observations }), { quietFromMs: 0 }), []);
@@ -35,7 +35,7 @@ describe("checkLeases", () => {
     assert.deepEqual(violated(lease({ renewals, observations: [gone(18_000)] })), []);
   });
 
-  it("does not extend the guarantee for a renewal with an unknown outcome", () => {
+  it("does not require a lease to last longer after a renewal with an unknown outcome", () => {
     const renewals = [{ callMs: 8_000, returnMs: never, outcome: "unknown" as const }];
     assert.deepEqual(violated(lease({ renewals, observations: [gone(10_001)] })), []);
   });
@@ -45,7 +45,7 @@ describe("checkLeases", () => {
     assert.deepEqual(violated(lease({ renewals })), ["never early"]);
   });
 
-  it("tolerates fast clocks up to driftMax", () => {
+  it("accepts a slightly early expiry only if the allowed clock drift explains it", () => {
     const history = lease({ observations: [gone(9_700)] });
     assert.deepEqual(violated(history, { driftMax: 0.05 }), []);
     assert.deepEqual(violated(history, { driftMax: 0.01 }), ["never early"]);
@@ -81,7 +81,7 @@ describe("checkLeases", () => {
     assert.deepEqual(violated(lease({ observations }), { quietFromMs: 9_000 }), []);
   });
 
-  it("accepts exactly the leases that end between their TTL and the expiry bound", () => {
+  it("accepts a lease only if it expires no earlier than its TTL and at most about two seconds later", () => {
     const times = fc.record({
       renewAt: fc.array(fc.integer({ min: 1, max: 9_000 }), { maxLength: 5 }),
       endAfter: fc.integer({ min: -9_000, max: 5_000 }),

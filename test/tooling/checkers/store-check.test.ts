@@ -53,7 +53,7 @@ const history = (...rows: Row[]): Operation[] =>
 const kindOf = (operations: readonly Operation[], rest: Partial<StoreHistory> = {}): string =>
   checkStoreHistory({ operations, ...rest }).kind;
 
-describe("checkStoreHistory", () => {
+describe("checkStoreHistory (the linearizability checker for key-value histories)", () => {
   it("accepts sequential writes and reads", () => {
     const operations = history(
       [0, 1, put("a", "x"), wrote(2)],
@@ -154,7 +154,7 @@ describe("checkStoreHistory", () => {
     assert.equal(kindOf(operations, { serializable: [seen] }), "violation");
   });
 
-  it("identifies a write with an unknown outcome by its value when it is observed later", () => {
+  it("treats a write with an unknown outcome as applied if a later read returns its value", () => {
     const operations = history(
       [0, never, put("a", "x"), undefined],
       [0, 1, put("b", "y"), wrote(2)],
@@ -166,7 +166,7 @@ describe("checkStoreHistory", () => {
     assert.equal(kindOf(early), "violation");
   });
 
-  it("falls back to a search when a revision cannot be attributed with certainty", () => {
+  it("reaches the right verdict if either of two deletes with unknown outcomes could have created a revision", () => {
     const operations = history(
       [0, 1, put("a", "x"), wrote(2)],
       [2, never, remove("a"), undefined],
@@ -178,7 +178,7 @@ describe("checkStoreHistory", () => {
     assert.equal(kindOf(operations.filter((_, i) => i !== 1)), "violation");
   });
 
-  it("attributes a revision to a revoke only if no delete with an unknown outcome could have created it", () => {
+  it("accepts a revision that could stem from a lease revocation but was created by a delete with an unknown outcome", () => {
     const removeAll: WriteOrRead = { kind: "delete", key: "a", rangeEnd: "\0" };
     const operations = history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 1000 }, { kind: "done", revision: 1 }],
@@ -213,7 +213,7 @@ describe("checkStoreHistory", () => {
     clients: fc.integer({ min: 1, max: 6 }),
   });
 
-  it("accepts random correct histories, with and without the revision log", function () {
+  it("reports no violation for random correct histories, with or without a log of each revision's events", function () {
     // This takes nine seconds on a slow machine, and CI runs two files at a time.
     this.timeout(120_000);
     fc.assert(

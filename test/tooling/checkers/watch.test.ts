@@ -54,7 +54,7 @@ const violated = (history: WatchHistory): string[] => [
   ...new Set(checkWatches([history], replay).map(({ guarantee }) => guarantee.replace("watch: ", ""))),
 ];
 
-describe("checkWatches", () => {
+describe("checkWatches (the checker of recorded watch responses)", () => {
   const whole = [created, events(at(2), at(3)), events(at(4)), events(at(5), at(6), at(7))];
 
   it("accepts a watch that receives every event once and in order", () => {
@@ -62,7 +62,7 @@ describe("checkWatches", () => {
     assert.equal(countEvents([watch(whole)]), 7);
   });
 
-  it("accepts correct progress notifications, and a resumption at the point of interruption", () => {
+  it("accepts correct progress notifications, and a watch that resumes at the revision where it was interrupted", () => {
     const progress = (revision: number): WatchSeen => ({ kind: "progress", atMs: 1, revision });
     const resumed: WatchSeen = { kind: "resumed", atMs: 2, fromRevision: 4 };
     const seen = [created, events(at(2), at(3)), progress(3), resumed, created, events(at(4)), events(at(5))];
@@ -183,11 +183,11 @@ describe("checkWatches", () => {
     });
   }
 
-  it("reconstructs the revision log from a watch of all keys", () => {
+  it("reconstructs the events of every revision from a watch of all keys", () => {
     assert.deepEqual(eventLogOf(watch(whole)), log);
   });
 
-  it("detects an inconsistent revision log", () => {
+  it("detects a missing revision in the log of events that watches are compared with", () => {
     assert.deepEqual(new Replay(log).problems, []);
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 4)).problems, []);
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 2)).problems, []);

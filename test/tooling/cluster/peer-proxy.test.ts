@@ -40,7 +40,7 @@ class Peer {
   }
 }
 
-describe("PeerProxy", () => {
+describe("PeerProxy (injects network faults between members)", () => {
   const links = new Links();
   const member = new EchoMember();
   let proxy: PeerProxy;
@@ -111,7 +111,7 @@ describe("PeerProxy", () => {
     await waitFor(() => a.received === "FROM A");
   });
 
-  it("discards the bytes of a dropping link and resets the connection when the link is restored", async () => {
+  it("discards data on a link that is set to drop it, and resets the connection when the link is restored", async () => {
     const peer = await opened("a1");
     links.set(["a"], ["target"], { kind: "drop" });
     peer.socket.write("lost");
@@ -121,7 +121,7 @@ describe("PeerProxy", () => {
     assert.equal(member.received, "");
   });
 
-  it("resets existing and new connections on a link with the reset fault", async () => {
+  it("resets existing and new connections on a link that is set to reset them", async () => {
     const old = await opened("a1");
     links.set(["a"], ["target"], { kind: "reset" });
     await waitFor(() => old.isReset);
@@ -140,7 +140,7 @@ describe("PeerProxy", () => {
     await waitFor(() => peer.received === "THERE");
   });
 
-  it("forwards responses if the fault applies only to Raft messages", async () => {
+  it("still forwards responses on a connection if only Raft messages are stalled in that direction", async () => {
     const peer = await opened("a1");
     links.set(["target"], ["a"], { kind: "stall" }, "messages");
     peer.socket.write("there");
@@ -161,7 +161,7 @@ describe("PeerProxy", () => {
     assert.ok(performance.now() - beganMs >= 60);
   });
 
-  it("does not forward the end of a connection until its link is restored", async () => {
+  it("holds back the close of a connection on a stalled link until the link is restored", async () => {
     const peer = await opened("a1");
     let hasEnded = false;
     links.set(["a"], ["target"], { kind: "stall" });
@@ -174,7 +174,7 @@ describe("PeerProxy", () => {
     await waitFor(() => hasEnded);
   });
 
-  it("blocks an unidentified dialler only if the links from all members are cut", async () => {
+  it("blocks a connection from an unidentified member only if the links from all members are cut", async () => {
     const anonymous = connect(proxy.port, "127.0.0.1");
     let response = "";
     anonymous.on("data", (bytes) => {

@@ -10,7 +10,7 @@ const request: ModelRequest = { kind: "leaseRevoke", lease: "7" };
 const failure = (grpc: number, message: string, outcome: "unknown" | "not-applied") =>
   new MetaStoreError({ grpc, message, endpoint: "m1", outcome });
 
-describe("Recorder", () => {
+describe("Recorder (records client operations in cluster tests)", () => {
   it("records a successful operation with its call and return times", async () => {
     const recorder = new Recorder();
     const response = { kind: "done", revision: 3 } as const;
@@ -47,7 +47,7 @@ describe("Recorder", () => {
     assert.deepEqual(recorder.nonRetryableErrors, []);
   });
 
-  it("collects non-retryable errors", async () => {
+  it("keeps a list of the non-retryable errors that operations failed with", async () => {
     const recorder = new Recorder();
     const error = failure(grpcCode.internal, "a defect", "unknown");
     await recorder.perform("leaseRevoke", 1, request, () => Promise.reject(error));
@@ -96,7 +96,7 @@ describe("EventLog", () => {
     assert.deepEqual(seen, [5]);
   });
 
-  it("is compared with a member's history by findHistoryDifference, which names the first differing revision", () => {
+  it("findHistoryDifference names the first revision at which a member's history differs from the recorded events", () => {
     const log = [
       { revision: 2, events: [put("a", 2)] },
       { revision: 3, events: [put("b", 3)] },

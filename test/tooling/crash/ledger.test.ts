@@ -23,14 +23,14 @@ const a = put("a", "1", 2);
 const b = put("b", "2", 3);
 const c = put("c", "3", 4);
 
-describe("Ledger of the kill loop", () => {
+describe("Ledger (the crash test's checker of writes after each restart)", () => {
   it("accepts a server that did not apply a write with an unknown outcome", () => {
     const ledger = written();
     ledger.check(3, [a, b], present(a, b));
     assert.deepEqual(ledger.violations, []);
   });
 
-  it("accepts a server that applied a write with an unknown outcome, and requires that write from then on", () => {
+  it("accepts that a write with an unknown outcome was applied, and reports a violation if it later disappears", () => {
     const ledger = written();
     ledger.check(4, [a, b, c], present(a, b, c));
     assert.deepEqual(ledger.violations, []);

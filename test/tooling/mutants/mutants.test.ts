@@ -8,10 +8,10 @@ import { mutantsOf } from "../../mutants/mutants.ts";
 
 const root = fileURLToPath(new URL("../../../", import.meta.url));
 
-describe("Mutant catalog", () => {
+describe("The catalog of mutation tests", () => {
   for (const area of areas) {
     for (const mutant of mutantsOf[area]) {
-      it(`mutant ${mutant.number} matches exactly one place and yields valid syntax (${mutant.rule})`, () => {
+      it(`mutant ${mutant.number} patches exactly one place in the source and yields valid syntax (${mutant.rule})`, () => {
         const path = join(root, "src", "server", area, mutant.file);
         const text = readFileSync(path, "utf8");
         const mutated = applyMutant(mutant, text);
@@ -36,7 +36,7 @@ describe("Mutant catalog", () => {
     assert.equal(new Set(numbers).size, numbers.length);
   });
 
-  it("rejects a mutant whose text is missing or occurs twice", () => {
+  it("rejects a mutant if the code that it replaces is missing from the source file or occurs twice", () => {
     const mutant = { number: 1, rule: "", file: "a.ts", from: "ab", to: "c" };
     assert.equal(applyMutant(mutant, "xabx"), "xcx");
     assert.throws(() => applyMutant(mutant, "x"), /mutant 1: .* in a\.ts, but occurs 0 times/);

@@ -8,11 +8,11 @@ import { transportNamed } from "../../protocol/transports.ts";
 const SEED = 1;
 const grpcJs = transportNamed("grpc-js");
 
-describe("The differential test of transports", () => {
+describe("The differential test of two gRPC server implementations", () => {
   const compare = (underTest: TransportFactory, calls: number) =>
     compareTransports(grpcJs, underTest, { seed: SEED, calls, unequalKept: 1, unequalMax: 1 });
 
-  it("finds no difference between a transport and itself", async function () {
+  it("finds no difference when grpc-js is compared with itself", async function () {
     this.timeout(60_000);
     const report = await compare(grpcJs, 250);
     assert.deepEqual(report.unequal, [], `seed ${SEED}`);
@@ -28,12 +28,12 @@ describe("The differential test of transports", () => {
     });
   }
 
-  it("generates the same call for the same seed and number", () => {
+  it("generates the same random call for the same seed and call number", () => {
     assert.deepEqual(planOf(7, 123), planOf(7, 123));
     assert.notDeepEqual(planOf(7, 123), planOf(8, 123));
   });
 
-  it("accepts a known difference only if the field, the plan name and both values match", () => {
+  it("tolerates a difference only if the kind of call, the field and both values match an allowlist entry", () => {
     const entry: KnownDifference = {
       reason: "a text",
       plan: /^te$/,

@@ -6,8 +6,8 @@ import { FastClock } from "../../protocol/hostile/fast-clock.ts";
 const LIMIT_MS = 10_000;
 const SPEEDUP = 100;
 
-describe("FastClock", () => {
-  it("lets a paused process read the data that arrived in time before a timeout fires", async () => {
+describe("FastClock (a sped-up clock for tests)", () => {
+  it("delivers socket data that arrived while the process was blocked before it fires an overdue timer", async () => {
     const clock = new FastClock(SPEEDUP);
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");
@@ -26,7 +26,7 @@ describe("FastClock", () => {
     assert.equal(came, "the data");
   });
 
-  it("fires a timeout unless it is cancelled", async () => {
+  it("fires a timer unless the timer is cancelled first", async () => {
     const clock = new FastClock(SPEEDUP);
     const fired: string[] = [];
     clock.after(LIMIT_MS / 2, () => fired.push("cancelled")).cancel();

@@ -9,8 +9,8 @@ const success: Result = {
   ...{ linearizable: "Success", watch: "Success", serializable: "Success" },
 };
 
-describe("The robustness runner", () => {
-  it("plans every fault on both engines, and at least 20 isolated leaders, in 60 runs", () => {
+describe("The runner of etcd's robustness tests", () => {
+  it("schedules 60 runs that cover every fault on both storage engines and isolate the leader at least 20 times", () => {
     for (const seed of [1, 16, 999_999]) {
       const runs = planRuns(60, seed);
       const combinations = new Set(runs.map(({ engine, fault }) => `${engine} ${fault}`));
@@ -19,13 +19,13 @@ describe("The robustness runner", () => {
     }
   });
 
-  it("plans the same run again from its seed, engine and fault", () => {
+  it("reproduces the settings of a run from its seed, storage engine and fault", () => {
     for (const run of planRuns(60, 5)) {
       assert.deepEqual(planRuns(1, run.seed, { engine: run.engine, fault: run.fault }), [run]);
     }
   });
 
-  it("plans exactly the faults that the Go driver implements", () => {
+  it("knows exactly the faults that the Go test driver implements", () => {
     const source = readFileSync(
       new URL("../../compatibility/robustness/faults_test.go", import.meta.url),
       "utf8",
@@ -34,7 +34,7 @@ describe("The robustness runner", () => {
     assert.deepEqual(implemented.sort(), [...faults].sort());
   });
 
-  it("passes a run only if the driver and all three validators succeeded", () => {
+  it("passes a run only if the Go test driver exits with 0 and all three history validators succeed", () => {
     assert.ok(hasPassed({ exitCode: 0, result: success }));
     assert.ok(!hasPassed({ exitCode: 1, result: success }));
     assert.ok(!hasPassed({ exitCode: 0, result: undefined }));
@@ -47,7 +47,7 @@ describe("The robustness runner", () => {
     }
   });
 
-  it("has one injected bug for each validator, and each patch applies to the current source", () => {
+  it("has a source patch that injects a bug for each history validator, and every patch still applies", () => {
     assert.deepEqual(
       controls.map(({ validator }) => validator),
       validators,

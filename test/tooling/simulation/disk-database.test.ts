@@ -60,7 +60,7 @@ describe("SimDiskDatabase", () => {
     assert.equal(database.operations, 2);
   });
 
-  it("keeps synced writes in a crash, and loses all or a suffix of the unsynced ones", async () => {
+  it("keeps synced writes in a crash, and may lose some or all of the unsynced writes, newest first", async () => {
     const found = { clean: new Set<number>(), torn: new Set<number>(), dropped: new Set<number>() };
     for (let seed = 0; seed < 100; seed++) {
       for (const mode of ["clean", "torn", "dropped"] as const) {
@@ -73,7 +73,7 @@ describe("SimDiskDatabase", () => {
     for (const mode of ["clean", "torn"] as const) assert.deepEqual([...found[mode]].sort(), [4, 5, 6, 7]);
   });
 
-  it("can crash in the middle of a clear", async () => {
+  it("can leave a range deletion partly done after a crash", async () => {
     const left = new Set<number>();
     for (let seed = 0; seed < 50; seed++) {
       const database = new SimDiskDatabase({ seed });

@@ -34,8 +34,8 @@ async function outcomes(scenario: (seed: number) => Promise<string>): Promise<st
   return [...found].sort();
 }
 
-describe("SimFs", () => {
-  it("does not persist the data of a failed sync on a later sync, although reads still return it", async () => {
+describe("SimFs (the simulated file system)", () => {
+  it("may lose data on power loss after a failed fsync, even if a later fsync succeeds and reads return the data", async () => {
     const found = await outcomes(async (seed) => {
       const { fs, file } = await setUp(seed);
       await write(file, "ab");
@@ -48,7 +48,7 @@ describe("SimFs", () => {
     assert.deepEqual(found, ["", "a", "ab"]);
   });
 
-  it("does not persist the cached data of a failed durable write until it is written again", async () => {
+  it("may lose the data of a failed synchronous write on power loss, unless the data is written again", async () => {
     const found = await outcomes(async (seed) => {
       const { fs, file } = await setUp(seed, true);
       fs.failNext("EIO");
@@ -137,7 +137,7 @@ describe("SimFs", () => {
     assert.equal(textAfter(fs, "dropped"), "ab");
   });
 
-  it("keeps disk space and file descriptor shortages across a restart", async () => {
+  it("still has a full disk and no free file descriptors after a simulated reboot", async () => {
     for (const mode of ["clean", "dropped", "torn"] as const) {
       const { fs } = await setUp();
       Object.assign(fs, { capacityBytes: 0, isWithoutDescriptors: true });

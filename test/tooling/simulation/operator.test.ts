@@ -39,10 +39,10 @@ async function run(seed: number, rest: Partial<SimulationOptions> = {}): Promise
     .counts;
 }
 
-describe("The simulated operator", function () {
+describe("The simulation of operator mistakes", function () {
   this.timeout(240_000);
 
-  it("makes every kind of mistake, and members either reject it with a specific error or are unharmed", async () => {
+  it("makes every kind of mistake, and each is either rejected with a specific error or harmless", async () => {
     const total = new FaultCounts();
     const missing = (): string[] => kinds.filter((kind) => total.of(kind) === 0);
     for (let i = 0; i < SEEDS_MAX && missing().length > 0; i++) {
@@ -52,7 +52,7 @@ describe("The simulated operator", function () {
   });
 
   for (const { name, seams, faults } of injectedBugs.filter((bug) => canaries.includes(bug.name))) {
-    it(`exposes the injected bug "${name}"`, async () => {
+    it(`detects the injected bug "${name}"`, async () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS_MAX; seed++) {
         try {
           await run(seed, { seams, faults });

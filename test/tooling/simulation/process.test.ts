@@ -27,15 +27,15 @@ function orderAfterResume(seed: number): string {
   return done.join(" ");
 }
 
-describe("SimProcess with scheduling faults", () => {
+describe("A simulated process with scheduling faults", () => {
   const orders = new Set(Array.from({ length: 400 }, (_, seed) => orderAfterResume(seed)));
 
-  it("drains its sockets in any order on resume, and keeps the order within each socket", () => {
+  it("reads its sockets in random order after a pause, and keeps the order of messages within each socket", () => {
     assert.equal(orders.size, 24, "expected all orders of the four sources");
     for (const order of orders) assert.match(order, /a1 a2/);
   });
 
-  it("handles all queued input before any deferred callback", () => {
+  it("handles all input that arrived during a pause before it runs any deferred callback", () => {
     for (const order of orders) assert.match(order, /^[^l]*( later){4}$/);
   });
 

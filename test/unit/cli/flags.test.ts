@@ -205,7 +205,7 @@ describe("CLI error reports", () => {
     assert.equal(toErrorReport(failure(grpcCode.unavailable, offline)).why, "no route to the host");
   });
 
-  it("suggest npx with our own package name when npm started the program", () => {
+  it('write suggested commands as "npx metastore-kv ..." if npx started the program', () => {
     const hint = "metastore get a, or npx metastore-kv serve --data-dir n1.metastore in n1.metastore";
     assert.equal(withProgramName(hint, {}), hint);
     assert.equal(

@@ -3,7 +3,7 @@ import { requestText } from "../../../src/cli/request-text.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-describe("requestText", () => {
+describe("requestText (formats a request as one line of text)", () => {
   it("decodes keys and values in nested requests and omits undefined fields", () => {
     const request = {
       success: [{ request_put: { key: base64("/a"), value: base64("1"), lease: "7" } }],

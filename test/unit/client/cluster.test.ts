@@ -153,7 +153,7 @@ describe("ClusterClient and MaintenanceClient", () => {
     );
   });
 
-  it("keeps calling the original members if setEndpoints() replaces them during the call", async () => {
+  it("completes moveLeader and endpointHealth with the right endpoints if setEndpoints() is called meanwhile", async () => {
     const moved: string[] = [];
     const start = (name: string, id: bigint): Promise<FakeServer> =>
       startFakeServer({

@@ -102,7 +102,7 @@ describe("A lease keep-alive with three slow members", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("keeps at most 17 calls open, however long no member responds", async () => {
+  it("opens at most 17 keep-alive streams at a time during five minutes without any response", async () => {
     keep(3_600, () => never);
     let most = 0;
     while (nowMs < 300_000) {

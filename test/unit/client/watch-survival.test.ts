@@ -70,7 +70,7 @@ describe("Recovery of a client's watch", () => {
     }
   });
 
-  it("renews a token that was valid for earlier watches on the call but is rejected for a new one", async () => {
+  it("authenticates again if the server rejects the token for a new watch after accepting it for an earlier one", async () => {
     const { logins, unary } = authentication();
     const server = await startFakeServer({
       unary,

@@ -222,7 +222,7 @@ describe("MetaStoreClient.watch", () => {
     assert.deepEqual(seen, ["event 4", "progress 8", "progress 9"]);
   });
 
-  it("sends a progress request that was made before the watch existed, and repeats it after a lost connection", async () => {
+  it("sends a progress request once the server has created the watch, and repeats the request if the stream fails", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {
@@ -246,7 +246,7 @@ describe("MetaStoreClient.watch", () => {
     for await (const event of watcher) assert.fail(`unexpected ${event.type}`);
   });
 
-  it("cancels a watch on the server, and closes the call with the last watch", async () => {
+  it("cancels a watch on the server, and closes the gRPC stream when the last watch is cancelled", async () => {
     const requests: WatchRequest[] = [];
     let isCallOver = false;
     const server = await startFakeServer({

@@ -76,7 +76,7 @@ describe("The files in proto/", () => {
     }
   });
 
-  it("are checked against a listing with as many messages, enums and methods as etcd 3.8's client API", () => {
+  it("are compared with a reference list that has as many messages, enums and methods as etcd 3.8's client API", () => {
     const etcd = (name: string): boolean => !name.includes("grpc.health");
     const messages = [...messageSpecs].filter(([name]) => etcd(name));
     const enums = [...enumSpecs].filter(([name]) => etcd(name));

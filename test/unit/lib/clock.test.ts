@@ -46,7 +46,7 @@ describe("SystemClock", () => {
     assert.equal(run(script), "on time");
   });
 
-  it("runs deferred work before timers, and does not run a cancelled timer", () => {
+  it("runs a callback passed to defer() before a timer, and does not run a cancelled timer", () => {
     const script = `const hold = clock.holdProcess(); clock.after(1, () => console.log("cancelled")).cancel();
       clock.after(20, () => { console.log("timer"); hold.cancel(); }); clock.defer(() => console.log("deferred"));`;
     assert.equal(run(script), "deferred\ntimer");

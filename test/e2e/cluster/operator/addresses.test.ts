@@ -61,7 +61,7 @@ describe("Changing peer URLs", function () {
     });
   }
 
-  it("keeps all members connected if every peer URL is updated before any member moves", async () => {
+  it("keeps the cluster writable if all peer URLs are updated first and the members restart at the new URLs later", async () => {
     // After a restart, this engine's state has no record of earlier URLs, as is the case after a snapshot.
     const storage = "rocksdb";
     const all = await startThree({ storage });

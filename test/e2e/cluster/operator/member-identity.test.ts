@@ -30,7 +30,7 @@ interface Host {
  * Each test loses, swaps, copies or restores data directories as an operator might, and checks that the
  * members detect it.
  */
-describe("Member identity checks on lost, swapped, copied and restored data directories", function () {
+describe("Member identity check at startup", function () {
   this.timeout(60_000);
   let folder: string;
   let hosts: Host[] = [];
@@ -194,7 +194,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
       assert.deepEqual(await keysAt(old), ["real1"]);
     });
 
-    it(`recovers the only member with data by --force-new-cluster after the members that started empty are stopped (${storage})`, async () => {
+    it(`lets --force-new-cluster recover the last member with data after its wiped peers formed a new cluster (${storage})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
@@ -213,7 +213,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
   }
 
   for (const startsTogether of [false, true]) {
-    it(`rejects a data directory from the first restore after the same backup is restored again (${startsTogether ? "all members start together" : "the old member starts last"})`, async () => {
+    it(`rejects a member that missed the second restore of the same backup (${startsTogether ? "all members start together" : "that member starts last"})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       await saveAndStop();
       await Promise.all(hosts.map(restore));
@@ -244,7 +244,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     spawn("memory", { ...host, token });
   }
 
-  it("bootstraps with a new token, one member at a time, only after the last old member has been wiped", async () => {
+  it("does not bootstrap a cluster with a new cluster token until every member of the old cluster has been wiped", async () => {
     const [first, second, last] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
@@ -271,7 +271,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     assert.deepEqual(await keysAt(first), ["new"]);
   });
 
-  it("lets an empty member with a wrong token wait without disrupting the cluster, stop cleanly, and use its new flags at the next start", async () => {
+  it("makes a wiped member with a mistyped cluster token wait, while the rest of the cluster keeps serving", async () => {
     const [mistaken, second] = hosts as [Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
@@ -296,7 +296,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     assert.match(await exitMessage(hosts[0]!), /has already been bootstrapped.*metastore member replace/s);
   });
 
-  it("makes an empty member exit if its peers were restored from a backup, and lets it join with the suggested flag", async () => {
+  it("makes a member without data exit if a peer was restored from a backup, and join with --initial-cluster-state=existing", async () => {
     const [restored, , empty] = hosts as [Host, Host, Host];
     await saveAndStop();
     for (const { dataDir } of hosts) rmSync(dataDir, { recursive: true });
@@ -312,7 +312,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     assert.deepEqual(await keysAt(empty), ["base"]);
   });
 
-  it("does not let the founding member of a grown cluster serve alone after it loses its disk", async () => {
+  it("stops the first member of a cluster that has since grown from serving alone after it loses its disk", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
@@ -347,7 +347,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     hosts.push(second);
   });
 
-  it("rejects a founding member that served empty while the others were down, once its flags list them", async () => {
+  it("rejects a wiped member that has run as a single-member cluster, once its flags list its former peer", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
@@ -365,7 +365,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     assert.match(await exitMessage(first), /has already been bootstrapped/);
   });
 
-  it("keeps a member that was restored again serving when a member added after the first restore connects", async () => {
+  it("keeps a cluster serving after a second restore from backup, when a leftover member of the first restore connects", async () => {
     const [first, second] = hosts as [Host, Host];
     await restoreAndGrow(first, second);
     await put(first, "drill1", "drill2", "drill3");
@@ -383,7 +383,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     assert.deepEqual(await keysAt(first), ["base", "real"]);
   });
 
-  it("rejects a restored member that has lost its disk if its flags list the members added since", async () => {
+  it("rejects a member of a restored cluster that has lost its disk, if its flags list the members added after the restore", async () => {
     const [first, second] = hosts as [Host, Host];
     await restoreAndGrow(first, second);
     await first.process.kill();
@@ -419,7 +419,7 @@ describe("Member identity checks on lost, swapped, copied and restored data dire
     assert.match(await exitMessage(copy), /member m1 .* is already running at http.*metastore member add/s);
   });
 
-  it("makes a member exit if a copy of its data directory took its place while it was down", async () => {
+  it("makes a restarted member exit if another process is already running from a copy of its data directory", async () => {
     const [first, second] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);

@@ -10,7 +10,7 @@ const options = {
   settings: { maxConcurrentStreams: 10, initialWindowSize: 65_535, maxHeaderListSize: 65_536 },
 };
 
-describe("openHttp2Seam", () => {
+describe("openHttp2Seam (accesses the HTTP/2 server inside grpc-js)", () => {
   it("returns the HTTP/2 server of grpc-js with its stream listener removed", () => {
     const server = new Server();
     const { http2 } = openHttp2Seam(server, options);
@@ -19,7 +19,7 @@ describe("openHttp2Seam", () => {
     server.forceShutdown();
   });
 
-  it("throws if the internals of grpc-js have changed", () => {
+  it("throws if the private fields of grpc-js that it relies on have changed", () => {
     const without = new Server();
     Object.assign(without, { commonServerOptions: undefined });
     assert.throws(() => openHttp2Seam(without, options), /commonServerOptions is missing/);

@@ -31,7 +31,7 @@ class FakeSession extends EventEmitter {
   }
 }
 
-describe("SessionLiveness", () => {
+describe("SessionLiveness (keepalive pings for HTTP/2 sessions)", () => {
   let clock: SimClock;
   let liveness: SessionLiveness;
   let session: FakeSession;
@@ -90,7 +90,7 @@ describe("SessionLiveness", () => {
     assert.equal(session.isDestroyed, true);
   });
 
-  it("stops checking after stop, and starts again for the next session", () => {
+  it("sends no pings after stop(), and resumes them when another session is registered", () => {
     liveness.stop();
     fallSilent();
     assert.equal(session.pings.length, 0);

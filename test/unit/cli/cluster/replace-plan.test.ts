@@ -34,7 +34,7 @@ describe("assertReplaceable (metastore member replace)", () => {
     assert.throws(() => replace(members(1), [1n]), { message: /the only voting member/, hint: /member add/ });
   });
 
-  it("rejects repeating a finished replacement, which would remove the new member", () => {
+  it("rejects replacing a member that is already running at the new address, as when the command is run twice", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:2", "m2"), {
       message: /^m2 \(2\) is already running at this address$/,
       hint: /nothing left to do/,

@@ -52,7 +52,7 @@ describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
     member.close();
   });
 
-  it("disconnects a client only if the new CA file rejects it", async () => {
+  it("disconnects a client after a CA file reload only if the client's certificate is no longer trusted", async () => {
     await proxy.setTls({ ...tls, ca: caFile(otherCa, intermediate) });
     assert.equal(await statusOf(client), "0");
     const closed = new Promise((resolve) => client.once("close", resolve));
@@ -60,7 +60,7 @@ describe("GrpcProxy with an intermediate CA as its only trust anchor", () => {
     await closed;
   });
 
-  it("disconnects from a member only if the new CA file rejects it", async () => {
+  it("disconnects from a member after a CA file reload only if the member's certificate is no longer trusted", async () => {
     await upstream.setTls({ ca: caFile(otherCa, intermediate) });
     assert.equal(await statusOf(client), "0");
     await upstream.setTls({ ca: caFile(otherCa) });

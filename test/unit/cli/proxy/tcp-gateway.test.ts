@@ -62,7 +62,7 @@ describe("TcpGateway", () => {
     }
   });
 
-  describe("with members that are slow to respond to a client's HTTP/2 preface or TLS hello", () => {
+  describe("with members that accept a connection but are slow to respond", () => {
     const greetingTimeoutMs = 50;
     const open: { close(): unknown }[] = [];
     const unavailable: GatewayTarget[] = [];
@@ -104,7 +104,7 @@ describe("TcpGateway", () => {
       ["HTTP/2", undefined],
       ["TLS", "\x16hello"],
     ] as const) {
-      it(`disconnects a ${protocol} client from a silent member once a member that had refused connections is back`, async () => {
+      it(`disconnects a waiting ${protocol} client once another member is reachable again`, async () => {
         const [a = 0, b = 0] = await freePorts(2);
         const held = createDeferred<void>();
         await member(b, () => held.resolve());

@@ -50,7 +50,7 @@ class FakeCall {
   }
 }
 
-describe("KeepAliveStream", () => {
+describe("KeepAliveStream (the client's lease renewals)", () => {
   let nowMs = 0;
   let calls: FakeCall[];
   let leases: KeepAliveStream;
@@ -98,7 +98,7 @@ describe("KeepAliveStream", () => {
     assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("counts the TTL from the request of each renewal, however late its response arrives", () => {
+  it("counts the TTL from when a renewal was sent, however late its response arrives", () => {
     const { signal } = leases.keep(7n);
     const [call] = calls;
     call!.open();
@@ -129,7 +129,7 @@ describe("KeepAliveStream", () => {
     }
   });
 
-  it("loses only the lease that the user may not renew, and keeps renewing the others", () => {
+  it("reports only the lease that the user may not renew as lost, and keeps renewing the others", () => {
     const lost: bigint[] = [];
     for (let id = 1n; id <= 50n; id++) leases.keep(id).on("lost", () => lost.push(id));
     // Each rejection opens a new call. The server renews concurrently, so responses that were ready are lost
@@ -147,7 +147,7 @@ describe("KeepAliveStream", () => {
     assert.deepEqual(lost, [33n]);
   });
 
-  it("loses all leases and stops retrying if the call is rejected before any renewal was sent", () => {
+  it("reports all leases as lost and stops retrying if the server rejects the stream before any renewal was sent", () => {
     const lost: bigint[] = [];
     for (const id of [7n, 8n]) leases.keep(id).on("lost", () => lost.push(id));
     calls[0]!.open();
@@ -226,7 +226,7 @@ describe("KeepAliveStream", () => {
     return { call, old };
   }
 
-  it("treats a lease grant as the end of an earlier lease with the same id, and tracks the new lease by its own TTL", () => {
+  it("reports a lease as lost when its id is granted again, and uses the new TTL for the new lease", () => {
     const { old } = keepOld();
     const stopped = leases.keep(7n);
     stopped.stop();
@@ -241,7 +241,7 @@ describe("KeepAliveStream", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("preserves a keep-alive started during a lease grant, and ignores late responses about an earlier lease with the same id", () => {
+  it("ignores a late response about an old lease if a keep-alive was started while the same id was being granted again", () => {
     for (const oldTtl of [0, 60]) {
       const { call } = keepOld();
       const sentMs = nowMs;
@@ -259,7 +259,7 @@ describe("KeepAliveStream", () => {
     }
   });
 
-  it("preserves a keep-alive that started just before a grant and was renewed before the grant returned", () => {
+  it("does not report a lease as lost if its first renewal is confirmed before the response to its grant arrives", () => {
     const { signal } = leases.keep(7n);
     advance(1);
     const sentMs = nowMs;
@@ -290,7 +290,7 @@ describe("KeepAliveStream", () => {
     return { call, signal };
   }
 
-  it("does not abort the signal of a keep-alive that was stopped before its first response, if another one renews the lease", () => {
+  it("does not abort the AbortSignal of a keep-alive that was stopped at once, while another keep-alive renews the same lease", () => {
     const { call, signal } = stopBeforeResponse();
     leases.keep(8n);
     while (call.pending.length > 0) call.respond(60);
@@ -298,7 +298,7 @@ describe("KeepAliveStream", () => {
     assert.equal(signal.aborted, false);
   });
 
-  it("aborts the signal of a stopped keep-alive when a late response reports that the lease is gone", () => {
+  it("aborts the AbortSignal of a stopped keep-alive when a late response reports that the lease is gone", () => {
     const { call, signal } = stopBeforeResponse();
     call.respond(60);
     call.respond(0);

@@ -146,7 +146,7 @@ describe("LeaseKeepAlive", () => {
     await assert.rejects(lease.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "unknown" });
   });
 
-  it("counts the TTL from the grant if this client granted the lease", async () => {
+  it("counts the TTL from the lease grant if this client granted the lease and no renewal is confirmed", async () => {
     const server = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": (request) => {
@@ -167,7 +167,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(long.signal.aborted, false);
   });
 
-  it("does not deduct from the TTL the time that the lease grant waited for a connection", async () => {
+  it("does not shorten a lease's TTL by the time that the grant request waited for a connection", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
@@ -178,7 +178,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(lease.keepAlive((await granted).id).signal.aborted, false);
   });
 
-  it("starts with only the remaining TTL after a slow lease grant, and the grant itself sends no renewal", async () => {
+  it("subtracts the duration of a slow grant request from the lease's remaining TTL", async () => {
     let renewals = 0;
     const server = await startFakeServer({
       unary: {
@@ -198,7 +198,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("treats a lease whose TTL has already passed as expired until a server has renewed it", async () => {
+  it("treats a lease as expired if the keep-alive starts after the TTL has passed, unless a server then renews it", async () => {
     const server = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": (request) =>
@@ -215,7 +215,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(renewedByOthers.signal.aborted, false);
   });
 
-  it("reports an aborted signal after the TTL even while the event loop is blocked", async () => {
+  it("has an AbortSignal that reads as aborted once the TTL has passed, even while the event loop is blocked", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const client = open({ endpoints: server.endpoint });
     const [asked, thrower] = [client.lease.keepAlive(7n), client.lease.keepAlive(8n)];
@@ -229,7 +229,7 @@ describe("LeaseKeepAlive", () => {
     await assert.rejects(client.kv.put("a", "1", { signal }), { outcome: "not-applied" });
   });
 
-  it("counts the TTL from the request that a response belongs to, not from a later request", async () => {
+  it("counts the TTL from when the confirmed renewal was sent, not from a later unconfirmed renewal", async () => {
     let asked = 0;
     const server = await startFakeServer({
       duplex: {
@@ -342,7 +342,7 @@ describe("LeaseKeepAlive", () => {
     await once(signal, "abort");
   });
 
-  it("has an up-to-date signal even if the signal is first read after stop()", async () => {
+  it("aborts its AbortSignal when the lease is revoked, even if the signal is first accessed after stop()", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },

@@ -113,7 +113,7 @@ describe("The client's Connection", () => {
     await kv.get("a", { timeoutMs: 5_000 });
   });
 
-  it("abandons a silently dropped reconnection attempt that follows a refused connection", async () => {
+  it("recovers if a connection is refused and the network then silently drops the attempt to reconnect", async () => {
     shortenWait();
     const port = await unusedPort();
     const network = await startFakeNetwork(port);

@@ -80,7 +80,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     assert.equal(calls, 3);
   });
 
-  it("continues a retrying read on the only endpoint that remains after setEndpoints()", async () => {
+  it("retries a read on the new endpoint if setEndpoints() replaces the endpoints between attempts", async () => {
     const healthy = await startFakeServer({ unary: { "KV/Range": () => emptyRange } });
     let calls = 0;
     const reject = (): never => {
@@ -95,7 +95,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     await client.kv.get("a");
   });
 
-  it("keeps waiting for a slow member's response to a read after the last attempt on another member has failed", async () => {
+  it("still accepts a slow member's response to a read after the retry on another member has failed", async () => {
     let respondNow = (): void => undefined;
     let onRejection = (): void => respondNow();
     const slow = await startFakeServer({

@@ -215,7 +215,7 @@ describe("Watcher backpressure", () => {
     other.client.close();
   });
 
-  it("delivers the complete revisions of a large fragmented response, and pauses before buffering all of it", async () => {
+  it("pauses a watch partway through a large fragmented response, and delivers the revisions that arrived completely", async () => {
     const starts: number[] = [];
     const hasEnough = createDeferred<void>();
     const value = fromUtf8("x".repeat(1_000_000));

@@ -42,7 +42,7 @@ describe("The transaction codec", () => {
     assert.ok(encodeTxnRequest(txn).equals(nestedBytes(limits.txnDepthMax)));
   });
 
-  it("rejects nesting beyond the limit when encoding and decoding, without overflowing the stack", () => {
+  it("rejects transactions nested deeper than txnDepthMax when encoding and decoding, without overflowing the stack", () => {
     assert.throws(() => decodeTxnRequest(nestedBytes(limits.txnDepthMax + 1)), DecodeError);
     assert.throws(() => decodeTxnRequest(nestedBytes(5_000)), DecodeError);
     assert.throws(() => encodeTxnRequest(nestedTxn(limits.txnDepthMax + 1)), StatusError);

@@ -18,7 +18,7 @@ describe("ByteSemaphore", () => {
     assert.equal(budget.acquiredBytes, 100);
   });
 
-  it("grants a request above the limit if nothing else is reserved", async () => {
+  it("lets a caller acquire more bytes than the limit if no other bytes are acquired", async () => {
     const budget = new ByteSemaphore(100);
     await budget.acquire(500);
     const next = budget.acquire(1);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { andThen, flatMap } from "../../../../src/lib/async/maybe-promise.ts";
 
 describe("andThen", () => {
-  it("calls the function synchronously for a value and asynchronously for a promise", async () => {
+  it("runs its callback synchronously if given a plain value, and asynchronously if given a promise", async () => {
     assert.equal(
       andThen(1, (value) => value + 1),
       2,
@@ -17,7 +17,7 @@ describe("andThen", () => {
 describe("flatMap", () => {
   const twice = (item: number): number[] => [item, item];
 
-  it("maps a synchronous sequence synchronously and in order, followed by the final items", () => {
+  it("maps a synchronous iterable in order, and then appends the items that its end callback returns", () => {
     const items = flatMap([1, 2], twice, () => [9]);
     assert.deepEqual([...(items as Iterable<number>)], [1, 1, 2, 2, 9]);
   });

@@ -17,8 +17,8 @@ async function measurePauseMs(factor: number, pauseMsMax?: number, isUrgent = fa
   }
 }
 
-describe("pauseAfterWork", () => {
-  it("pauses for a multiple of the work's duration, up to the limit", async () => {
+describe("pauseAfterWork (throttles background work)", () => {
+  it("pauses for a multiple of the time that the work took, but no longer than the given maximum", async () => {
     assert.deepEqual(
       [await measurePauseMs(1), await measurePauseMs(4), await measurePauseMs(4, 12)],
       [5, 20, 12],

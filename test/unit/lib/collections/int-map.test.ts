@@ -44,7 +44,7 @@ describe("IntMap", () => {
     assert.equal(map.size, 21);
   });
 
-  it("assigns slots that depend on the secret seed", () => {
+  it("places keys in different hash table slots for different hash seeds", () => {
     const keys = Array.from({ length: 100 }, (_, i) => 2 * i + 1);
     const places = (secret: number): number[] => {
       const map = new IntMap<number>(secret);
