@@ -54,7 +54,10 @@ The batch stops at the first command that fails and exits with that command's ex
     if (firstFailure !== 0) throw new ExitWith(firstFailure);
   }
 
-  /** Waits for the current line's command, which receives the same signal and runs its own cleanup. */
+  /**
+   * Waits for the batch's current command to finish. After a signal, that command stops and cleans up by
+   * itself.
+   */
   protected override async dispose(): Promise<void> {
     this.#isOver = true;
     await this.#line;

@@ -128,8 +128,8 @@ async function remove(
 }
 
 /**
- * Wraps the error of a transaction that failed after earlier ones had deleted keys, so that the report says
- * that the store has changed.
+ * Returns the error for a delete that needed several transactions and failed partway. It reports how many
+ * keys the earlier transactions had deleted.
  */
 function partialDeleteError(error: MetaStoreError, deleted: number): ExplainedError {
   const more = error.outcome === "unknown" ? ", possibly more" : "";

@@ -204,7 +204,10 @@ class EventPrinter {
     this.#out.notice(`${name} exited unexpectedly: ${typeof end === "number" ? `exit code ${end}` : end}`);
   }
 
-  /** Polls the cluster and prints the events that occur after `first`, until `close()` is called. */
+  /**
+   * Polls the cluster and prints each new event, such as a leader change, until `close()` is called. `first`
+   * is the cluster state to start from.
+   */
   async follow(observer: ClusterObserver, first: ClusterModel): Promise<void> {
     for (let model = first; !this.#isOver; ) {
       await new Promise((resolve) => {

@@ -168,7 +168,8 @@ async function printEvents(printer: WatchPrinter, watcher: Watcher, isOnce: bool
 }
 
 /**
- * Prints events until one is newer than `revision`, or until a progress notification reaches that revision.
+ * Prints the watch's events up to and including `revision`. Stops when a later event or a progress
+ * notification shows that no more such events will come.
  */
 async function printUntil(
   printer: WatchPrinter,

@@ -17,7 +17,10 @@ export function assert(condition: boolean, message: string | (() => string)): as
   if (!condition) throw new AssertionError(typeof message === "string" ? message : message());
 }
 
-/** Marks a branch that the types rule out. */
+/**
+ * Throws an AssertionError. Call it in code that should be unreachable, such as the default case of an
+ * exhaustive switch.
+ */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${String(value)}`);
 }

@@ -8,7 +8,10 @@ declare const byteString: unique symbol;
  * Bytes stored in a string, one byte per character. `Buffer.from(bytes, "latin1")` converts it to a Buffer.
  */
 export type ByteString = string & {
-  /** A type brand that does not exist at run time. */
+  /**
+   * A marker that lets TypeScript distinguish byte strings from ordinary strings. It does not exist at run
+   * time.
+   */
   readonly [byteString]: true;
 };
 

@@ -37,7 +37,7 @@ function canonicalHost({ hostname }: Pick<URL, "hostname">): string {
   return ["localhost", "[::1]"].includes(hostname) ? "127.0.0.1" : hostname;
 }
 
-/** Returns the client URL flags of `serve` for a member that joins `others`. */
+/** Returns the `metastore serve` flags that give a new member a client URL that none of the `others` uses. */
 export function clientFlags(peerUrls: readonly string[], others: readonly MemberUrls[]): string[] {
   const { origin, protocol, hostname, port } = freeClientUrl(peerUrls, others);
   const isAddress = hostname === "localhost" || isIP(hostname.replace(/^\[|\]$/g, "")) !== 0;

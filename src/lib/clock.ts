@@ -80,9 +80,9 @@ export class SystemClock implements Clock {
   }
 
   /**
-   * Schedules `fn` and guarantees that it does not run early. Node's timers count whole milliseconds and can
-   * fire early, so such a timer is set again for the remaining time. Call deadlines depend on this: if
-   * DEADLINE_EXCEEDED arrives before the deadline, Go's clientv3 sends the write a second time.
+   * Runs `fn` after `delayMs`, and never earlier. Node's timers can fire slightly early, in which case this
+   * waits for the remaining time. This matters for gRPC deadlines: etcd's Go client resends a write if
+   * DEADLINE_EXCEEDED arrives too early.
    */
   after(delayMs: number, fn: () => void): Timer {
     const dueMs = performance.now() + delayMs;
@@ -119,8 +119,8 @@ export class SystemClock implements Clock {
   }
 
   /**
-   * Keeps the process alive until the returned timer is cancelled. The clock's other timers do not, so a
-   * starting server that waits only for one of them would exit silently.
+   * Keeps the process alive until the returned timer is cancelled. This clock's other timers are unref'ed, so
+   * without it a server that is only waiting for a timer during start-up would exit.
    */
   holdProcess(): Timer {
     const handle = setInterval(() => {}, HOLD_PERIOD_MS);

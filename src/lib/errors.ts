@@ -23,9 +23,9 @@ export const grpcCode = {
 export type GrpcCode = (typeof grpcCode)[keyof typeof grpcCode];
 
 /**
- * A MetaStore-specific gRPC trailer. The value `not-applied` states that the failed request changed nothing,
- * for errors whose status code leaves that open. etcd returns RESOURCE_EXHAUSTED and DATA_LOSS even for
- * writes that it has applied.
+ * A gRPC trailer with which MetaStore tells the client that a failed request changed nothing. The status code
+ * alone may not prove this: etcd returns RESOURCE_EXHAUSTED and DATA_LOSS even for writes that it has
+ * applied.
  */
 export const outcomeTrailer = { name: "metastore-outcome", notApplied: "not-applied" } as const;
 
@@ -36,8 +36,8 @@ export function codeNameOf(code: GrpcCode): string {
 }
 
 /**
- * The class of an error. A "request" error is the same on every member; "unavailable" means that this member
- * cannot serve the request at the moment.
+ * The category of a server error. "request" means that every member would reject the request in the same way.
+ * "unavailable" means that this member cannot serve it at the moment.
  */
 export type ErrorKind = "request" | "unavailable";
 
@@ -240,7 +240,7 @@ export class DecodeError extends Error {
  */
 export class StorageFailure extends Error {
   override readonly name = "StorageFailure";
-  /** What the operator should do next. */
+  /** Advice for the operator on how to recover from the storage failure. */
   readonly hint: string;
 
   constructor(message: string, hint: string, options?: ErrorOptions) {

@@ -30,8 +30,8 @@ export function limitHeapGrowth(execArgv: readonly string[]): void {
 }
 
 /**
- * Restores V8's defaults for both flags before the process exits. V8 records its flags in the code cache, and
- * reuses the cache only if they match (bin/code-cache.js).
+ * Resets the garbage collector flags that the server has changed, before the process exits. V8 records its
+ * flags in the code cache, and the next start can use the cache only if the flags match.
  */
 export function restoreGcDefaults(execArgv: readonly string[]): void {
   if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(TASK_FLAG);

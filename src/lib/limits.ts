@@ -19,9 +19,8 @@ export const limits = {
   /** Maximum number of comparisons in a transaction, and of operations in each branch (--max-txn-ops). */
   txnOpsMax: 128,
   /**
-   * Maximum total number of operations in a transaction and its nested transactions, in addition to etcd's
-   * per-level rule. If txnOpsMax is set higher, that value applies. Each operation takes about 10
-   * microseconds on every member.
+   * Maximum total number of operations in a transaction and all transactions nested in it. If --max-txn-ops
+   * is higher, that value applies instead. Each operation takes about 10 microseconds on every member.
    */
   txnOpsNestedMax: 16_384,
   /**
@@ -30,13 +29,13 @@ export const limits = {
    */
   previousBytesMax: 33_554_432,
   /**
-   * Maximum nesting depth of a transaction. It is the most that txnOpsMax allows: 128 levels with one
-   * operation each, and an empty innermost level. etcd has no such limit.
+   * Maximum nesting depth of a transaction. The default limit of 128 operations allows no more than this: 128
+   * levels with one operation each, and an empty innermost level. etcd has no depth limit.
    */
   txnDepthMax: 129,
   /**
-   * Maximum number of keys that one transaction may visit in its comparisons, ranges, counts and deletes,
-   * including both branches and nested transactions. This many keys take tens of milliseconds on every
+   * Maximum number of keys that one transaction may visit in its comparisons, reads and deletes, counting
+   * both branches and nested transactions. Visiting this many keys takes tens of milliseconds on every
    * member.
    */
   txnKeysMax: 1_000_000,
@@ -53,15 +52,15 @@ export const limits = {
    */
   leaseRemainingSecondsMin: 5,
   /**
-   * Maximum number of leases that one command makes fixed (the deadline is replicated) or floating (only the
-   * leader knows the deadline). Fewer are included if the command would exceed --max-request-bytes.
+   * Maximum number of leases in one Raft command that changes whether their deadlines are replicated or known
+   * only to the leader. The command holds fewer if it would exceed --max-request-bytes.
    */
   leasesPerCommandMax: 5_000,
-  /** Maximum number of expired leases that are revoked in one scan of the expiry heap. */
+  /** Maximum number of expired leases that the leader revokes each time it checks for them. */
   leaseRevokesPerScanMax: 500,
   /**
-   * Maximum total number of users, roles, role grants and permissions. Each change to them visits many of
-   * these records.
+   * Maximum total number of users, roles, role grants and permissions. It is limited because each change to
+   * the auth data processes many of these records.
    */
   authRecordsMax: 100_000,
   /**
@@ -79,8 +78,8 @@ export const limits = {
   storageCacheBytes: 268_435_456,
   storageCacheBytesMin: 8_388_608,
   /**
-   * Free disk space that a snapshot must leave for the WAL, in bytes (two segments). A snapshot that would
-   * leave less is aborted.
+   * Disk space that must stay free for the WAL while a snapshot is written, in bytes (two WAL segments). A
+   * snapshot that would leave less is aborted.
    */
   snapshotSpareBytes: 33_554_432,
   /** Maximum number of committed entries that are not applied yet. Further proposals are rejected. */
@@ -103,8 +102,8 @@ export const limits = {
    */
   watchQueueResponsesMax: 128,
   /**
-   * Maximum size of the responses queued on one watch stream, in bytes. Beyond it, the stream's watchers fall
-   * back to reading history.
+   * Maximum size of the responses queued on one watch stream, in bytes. Beyond it, the stream's watchers stop
+   * receiving live events and later catch up from the stored history.
    */
   watchQueueBytesMax: 8_388_608,
   /** Maximum number of distinct revisions in one response to a watcher that is catching up. */
@@ -116,8 +115,8 @@ export const limits = {
    */
   watchRevisionBytesMax: 134_217_728,
   /**
-   * Lower bound of the process-wide limit on open gRPC streams and HTTP requests. The limit itself grows with the available
-   * memory (server/api/stream-limit.ts).
+   * The server allows at least this many open gRPC streams and HTTP requests in total. It allows more if
+   * enough memory is available (server/api/stream-limit.ts).
    */
   streamsMin: 4_096,
   /** Maximum number of watchers on one stream. */
@@ -127,11 +126,14 @@ export const limits = {
   /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
   /**
-   * Maximum total time that a backup waits for a slow client before the remainder is spilled to a file, in
-   * milliseconds. While a backup reads the state, compaction cannot free anything.
+   * Maximum total time that a backup waits for a slow client, in milliseconds. The rest of the backup is then
+   * written to a temporary file, because compaction cannot free anything while a backup reads the store.
    */
   backupHoldMsMax: 1_000,
-  /** Free disk space that must remain after a backup is spilled to a file, in addition to the space for a snapshot, in bytes. */ backupFreeBytesMin: 268_435_456,
+  /**
+   * Disk space that must stay free when a backup for a slow client is buffered in a file, in bytes. Space for
+   * the member's next snapshot is reserved on top of this.
+   */ backupFreeBytesMin: 268_435_456,
   /** A backup is aborted if its client reads nothing for this long, in milliseconds. */
   backupStallMsMax: 60_000,
   /**
@@ -142,8 +144,8 @@ export const limits = {
   /** Maximum size of the headers (metadata) of one gRPC or HTTP request, in bytes. */
   headerBytesMax: 65_536,
   /**
-   * Number of file descriptors that client connections must leave for the WAL, snapshots, the engine and
-   * peers. If the process may open fewer than twice this number, half of its limit is reserved.
+   * Number of file descriptors that client connections may not use, so that storage and peer connections
+   * always have some. At most half of the process's descriptor limit is reserved.
    */
   descriptorsReserved: 1_024,
   /** Maximum number of connections to the metrics URLs, counted apart from clients. At the limit, a new connection replaces the oldest. */
@@ -154,8 +156,8 @@ export const limits = {
    */
   protocolSniffMsMax: 10_000,
   /**
-   * Maximum time that a connection waits for a member to finish starting, in milliseconds. The client has
-   * given up by then, and a write that it sent must not be applied hours later.
+   * Maximum time that a client connection is kept waiting while the member starts, in milliseconds. Without
+   * this limit, a write could be applied long after its client has given up.
    */
   startWaitMsMax: 10_000,
   /**
@@ -169,26 +171,27 @@ export const limits = {
    */
   http2TimeSliceMsMax: 0.25,
   /**
-   * Maximum total time per event-loop iteration for all HTTP/2 connections that send more than a few frames
-   * at a time, in milliseconds.
+   * Maximum total time that the server spends on busy HTTP/2 connections in one event-loop iteration, in
+   * milliseconds. A connection is busy if it sends more than a few frames at a time.
    */
   http2TimeSliceTotalMsMax: 4,
   /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
   http2PlainRequestsMax: 100,
   /**
-   * Maximum time that the end of a non-gRPC response is held back until the request has ended, in
-   * milliseconds. Until its end, a request can still prove malformed, which is reported by resetting the
-   * stream. The limit unblocks a client that waits for the response before it finishes the request.
+   * Maximum time that the server delays the end of a non-gRPC HTTP/2 response until the client has finished
+   * its request, in milliseconds. The delay lets the server still reset the stream if the request turns out
+   * to be malformed. The limit unblocks clients that wait for the response first.
    */
   http2ResponseHoldMsMax: 250,
   /**
-   * Maximum number of consecutive DATA frames below 64 bytes within unfinished gRPC messages. A well-behaved
-   * client sends such a frame only at the end of a flow-control window.
+   * Maximum number of consecutive HTTP/2 DATA frames that are smaller than 64 bytes and do not complete a
+   * gRPC message. A well-behaved client sends such a frame only when its flow-control window is nearly used
+   * up.
    */
   http2TinyFramesMax: 8_192,
   /**
-   * Maximum size of the replies to control frames that an HTTP/2 client has not read, in bytes. Beyond it,
-   * the server stops reading from the connection.
+   * Maximum size of the unread replies to a client's HTTP/2 control frames, such as PING, in bytes. Beyond
+   * it, the server stops reading from that connection.
    */
   http2ControlBytesMax: 4_194_304,
   /**
@@ -199,24 +202,24 @@ export const limits = {
   /** Maximum size of the partially received messages on one HTTP/2 connection, in bytes. */
   http2PartialMessageBytesMax: 67_108_864,
   /**
-   * Maximum size of the partially received messages on all connections, in bytes. Beyond it, the largest
-   * consumer is dropped first.
+   * Maximum total size of the partially received gRPC messages on all connections, in bytes. Beyond it, the
+   * server frees memory by dropping the largest consumer of this memory first.
    */
   unfinishedRequestBytesMax: 134_217_728,
   /**
-   * Maximum memory for decompressed requests on all connections, in bytes. Further compressed requests wait.
+   * Maximum total memory for decompressing gRPC requests on all connections, in bytes. Further compressed
+   * requests wait until memory is free.
    */
   decompressedRequestBytesMax: 33_554_432,
   /**
-   * Maximum memory that reads may load from disk before the sizes of their responses are known, in bytes.
-   * Further reads wait. Single-key reads and range reads each have a budget of this size, shared by all
-   * clients.
+   * Maximum memory for data that read requests are loading from disk, across all clients, in bytes. Further
+   * reads wait. The limit applies separately to single-key reads and to range reads.
    */
   loadedResponseBytesMax: 134_217_728,
   /**
-   * Maximum size of the responses that clients have not read yet, on all connections, in bytes. Beyond it,
-   * large responses wait and the connections of clients that read nothing are closed, largest backlog first.
-   * Clients that read slowly are disconnected too once others have waited for a long time.
+   * Maximum total size of the responses that clients have not read yet, in bytes. Beyond it, large responses
+   * wait, and the server disconnects the clients that read nothing, starting with the largest backlog. If
+   * responses still wait for a long time, it also disconnects clients that read slowly.
    */
   unreadResponseBytesMax: 134_217_728,
   /**
@@ -225,13 +228,13 @@ export const limits = {
    */
   http2StallMsMax: 300_000,
   /**
-   * Extra time after the shutdown grace period for writes that are already being appended to the log, in
-   * milliseconds.
+   * How long a shutdown keeps waiting, after its grace period has ended, for writes that are already being
+   * appended to the Raft log, in milliseconds.
    */
   stopWritesMsMax: 3_000,
   /**
-   * Extra time after the shutdown grace period for complete responses to reach their clients, in
-   * milliseconds. These responses may acknowledge writes that were applied.
+   * How long a shutdown keeps waiting, after its grace period has ended, for finished responses to reach
+   * their clients, in milliseconds. These responses may acknowledge writes that were applied.
    */
   stopResponsesMsMax: 5_000,
   /**
@@ -250,9 +253,8 @@ export const limits = {
    */
   clientVersionsMax: 32,
   /**
-   * Bytes that the command of a plain HTTP write needs in addition to its value and keys, for tags, lengths
-   * and the revisions in its conditions. The body may use what this overhead and the keys leave of
-   * requestSizeBytesMax.
+   * Encoding overhead of a write through the plain HTTP API, in bytes. The value, the keys and this overhead
+   * together must fit in --max-request-bytes.
    */
   httpWriteOverheadBytes: 128,
   /**
@@ -304,17 +306,17 @@ export const limits = {
 
 assert(
   limits.httpWriteOverheadBytes < limits.requestSizeBytesMin,
-  "the smallest request size limit must exceed the overhead of an HTTP write",
+  "the smallest allowed request size limit must exceed the encoding overhead of an HTTP write",
 );
 assert(
   limits.requestSizeBytesMax < limits.proposalBytesInFlightMax,
-  "the request size limit must be below the limit on proposal bytes in flight",
+  "the maximum size of one request must be below the maximum total size of all pending proposals",
 );
 assert(
   limits.httpHeadersTimeoutMs <= limits.httpRequestTimeoutMs,
-  "the HTTP header timeout must not exceed the request timeout",
+  "the timeout for receiving HTTP headers must not exceed the timeout for receiving the whole request",
 );
 assert(
   limits.watchQueueBytesMax > limits.requestSizeBytesMax,
-  "a watch queue must be able to hold the largest event",
+  "the queue of a watch stream must be larger than the largest write request",
 );

@@ -12,7 +12,10 @@ const standardStreams = new Map([
 ]);
 
 export interface LogFileObserver {
-  /** Called when a write fails. The line stays in the buffer and is retried. */
+  /**
+   * Called when writing a line to the log file fails. The line stays in memory, and the write is retried
+   * later.
+   */
   writeFailed(error: Error): void;
   /** Called when lines are discarded because the buffer is full or the file is closed. */
   dropped(lineCount: number): void;
@@ -32,7 +35,7 @@ export class LogFile {
   #fd: number | undefined;
   #pending: Buffer[] = [];
   #pendingBytes = 0;
-  /** Bytes of the first pending line that are in the file already. */
+  /** Number of bytes of the oldest buffered log line that have already been written to the file. */
   #writtenBytes = 0;
   #retry: Timer | undefined;
 
@@ -71,7 +74,10 @@ export class LogFile {
     closeSync(previous);
   }
 
-  /** Tries once more to write the buffered lines, and drops those that remain. */
+  /**
+   * Closes the log file after a last attempt to write the buffered lines. Lines that still cannot be written
+   * are dropped.
+   */
   close(): void {
     const fd = this.#fd;
     if (fd === undefined) return;

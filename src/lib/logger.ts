@@ -8,8 +8,8 @@ export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {
   /**
-   * False if debug lines are discarded, so that callers can skip building them. Undefined if the level is not
-   * known.
+   * False if the logger discards debug messages, in which case callers can skip building them. Undefined if
+   * the log level is unknown.
    */
   readonly isDebugEnabled?: boolean;
   debug(message: string, fields?: LogFields): void;

@@ -10,7 +10,7 @@ import { plainText } from "./model/format.ts";
 import { withTimeout } from "./timeout.ts";
 
 export interface ObserverOptions extends PollTimeouts {
-  /** The client library. The caller imports it, because loading it slows down start-up. */
+  /** The client library module. It is passed in so that commands that do not need it avoid its load time. */
   readonly library: typeof import("../client/index.ts");
   /** Client options, with the endpoints, TLS settings and credentials that the user specified. */
   readonly connect: ConnectOptions;
@@ -19,15 +19,18 @@ export interface ObserverOptions extends PollTimeouts {
 type PollResults = ReadonlyMap<MemberPoller, PollResult>;
 
 /**
- * Takes samples of a cluster's state. It prefers the endpoints that the user specified, because advertised
- * addresses may be unreachable from this host, and uses the advertised client URLs for the remaining members.
- * Each member has its own connection and timeout.
+ * Polls the status of all members of a cluster, each over its own connection. It prefers the endpoints that
+ * the user specified, because advertised addresses may be unreachable from this host. The other members are
+ * reached at their advertised client URLs.
  */
 export class ClusterObserver {
   readonly #options: ObserverOptions;
   readonly #requester: MetricsRequester;
   readonly #configured: readonly MemberPoller[];
-  /** Pollers for the members that are not among the user's endpoints, by member id. */
+  /**
+   * The status pollers of the members that were found in the member list and not among the user's endpoints,
+   * by member id.
+   */
   readonly #discovered = new Map<string, MemberPoller>();
   #members: readonly Member[] = [];
   #listing: Promise<{ readonly failure: string | undefined }> | undefined;
@@ -45,7 +48,7 @@ export class ClusterObserver {
     this.#configured = addressesOf(options.connect).map((address) => this.#createPoller([address]));
   }
 
-  /** Polls every member once. Server failures are recorded in the sample, not thrown. */
+  /** Polls every member once. A member's failure is reported in the result and is not thrown. */
   async sample(): Promise<ClusterSample> {
     const known = [...this.#configured, ...this.#discovered.values()];
     const [results, listFailure] = await Promise.all([this.#pollAll(known), this.#list(known)]);
@@ -75,7 +78,7 @@ export class ClusterObserver {
     await leader.client.maintenance.moveLeader(BigInt(`0x${memberId}`));
   }
 
-  /** Returns the poller of the last known leader, if it is responding. */
+  /** Returns the object that polls the last known leader, or undefined if that leader is not responding. */
   #leader(): MemberPoller | undefined {
     return this.#pollers().find((poller) => poller.memberId === this.#leaderId && poller.isResponding);
   }
@@ -100,8 +103,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Refreshes the member list and returns the reason if that fails. A slow request stays in flight for the
-   * next sample.
+   * Refreshes the member list, and returns the reason if that fails. A slow request is not cancelled; the
+   * next poll of the cluster waits for it again.
    */
   async #list(pollers: readonly MemberPoller[]): Promise<string | undefined> {
     this.#listing ??= this.#refreshMembers(pollers).finally(() => {
@@ -135,9 +138,7 @@ export class ClusterObserver {
     return (await client.cluster.memberList({ serializable: true, timeoutMs })).members;
   }
 
-  /**
-   * Creates and returns pollers for the members that have none, and closes the pollers of removed members.
-   */
+  /** Sets up polling for newly listed members and stops polling removed members. Returns the new pollers. */
   #discover(results: PollResults): MemberPoller[] {
     const fresh: MemberPoller[] = [];
     const ids = new Set(this.#members.map(({ id }) => toHexId(id)));
@@ -162,8 +163,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Returns whether a poller belongs to the member: by the id in its latest response, or else by the member's
-   * advertised URLs.
+   * Returns whether `poller` polls this member. Compares the member id in the poller's latest response or, if
+   * there has been no response, the addresses.
    */
   #belongsTo(poller: MemberPoller, member: Member, results: PollResults): boolean {
     const respondingId = results.get(poller)?.memberId ?? poller.memberId;
@@ -172,7 +173,9 @@ export class ClusterObserver {
     return poller.endpoints.some(({ name }) => advertised.has(name));
   }
 
-  /** Returns the host:port of an advertised URL, or nothing if the member advertises an invalid URL. */
+  /**
+   * Returns a list with the host:port of a member's advertised URL. The list is empty if the URL is invalid.
+   */
   #namesOf(url: string): string[] {
     try {
       return this.#options.library.parseEndpoints(url).map(({ name }) => name);

@@ -1,4 +1,4 @@
-/** The raw data of one poll of the cluster, from which the model is computed. */
+/** The raw results of one poll of all cluster members. The dashboard's contents are computed from these. */
 
 /** A member's response to Maintenance.Status, with ids in hexadecimal. */
 export interface MemberStatus {
@@ -49,7 +49,7 @@ export interface MemberMetrics {
 export interface MemberSample {
   /** The member id in hexadecimal. */
   readonly id: string;
-  /** Empty until the member has started for the first time. */
+  /** The member's name. It is empty until the member has started for the first time. */
   readonly name: string;
   readonly isLearner: boolean;
   readonly peerUrls: readonly string[];
@@ -59,7 +59,9 @@ export interface MemberSample {
   readonly status: MemberStatus | undefined;
   /** Why the status is missing, or undefined if there is a status. */
   readonly failure: string | undefined;
-  /** True if the member has not responded but is still within the grace period, so it may only be slow. */
+  /**
+   * True if the member has not responded, but has been silent for too short a time to count as unreachable.
+   */
   readonly isLate: boolean;
   /** Response time of the status request, in milliseconds. */
   readonly responseMs: number | undefined;
@@ -68,15 +70,20 @@ export interface MemberSample {
 
 /** The result of polling all members once. */
 export interface ClusterSample {
-  /** Time of the sample on the monotonic clock, in milliseconds. */
+  /** Time of this poll of the cluster on the monotonic clock, in milliseconds. */
   readonly atMs: number;
-  /** Time of the sample in milliseconds since the Unix epoch, for display. */
+  /**
+   * Wall-clock time of this poll of the cluster, in milliseconds since the Unix epoch. It is used for
+   * display.
+   */
   readonly wallMs: number;
   /** The cluster id in hexadecimal, or undefined until a member has responded. */
   readonly clusterId: string | undefined;
   readonly members: readonly MemberSample[];
-  /** Why no member list has been obtained yet, or undefined if there is one. */
+  /** The reason why the member list could not be fetched. Undefined once a member list is known. */
   readonly failure: string | undefined;
-  /** True if any member is late (see `MemberSample.isLate`). */
+  /**
+   * True if any member has not responded, but has been silent for too short a time to count as unreachable.
+   */
   readonly isLate: boolean;
 }

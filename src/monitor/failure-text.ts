@@ -2,7 +2,10 @@
 
 import { plainText } from "./model/format.ts";
 
-/** The failure text for a timeout, which may only mean that the member or this host is slow. */
+/**
+ * The text shown for a request that timed out. A timeout does not prove that the member is down, because the
+ * member or this host may only be slow.
+ */
 export const lateText = "request timed out";
 const unconnectedText = "connection timed out";
 

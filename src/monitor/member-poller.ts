@@ -17,24 +17,36 @@ export interface PollResult {
   readonly clusterId: string | undefined;
   readonly status: MemberStatus | undefined;
   readonly failure: string | undefined;
-  /** True if the request timed out but the member is still within the grace period. */
+  /**
+   * True if the status request timed out, but the member has been silent for too short a time to count as
+   * unreachable.
+   */
   readonly isLate: boolean;
   readonly responseMs: number | undefined;
   readonly metrics: MemberMetrics | undefined;
 }
 
-/** Minimum interval between requests for /metrics, because each costs the member a few milliseconds. */
+/**
+ * Minimum interval between requests for a member's /metrics, in milliseconds. Each request takes the member a
+ * few milliseconds to serve.
+ */
 const metricsIntervalMsMin = 900;
 /** Delay before /metrics is requested again after a failure. */
 const metricsRetryMs = 10_000;
 
 /** Timeouts for polling a member, in milliseconds. */
 export interface PollTimeouts {
-  /** How long one sample waits for a response. */
+  /** How long one poll waits for the member's response before it returns without it. */
   readonly sampleWaitMs: number;
-  /** Timeout of a request, and how long an earlier response remains valid. At least `sampleWaitMs`. */
+  /**
+   * Timeout of a status request to a member. The member's previous response is also reused for at most this
+   * long. Must be at least `sampleWaitMs`.
+   */
   readonly timeoutMs: number;
-  /** How long a silent member counts as late before it counts as unreachable. Default: 0. */
+  /**
+   * How long a member that does not respond is reported as slow before it is reported as unreachable.
+   * Default: 0.
+   */
   readonly graceMs?: number;
 }
 
@@ -72,11 +84,11 @@ export class MemberPoller {
   }
 
   /**
-   * Waits up to `sampleWaitMs` for a new response and returns the latest result.
+   * Polls the member's status, waiting at most `sampleWaitMs` for the response.
    *
-   * A slower request stays in flight for up to `timeoutMs`, and the next poll picks up its response. The
-   * previous response remains valid for the same time. As a result, neither a slow member nor a short stall
-   * of this process makes a member appear unreachable.
+   * A slower request is not cancelled, and the next poll picks up its response. Meanwhile, the previous
+   * response is returned if it is at most `timeoutMs` old. A short delay therefore does not make the member
+   * appear unreachable.
    */
   async poll({ sampleWaitMs, timeoutMs, graceMs = 0 }: PollTimeouts): Promise<PollResult> {
     this.#firstPolledAtMs ??= performance.now();
@@ -90,7 +102,10 @@ export class MemberPoller {
     return { ...result, isLate: silentMs < graceMs };
   }
 
-  /** Returns the previous result while a request is in flight, or a failure if that result is too old. */
+  /**
+   * Returns the member's previous status, for use while a new request is still in flight. Returns a failure
+   * if that status is too old.
+   */
   #previousResult(timeoutMs: number): PollResult {
     const silentMs = performance.now() - this.#respondedAtMs;
     if (this.#lastResult?.status !== undefined && silentMs <= timeoutMs) return this.#lastResult;

@@ -3,10 +3,10 @@ import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { TlsOptions } from "../client/index.ts";
 import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 
-/** Maximum size of a /metrics response. It is far more than any member sends. */
+/** Maximum accepted size of a member's /metrics response, in bytes. Real responses are far smaller. */
 const responseSizeBytesMax = 16 * 1024 * 1024;
 
-/** Fetches /metrics from members over HTTP/1.1, keeping connections open between samples. */
+/** Fetches /metrics from members over HTTP/1.1, keeping the connections open between requests. */
 export class MetricsRequester {
   readonly #http = new HttpAgent({ keepAlive: true, maxSockets: 1 });
   readonly #https: HttpsAgent;

@@ -1,9 +1,9 @@
 const steps = 4;
 
 /**
- * Resolves with the promise's value, or with undefined after `durationMs`. Time during which this process is
- * stalled, for example while it starts or on a busy host, mostly does not count, because it could not have
- * processed a response then.
+ * Resolves with the promise's value, or with undefined after `durationMs`. If this process is stalled, most
+ * of the stall does not count towards the timeout, because the process could not have handled a response
+ * then.
  */
 export async function withTimeout<T>(promise: Promise<T>, durationMs: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;

@@ -48,7 +48,10 @@ export class LocalCluster {
     process.on("exit", this.#onProcessExit);
   }
 
-  /** Chooses the ports and creates the directory, without starting any process. */
+  /**
+   * Prepares a local cluster by choosing its ports and creating its temporary directory. No member is started
+   * yet.
+   */
   static async create(options: LocalClusterOptions): Promise<LocalCluster> {
     return new LocalCluster(options, await choosePorts(options.members, options.firstPort));
   }

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { MemberPorts } from "./member-ports.ts";
 
-/** The command that runs this CLI again. */
+/** The executable and arguments that start this same program in a child process. */
 export interface Program {
   readonly execPath: string;
-  /** Node's options, followed by the path of the script. */
+  /** The arguments for the Node executable: its options, followed by the path of this program's script. */
   readonly args: readonly string[];
 }
 
@@ -49,7 +49,7 @@ export class MemberProcess {
   #logTail = "";
 
   /**
-   * Creates the handle without starting the process.
+   * Creates the object that controls a member's child process, without starting the process.
    *
    * @param onExit - Called whenever the process exits, expectedly or not.
    */

@@ -8,12 +8,16 @@ import { type DetailedPeerCertificate, rootCertificates } from "node:tls";
 import { certificatesIn } from "./pem.ts";
 import type { Trust } from "./source.ts";
 
-/** Maximum number of certificates that are read from a reported chain. It bounds the signature checks for one connection. */
+/**
+ * Maximum number of certificates that are read from the chain that the other side presents. This limits the
+ * number of signature checks per connection.
+ */
 const CHAIN_LENGTH_MAX = 10;
 
 /**
- * Returns why a certificate that OpenSSL has accepted must be rejected under `trust`, or undefined if it is acceptable. This
- * function only ever rejects more than OpenSSL does. It checks revocation, and rechecks open connections when `trust` changes.
+ * Checks a certificate that OpenSSL has already accepted against the current CA file and revocation list.
+ * Returns the reason for rejecting it, or undefined if it is acceptable. This adds to OpenSSL's verification
+ * and does not replace it.
  */
 export function validateChain(
   certificate: DetailedPeerCertificate,
@@ -34,8 +38,8 @@ export function validateChain(
 /**
  * Returns the certificate followed by all of its direct and indirect issuers whose signatures verify.
  *
- * Node does not expose the chain that OpenSSL has verified. It links the certificates that the other side sent by name only,
- * so the reported issuers are merely candidates: any of them may be forged.
+ * Node does not expose the chain that OpenSSL has verified. It only matches the presented certificates by
+ * issuer name, so any issuer that it reports may be forged.
  */
 function verifiedChain(
   certificate: DetailedPeerCertificate,

@@ -7,10 +7,11 @@ import { protocolOptions, type TlsSource } from "./source.ts";
 import { admitConnection, validateServerIdentity } from "./verify-peer.ts";
 
 /**
- * Opens a TLS connection with the source's current material. If the server's certificate is rejected, the socket is destroyed with
- * an error before any data is sent. Without a source, no certificate is presented and Node's default roots are trusted.
+ * Opens a TLS connection with the current certificates of `source`. If the server's certificate is rejected,
+ * the socket is destroyed with an error before any data is sent. If `source` is undefined, no client
+ * certificate is presented and Node's default root CAs are trusted.
  *
- * `options` must not contain a session to resume, because Node would not verify the certificate again.
+ * `options` must not contain a TLS session to resume, because Node would not verify the certificate again.
  */
 export function connectTls(source: TlsSource | undefined, options: ConnectionOptions): TLSSocket {
   const { host = "localhost" } = options;

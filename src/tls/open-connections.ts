@@ -18,7 +18,10 @@ interface OpenConnection {
 const connectionsBySource = new WeakMap<TrustSource, IntMap<OpenConnection>>();
 let lastId = 0;
 
-/** Registers a verified connection for {@link closeRejectedConnections} until it closes. */
+/**
+ * Tracks a verified TLS connection until it closes, so that its certificate can be checked again when the CA
+ * file or CRL changes.
+ */
 export function trackConnection(source: TrustSource, connection: OpenConnection): void {
   const connections = connectionsBySource.get(source) ?? new IntMap<OpenConnection>();
   connectionsBySource.set(source, connections);
@@ -32,10 +35,11 @@ export function isSameTrust(left: Trust, right: Trust): boolean {
 }
 
 /**
- * Closes the accepted and dialled connections of `source` that its current CA and CRL reject. Call this after replacing the
- * source's material. It checks one connection per event-loop iteration, because each check verifies signatures.
+ * Closes the incoming and outgoing TLS connections whose certificates the current CA file and CRL reject.
+ * Call this after reloading those files. It checks one connection per event-loop iteration, because verifying
+ * signatures is slow.
  *
- * @param previous the material that was replaced
+ * @param previous the CA certificates and CRL from before the reload
  * @returns the number of connections that were closed
  */
 export async function closeRejectedConnections(

@@ -3,8 +3,8 @@
 const PEM_PATTERN = /-----BEGIN X509 CRL-----([\s\S]*?)-----END X509 CRL-----/g;
 
 /**
- * Removes the ASN.1 parser's limit on the number of nodes. The default is meant for untrusted input, and
- * rejects a CRL with a few thousand entries.
+ * Options that lift the ASN.1 parser's limit on the number of elements. The default limit is meant for
+ * untrusted input, and would reject a certificate revocation list with a few thousand entries.
  */
 const PARSE_OPTIONS = { berOptions: { maxNodes: Number.POSITIVE_INFINITY } };
 

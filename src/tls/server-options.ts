@@ -34,15 +34,15 @@ function contextOptions({ material, rules }: TlsSource): SecureContextOptions {
 }
 
 /**
- * Log text for a connection that is reset during the handshake. A Node client that distrusts the server's
- * certificate disconnects without an alert. The text begins like etcd's message for that case.
+ * The log message for a connection that is reset during the TLS handshake. Node clients do this when they
+ * distrust the server's certificate, so the message starts with etcd's wording for a rejected certificate.
  */
 const CLIENT_DISCONNECTED =
   "remote error: tls: bad certificate, or the client disconnected during the handshake for another reason";
 
 /**
- * For each server, the connections whose handshake has not completed, with the CA and CRL that were current
- * when each was accepted.
+ * Maps each TLS server to its connections that are still in the handshake. Each connection is stored with the
+ * CA and CRL that were current when it was accepted.
  */
 const handshakesByServer = new WeakMap<NetServer, Map<Socket, Trust>>();
 
@@ -52,8 +52,8 @@ export interface SecureOptions {
   readonly endpoint: "client" | "peer";
   readonly handshakeMsMax: number;
   /**
-   * Sends the reason to a client whose certificate was rejected, and closes the connection. By default, the
-   * connection is closed silently.
+   * Tells a client why its certificate was rejected, and closes the connection. If this option is omitted,
+   * the connection is closed without a reason.
    */
   readonly sendRejection?: (socket: TLSSocket, reason: string) => void;
   readonly clock: Clock;
@@ -118,7 +118,10 @@ export function abortHandshakes(server: NetServer): void {
   for (const socket of handshakesByServer.get(server)?.keys() ?? []) socket.destroy();
 }
 
-/** Makes every certificate in the CA file a trust anchor. `tls.Server` does not pass `allowPartialTrustChain` to its context. */
+/**
+ * Makes a TLS server trust every certificate in the CA file, including intermediate CAs. This calls a Node
+ * internal, because `tls.Server` ignores the `allowPartialTrustChain` option.
+ */
 function allowPartialChains(server: Server, { ca }: Trust): void {
   if (ca === undefined) return;
   (

@@ -1,6 +1,6 @@
 /**
- * The TLS configuration that listeners and outgoing connections share: reloadable certificates (the
- * material), and rules that are fixed at startup.
+ * The TLS configuration that listeners and outgoing connections share. It consists of certificates, which can
+ * be reloaded, and settings that are fixed at startup.
  */
 
 import { constants } from "node:crypto";
@@ -12,17 +12,22 @@ export interface KeyPair {
   readonly key: Buffer | string;
 }
 
-/** The certificates, keys and CRL, which can be reloaded while the process runs. */
+/**
+ * The certificates, private keys and certificate revocation list that TLS uses. They can be reloaded while
+ * the process runs.
+ */
 export interface TlsMaterial extends KeyPair, Trust {
   /** The client certificate for outgoing connections. If undefined, the server certificate is used. */
   readonly dialling?: KeyPair | undefined;
 }
 
-/** What the certificates of clients and peers are verified against. */
+/**
+ * The trusted CAs and the revocation list against which the certificates of clients and peers are verified.
+ */
 export interface Trust {
   /** The trust anchors, in PEM. If undefined, Node's default roots are trusted. */
   readonly ca?: Buffer | undefined;
-  /** Serial numbers of revoked certificates, as returned by `readRevocationList`. */
+  /** Serial numbers of the revoked certificates, from the certificate revocation list. */
   readonly revoked?: ReadonlySet<string> | undefined;
 }
 
@@ -80,8 +85,8 @@ export function protocolOptions({ versionMin, versionMax, ciphers }: TlsRules): 
 }
 
 /**
- * Supplies the TLS configuration to listeners and outgoing connections. `material` is read again for each new
- * connection.
+ * Supplies the TLS configuration to listeners and outgoing connections. The certificates are looked up for
+ * each new connection, so that a reload takes effect.
  */
 export interface TlsSource {
   readonly rules: TlsRules;

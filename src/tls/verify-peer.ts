@@ -37,11 +37,12 @@ const verificationErrors = new Map([
 const IDENTITY = Symbol.for("metastore.verifiedCertificate");
 
 /**
- * Decides whether the certificate of a connection is acceptable. If it is, records it as the connection's identity and keeps
- * checking it when the CA or CRL changes. Call this once, when the handshake completes.
+ * Decides whether the other side's certificate is acceptable. If it is, records it as the connection's
+ * identity, and checks it again whenever the CA or CRL changes. Call this once, when the TLS handshake
+ * completes.
  *
- * @param handshakeTrust the source's material when the handshake began, which OpenSSL has verified the chain against
- * @returns the reason for rejecting the connection, or undefined if it is admitted
+ * @param handshakeTrust the CA certificates and CRL that were current when the handshake began
+ * @returns the reason for rejecting the connection, or undefined if it is accepted
  */
 export function admitConnection(
   socket: TLSSocket,

@@ -17,8 +17,8 @@ const fullColumnsMin = 80;
 const fullRowsMin = 20;
 const eventRowsMin = 2;
 /**
- * Rows that are always used: the header, the member table's top border and heading, the borders above the
- * charts, storage and events, the bottom border, and the footer.
+ * Number of terminal rows that the dashboard always needs: its header, its footer, the member table's heading
+ * and five horizontal borders.
  */
 const fixedRows = 8;
 

@@ -39,7 +39,7 @@ export const initialScreenState: ScreenState = {
   notice: undefined,
 };
 
-/** A side effect that a key press requests. */
+/** An action that the dashboard must perform after a key press, such as quitting or moving the leader. */
 export type ScreenEffect =
   | { readonly kind: "quit"; readonly isInterrupt: boolean }
   | { readonly kind: "suspend" }
@@ -55,13 +55,16 @@ export interface KeyOutcome {
   readonly effect: ScreenEffect | undefined;
 }
 
-/** The optional actions that this dashboard offers. */
+/** Which optional actions the dashboard offers: moving the leader, and killing or pausing members. */
 export interface ScreenAbilities {
   readonly canMoveLeader: boolean;
   readonly canInjectFaults: boolean;
 }
 
-/** Returns the selected member, or the first member if none is selected or the selected one was removed. */
+/**
+ * Returns the member that is selected in the dashboard. Falls back to the first member if none is selected or
+ * the selected member was removed.
+ */
 export function selectedMember(state: ScreenState, model: ClusterModel | undefined): MemberModel | undefined {
   const members = model?.members ?? [];
   return members.find(({ id }) => id === state.selectedId) ?? members[0];
@@ -96,7 +99,10 @@ export function press(
   return withoutEffect(cleared);
 }
 
-/** Returns the state after an action has finished, with `notice` describing its outcome. */
+/**
+ * Returns the dashboard's state after an action, such as a leadership transfer, has finished. The dialog is
+ * closed and `notice` shows the outcome.
+ */
 export function settle(state: ScreenState, notice: string): ScreenState {
   return { ...state, dialog: undefined, notice };
 }

@@ -1,20 +1,22 @@
-/** The store that connects the dashboard's polling and input to React. */
+/** Holds the data that the dashboard displays, and notifies React when a poll or a key press changes it. */
 
 import type { ClusterModel } from "../monitor/index.ts";
 import { initialScreenState, type ScreenAbilities, type ScreenState } from "./screen-state.ts";
 
-/** Everything needed to draw one frame. */
+/** All the data needed to draw the dashboard once. */
 export interface ScreenView {
   readonly model: ClusterModel | undefined;
   readonly state: ScreenState;
   readonly size: { readonly columns: number; readonly rows: number };
   readonly now: { readonly atMs: number; readonly wallMs: number };
-  /** Monotonic time of the next sample, or undefined before the first sample. */
+  /** Monotonic time of the next poll of the cluster, or undefined before the first poll. */
   readonly nextSampleAtMs: number | undefined;
   readonly abilities: ScreenAbilities;
 }
 
-/** Holds the current view. React subscribes to it with `useSyncExternalStore`. */
+/**
+ * Holds the data that the dashboard currently displays. React subscribes to it with `useSyncExternalStore`.
+ */
 export class ScreenStore {
   #view: ScreenView;
   readonly #listeners = new Set<() => void>();

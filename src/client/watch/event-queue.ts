@@ -3,13 +3,16 @@
 import type { KeyValue } from "../kv/key-value.ts";
 import type { WatchEvent } from "./watch-event.ts";
 
-/** A queue entry stating that all events up to `revision` precede it. */
+/**
+ * A progress notification in a watcher's event queue. All events up to `revision` come before it in the
+ * queue.
+ */
 interface ProgressEntry {
   readonly type: "progress";
   readonly revision: number;
 }
 
-/** Approximate memory overhead of an event in addition to its keys and values, in bytes. */
+/** Approximate memory that one buffered watch event uses besides its keys and values, in bytes. */
 const eventBytes = 400;
 
 /** A FIFO queue of watch events and progress notifications that tracks its size. */
@@ -29,8 +32,8 @@ export class EventQueue {
   }
 
   /**
-   * Queues a progress notification. It replaces one at the end of the queue, so that the queue stays bounded
-   * if nothing reads it.
+   * Queues a progress notification. If the last entry is also a progress notification, replaces that entry,
+   * so that an unread queue does not grow forever.
    */
   pushProgress(revision: number): void {
     const isAfterProgress = !this.isEmpty && this.#entries.at(-1)!.type === "progress";

@@ -2,30 +2,33 @@ import type { Event, ResponseHeader, WatchCreateRequest, WatchId, WatchResponse 
 import type { Watcher } from "./watcher.ts";
 
 /**
- * The protocol state of one watcher: its create request, and the revision from which it resumes after a
- * reconnection.
+ * The state that the client needs to recreate one watch after a reconnection: the original request, and the
+ * revision to resume from.
  */
 export class Subscription {
   readonly watcher: Watcher;
-  /** The server's id for the watch, or undefined if the watch does not exist on the current call. */
+  /**
+   * The id that the server assigned to the watch. Undefined until the server has created the watch on the
+   * current gRPC call.
+   */
   watchId: WatchId | undefined;
   /**
-   * True if the auth token was already renewed after the server rejected this watch. A second rejection ends
-   * the watch.
+   * True if the server has rejected this watch's auth token and the client is retrying with a new token. A
+   * second rejection ends the watch.
    */
   isTokenRenewed = false;
   readonly #request: WatchCreateRequest;
   /**
-   * The first revision that has not been delivered. It is 0 until the server has reported where the watch
-   * starts.
+   * The first revision whose events the watcher has not received yet. For a watch without a start revision,
+   * it is 0 until the server has created the watch.
    */
   #nextRevision: number;
   /**
-   * Events of a revision whose remaining fragments have not arrived. They are held back because a watch can
-   * resume only at a whole revision.
+   * Events of a revision that the server has split across several responses, while the rest has not arrived.
+   * They are not delivered yet, because a watch cannot resume in the middle of a revision.
    */
   #partial: Event[] = [];
-  /** The latest revision that this watcher has seen, and the id of the cluster that it came from. */
+  /** The highest store revision that a server has reported to this watch. */
   #seenRevision = 0;
   #clusterId: bigint | undefined;
 
@@ -44,13 +47,19 @@ export class Subscription {
     return this.#seenRevision;
   }
 
-  /** Resets the per-call state after the call has ended or the watch was cancelled on it. */
+  /**
+   * Forgets the server's watch id and any partly received revision. Call this when the watch no longer exists
+   * on the server, such as after a disconnection.
+   */
   detach(): void {
     this.watchId = undefined;
     this.#partial = [];
   }
 
-  /** Returns true if the header of a "created" response comes from a different cluster than before. */
+  /**
+   * Returns true if the response header has a different cluster id than the cluster on which the watch was
+   * first created.
+   */
   isOfOtherCluster(header: ResponseHeader | undefined): boolean {
     return this.#clusterId !== undefined && header !== undefined && header.clusterId !== this.#clusterId;
   }

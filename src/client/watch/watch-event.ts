@@ -8,8 +8,8 @@ export interface WatchEvent {
   /** The key and its new value. In a delete event, only the key and `modRevision` are meaningful. */
   readonly kv: KeyValue;
   /**
-   * The pair before the change. Undefined unless the option `previous` was set, the key existed, and that
-   * version has not been compacted.
+   * The key-value pair as it was before this change. It is set only if the watch has the `previous` option,
+   * the key existed, and the old value has not been compacted.
    */
   readonly previous: KeyValue | undefined;
   /** The revision of the change. All changes of one transaction have the same revision. */

@@ -21,12 +21,15 @@ import { CreationQueue } from "./creation-queue.ts";
 import { Subscription } from "./subscription.ts";
 import { Watcher, type WatchOptions } from "./watcher.ts";
 
-/** The watch id in responses that apply to the whole stream, and in responses to failed creations. */
+/**
+ * The watch id that the server uses in responses that belong to no existing watch: stream-wide progress
+ * notifications, and failures to create a watch.
+ */
 const streamWatchId = -1;
 
 /**
- * The backoff round used after a member was temporarily unable to create a watch. It gives a delay of up to
- * 500 ms.
+ * The step of the exponential backoff that is used to retry a watch that a member was temporarily unable to
+ * create. This step gives a delay of up to 500 ms.
  */
 const retryBackoffRound = 5;
 
@@ -40,9 +43,12 @@ export class WatchStream {
     const text = "the server did not respond to a watch creation in time";
     this.#stream?.reopen(new CallFailure(grpcCode.unavailable, text, true));
   });
-  /** True if a watcher has requested progress and no server has responded yet. */
+  /** True if a watcher has requested a progress notification and no server has sent it yet. */
   #isProgressPending = false;
-  /** Timer that reopens the call to retry the watches that could not be created on it. */
+  /**
+   * Timer that reconnects the Watch stream, in order to retry the watches that the server was temporarily
+   * unable to create.
+   */
   #retryTimer: NodeJS.Timeout | undefined;
   #stream: ResumingStream | undefined;
 
@@ -109,8 +115,8 @@ export class WatchStream {
   }
 
   /**
-   * Requests the creation of a watch. Does nothing if no call is open, because the next call creates all
-   * watches when it opens.
+   * Asks the server to create a watch. Does nothing while the stream is disconnected, because all watches are
+   * created when it reconnects.
    */
   #create(subscription: Subscription): void {
     if (!this.#stream?.isOpen || subscription.watcher.isFull) return;
@@ -119,8 +125,8 @@ export class WatchStream {
   }
 
   /**
-   * Applies backpressure for a slow consumer by cancelling its watch on the server. The events stay in the
-   * server's history, and other watches continue.
+   * Pauses a watch whose events the application consumes too slowly, by cancelling it on the server. The
+   * watch later catches up from the server's history. Other watches are not affected.
    */
   #pause(subscription: Subscription): void {
     const { watchId } = subscription;
@@ -191,8 +197,8 @@ export class WatchStream {
   }
 
   /**
-   * Sends a pending progress request. It waits until all creations are confirmed, because the response
-   * applies only to existing watches.
+   * Asks the server for a progress notification if a watcher has requested one. The request is delayed while
+   * any watch is being created, because the notification would not cover that watch.
    */
   #sendProgressRequest(): void {
     if (this.#isProgressPending && this.#creating.isEmpty)
@@ -200,8 +206,8 @@ export class WatchStream {
   }
 
   /**
-   * Handles a watch that the server has rejected or cancelled. The token of a long-lived call can expire, and
-   * the server checks it when a watch is created and when users change, so a rejected token is renewed once.
+   * Handles a watch that the server has rejected or cancelled. If the auth token is no longer valid, retries
+   * once with a new token. If the member is unavailable, retries later. Otherwise the watch fails.
    */
   #handleRejection(subscription: Subscription, error: MetaStoreError): void {
     const failure = new CallFailure(grpcCode.unauthenticated, error.message, true);
@@ -212,8 +218,8 @@ export class WatchStream {
   }
 
   /**
-   * Retries a watch on a new call after a delay. The member may have no leader, and the same may be true of
-   * all others.
+   * Retries a watch by reconnecting the stream after a delay. The delay avoids a busy loop while the cluster
+   * has no leader.
    */
   #retryLater(subscription: Subscription, error: MetaStoreError): void {
     if (subscription.watchId !== undefined) this.#byWatchId.delete(subscription.watchId);
@@ -223,9 +229,9 @@ export class WatchStream {
   }
 
   /**
-   * Handles a server whose revision is lower than one that the watch has seen. A lagging member will catch
-   * up. A store that was replaced by an empty one or an old backup would send nothing until it reached that
-   * revision, and its changes would be missed, so the watch fails.
+   * Checks whether the store was replaced, for example by an old backup, when a server reports a lower
+   * revision than the watch has already seen. A linearizable read tells this apart from a lagging member. If
+   * the store was replaced, the watch fails instead of silently missing changes.
    */
   async #checkStore(subscription: Subscription): Promise<void> {
     const { seenRevision, request } = subscription;
@@ -326,7 +332,10 @@ function toCreateRequest(target: KeyTarget, options: WatchOptions): WatchCreateR
   };
 }
 
-/** Go's names of the status codes that servers put in a cancel reason. */
+/**
+ * Maps the Go names of gRPC status codes to their numbers. Servers use these names in the reason for
+ * cancelling a watch.
+ */
 const goStatusCodes = new Map<string, number>([
   ["InvalidArgument", grpcCode.invalidArgument],
   ["PermissionDenied", grpcCode.permissionDenied],

@@ -67,11 +67,11 @@ export interface WatcherEvents {
  */
 const queueBytesMax = 16 * 1024 * 1024;
 
-/** The operations of the shared stream that a watcher uses. */
+/** The interface through which one watcher uses the gRPC stream that carries all watches of the client. */
 export interface WatcherFeed {
   cancel(): void;
   requestProgress(): void;
-  /** Stops the server from sending events until `resume()` is called. */
+  /** Stops the server from sending this watch's events until `resume()` is called. */
   pause(): void;
   resume(): void;
 }
@@ -92,8 +92,8 @@ export interface WatcherFeed {
  */
 export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<WatchEvent> {
   /**
-   * Resolves with the store's revision once the server has created the watch. Rejects if the watch ends
-   * before that. Awaiting it is optional.
+   * A promise that resolves with the store's revision once the server has created the watch. It rejects if
+   * the watch ends first. Callers do not have to await it.
    */
   readonly created: Promise<number>;
   readonly #created = createDeferred<number>();
@@ -156,7 +156,10 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     return this.#isFull;
   }
 
-  /** @internal Called by the stream with the events of complete revisions. */
+  /**
+   * @internal Queues events from the server and passes them on to the application. The events of one revision
+   *   are never split across calls.
+   */
   deliver(events: readonly Event[]): void {
     if (this.#isEnded) return;
     for (const event of events) this.#queue.push(toWatchEvent(event));
@@ -166,7 +169,10 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     this.#feed.pause();
   }
 
-  /** @internal Called by the stream when all events up to `revision` have been delivered. */
+  /**
+   * @internal Queues a progress notification, which says that the server has sent all events up to
+   *   `revision`.
+   */
   progressed(revision: number): void {
     if (this.#isEnded) return;
     this.#queue.pushProgress(revision);
@@ -196,15 +202,18 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     this.#dispatch();
   }
 
-  /** Delivers the buffered events, and any earlier failure, after an `event` listener has been added. */
+  /**
+   * Called when the application adds an `event` listener. Emits the buffered events, and then the error if
+   * the watch has already failed.
+   */
   #onListenerAdded(): void {
     this.#dispatch();
     if (this.#failure) this.emitSafely("error", this.#failure);
   }
 
   /**
-   * Dispatches buffered events: all of them if there is a listener, and otherwise one per waiting iterator
-   * call.
+   * Passes buffered watch events to the application. An `event` listener receives all of them. Without a
+   * listener, each pending `next()` call of an iterator receives one.
    */
   #dispatch(): void {
     while (!this.#queue.isEmpty) {

@@ -38,7 +38,10 @@ Running members reload their certificates automatically. To renew certificates, 
     overwrite: Flags.boolean({ description: "Replace existing certificates. A CA is never replaced." }),
   };
 
-  /** Lets the work finish after a signal, so that no key is left without its certificate. */
+  /**
+   * Waits until all files are written, even after an interrupting signal, so that no key is left without its
+   * certificate.
+   */
   protected override async dispose(): Promise<void> {
     await this.work?.catch(() => undefined);
   }

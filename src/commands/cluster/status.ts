@@ -18,15 +18,12 @@ import {
 } from "../../tui/index.ts";
 
 const intervalMsMin = 200;
-/**
- * Upper limits for the dashboard: how long one sample waits for the members, and how long a request to a
- * member may take.
- */
+/** Maximum time that one refresh of the dashboard waits for the members' responses, in milliseconds. */
 const liveSampleWaitMsMax = 600;
 const liveTimeoutMsMax = 2_000;
 /**
- * How long a silent member is shown as slow to respond before it is shown as unreachable. The delay may be
- * caused by this host.
+ * How long the dashboard shows a member that does not respond as slow, before showing it as unreachable. This
+ * allows for delays on the dashboard's own host.
  */
 const liveGraceMs = 10_000;
 

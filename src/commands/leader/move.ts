@@ -42,8 +42,8 @@ export default class LeaderMove extends ConnectedCommand {
 }
 
 /**
- * Sends the transfer request to the leader, through one of the given endpoints if possible and otherwise
- * through its advertised client URLs.
+ * Asks the leader to transfer leadership to `target`. Connects to the leader's advertised client URLs if the
+ * leader is not among the user's endpoints.
  */
 async function move(
   { client, library, options }: Connected,

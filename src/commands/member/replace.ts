@@ -91,8 +91,8 @@ Start the new member with an empty data directory while this command is waiting.
   }
 
   /**
-   * Removes the old member and returns a client for the remaining members, because the old member stops
-   * serving.
+   * Removes the member that is being replaced. Returns a new client that connects only to the remaining
+   * members.
    */
   async #remove(
     old: Member,
@@ -149,7 +149,7 @@ async function promote(cluster: MetaStoreClient["cluster"], id: bigint): Promise
   }
 }
 
-/** Repeats `work` while it fails with a transient error, until the timeout. */
+/** Calls `work` again each time it fails with a transient error. Gives up after `timeoutMs`. */
 async function retry<T>(
   work: () => Promise<T>,
   isTransient: (error: MetaStoreError) => boolean,
@@ -175,8 +175,8 @@ function isTransientAddError({ etcdCode }: MetaStoreError): boolean {
 }
 
 /**
- * Returns whether the promotion is worth retrying, because the learner is still catching up or the leader is
- * changing.
+ * Returns whether a failed learner promotion is worth retrying. It is if the learner is still catching up or
+ * the cluster is temporarily unavailable.
  */
 function isTransientPromoteError({ etcdCode, code }: MetaStoreError): boolean {
   return etcdCode === "learnerNotReady" || code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED";

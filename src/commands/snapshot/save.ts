@@ -106,7 +106,10 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
 
 interface Source {
   readonly bytes: AsyncIterable<Uint8Array>;
-  /** Returns the endpoint or directory. The endpoint is known only once the download has started. */
+  /**
+   * Returns where the snapshot comes from: a server address or a data directory. The address is final only
+   * once the download has started.
+   */
   readonly name: () => string;
   readonly progress: () => string | undefined;
 }
@@ -116,7 +119,8 @@ function progressOf({ receivedBytes, remainingBytes = 0 }: SnapshotDownload): st
 }
 
 /**
- * Passes the source's chunks through, showing progress and copying them to stdout if that is the destination.
+ * Yields the chunks of a snapshot unchanged while showing the progress. If `isStdout` is set, also writes
+ * each chunk to stdout.
  */
 async function* withProgress(
   source: Source,

@@ -10,14 +10,16 @@ export type MaybePromise<T> = T | Promise<T>;
 export type MaybeAsyncIterable<T> = Iterable<T> | AsyncIterable<T>;
 
 /**
- * Calls `next` with the value and returns its result. The call is synchronous unless `value` is a promise.
+ * Passes `value` to `next` and returns the result. If `value` is a promise, waits for it first; otherwise
+ * `next` runs synchronously.
  */
 export function andThen<T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> {
   return value instanceof Promise ? value.then(next) : next(value);
 }
 
 /**
- * Returns `value`. If it is a promise that rejects, `onError` is called before the caller's own handlers run.
+ * Calls `onError` if `value` is a promise that rejects. The value or the rejection is passed on to the caller
+ * unchanged.
  */
 export function tapError<T>(value: MaybePromise<T>, onError: (error: unknown) => void): MaybePromise<T> {
   if (!(value instanceof Promise)) return value;
@@ -28,8 +30,8 @@ export function tapError<T>(value: MaybePromise<T>, onError: (error: unknown) =>
 }
 
 /**
- * Yields the results of `each` for every item in order, followed by the results of `finish`. The returned
- * sequence is synchronous if `items` is. Closing it early also closes `items`.
+ * Flat-maps a synchronous or asynchronous sequence with `each`, then appends the items that `finish` returns.
+ * The result is synchronous if `items` is. Ending the iteration early also closes `items`.
  */
 export function flatMap<T, U>(
   items: MaybeAsyncIterable<T>,

@@ -2,7 +2,9 @@
 
 import { assert } from "../assert.ts";
 
-/** Receives the outcome of a `Pending`. Exactly one of the two methods is called, once. */
+/**
+ * Receives the result of an asynchronous operation. Either `onValue` or `onError` is called, exactly once.
+ */
 export interface PendingListener<T> {
   onValue(value: T): void;
   onError(error: Error): void;
@@ -23,9 +25,9 @@ export class Pending<T> implements PromiseLike<T> {
   #isSettled = false;
 
   /**
-   * Makes this object deliver `convert(value)` instead of the value, and returns it with the new type. If
-   * `convert` throws, the listener receives that error. Call this at most once, before `listen()`, and use
-   * only the returned reference afterwards.
+   * Applies `convert` to the eventual value, like `Promise.then`, but reuses this object instead of
+   * allocating a new one. If `convert` throws, the listener receives the error. Call this at most once,
+   * before `listen()`, and use only the returned reference afterwards.
    */
   map<U>(convert: (value: T) => U): Pending<U> {
     const mapped = this as unknown as Pending<U>;
@@ -34,14 +36,20 @@ export class Pending<T> implements PromiseLike<T> {
     return mapped;
   }
 
-  /** Registers the listener. Only one listener is allowed, and `then()` and `promise()` each register one. */
+  /**
+   * Registers the listener that receives the result. There can be only one, and calling `then()` or
+   * `promise()` also counts as registering it.
+   */
   listen(listener: PendingListener<T>): void {
-    assert(this.#listener === undefined, "a Pending can have only one listener");
+    assert(this.#listener === undefined, "a pending result can have only one listener");
     this.#listener = listener;
     if (this.#isSettled) this.#notify(listener);
   }
 
-  /** Delivers the value to the listener. Has no effect if the value or an error has already been set. */
+  /**
+   * Completes the pending operation with a value and notifies its listener. Does nothing if the operation has
+   * already completed or failed.
+   */
   resolve(value: unknown): void {
     if (this.#isSettled) return;
     this.#isSettled = true;

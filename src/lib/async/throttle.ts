@@ -8,13 +8,15 @@ import type { Clock } from "../clock.ts";
 /** Controls how background work pauses so that it leaves CPU and disk time for requests. */
 export interface Throttle {
   readonly clock: Clock;
-  /** Returns true if a caller is waiting for the work to finish, in which case the work does not pause. */
+  /**
+   * Returns true if a caller is waiting for the background work to finish. The work then runs without pauses.
+   */
   readonly isUrgent: () => boolean;
 }
 
 /**
- * Pauses for `factor` times the duration of the work that began at `fromMs` (a `Clock.nowMs()` value), but
- * for no longer than `pauseMsMax`.
+ * Pauses background work in proportion to how long it has just run. The pause is `factor` times the time
+ * since `fromMs` (a `Clock.nowMs()` value), and at most `pauseMsMax`.
  */
 export async function pauseAfterWork(
   { clock, isUrgent }: Throttle,

@@ -3,12 +3,12 @@
 import type { MaybePromise } from "./maybe-promise.ts";
 
 /**
- * A long computation divided into time slices. The event loop may run other work at each `yield`. The yielded
- * value specifies which data the next slice needs.
+ * A long computation written as a generator, so that other work can run at each `yield`. The yielded value
+ * says which data must be loaded before the computation continues.
  */
 export type Steps<T, N = undefined> = Generator<N, T, void>;
 
-/** Runs all slices synchronously and returns the result. */
+/** Runs a generator-based computation to its end without pausing, and returns its result. */
 export function runSync<T>(steps: Steps<T, unknown>): T {
   for (;;) {
     const step = steps.next();
@@ -17,9 +17,9 @@ export function runSync<T>(steps: Steps<T, unknown>): T {
 }
 
 /**
- * Runs the slices one by one and awaits `between` after each `yield`. `between` yields to the event loop and
- * loads what the next slice needs. If there is only one slice, the result is returned synchronously. An error
- * in the first slice is thrown synchronously.
+ * Runs a generator-based computation, and awaits `between` at each `yield` so that other work can run and
+ * data can be loaded. Everything before the first `yield` runs synchronously, so a computation that never
+ * yields returns or throws without a promise.
  */
 export function runSliced<T, N>(steps: Steps<T, N>, between: (needed: N) => Promise<void>): MaybePromise<T> {
   const first = steps.next();

@@ -1,7 +1,7 @@
 const CAPACITY_MIN = 8;
 /**
- * The hash table does not shrink while it has at most this many slots, so that each burst of requests can
- * reuse it.
+ * The hash table never shrinks below this number of slots once it has reached it. This avoids resizing the
+ * table for every burst of requests.
  */
 const SHRINK_CAPACITY_MIN = 1_024;
 /**
@@ -9,7 +9,7 @@ const SHRINK_CAPACITY_MIN = 1_024;
  * 6.4).
  */
 const HASH_MULTIPLIER = 0x9e37_79b1;
-/** Marks an empty slot. */
+/** The key value that marks an empty slot in the hash table. */
 const FREE = 0;
 
 /**
@@ -49,7 +49,7 @@ export class IntMap<Value> {
     return this.#values[this.#find(key)];
   }
 
-  /** Sets the value of `key`, which must be at least 1. */
+  /** Stores `value` under `key`. The key must be a positive integer. */
   set(key: number, value: Value): void {
     const at = this.#find(key);
     if (this.#keys[at] === FREE) {
@@ -104,7 +104,10 @@ export class IntMap<Value> {
     return found.sort(([left], [right]) => left - right);
   }
 
-  /** Returns the slot that holds `key`, or the empty slot where it would be inserted. */
+  /**
+   * Returns the index of the hash table slot that holds `key`, or of the empty slot where the key would be
+   * inserted.
+   */
   #find(key: number): number {
     const keys = this.#keys;
     const mask = keys.length - 1;

@@ -13,8 +13,8 @@ const INNER_CHILDREN_MAX = 64;
  */
 const NODE_ENTRIES_MIN = 16;
 /**
- * Two siblings are merged if they have at most this many entries together. The margin keeps the merged node
- * from splitting again soon.
+ * Two sibling B+tree nodes are merged only if they have at most this many entries together. This is below a
+ * node's capacity, so that the merged node does not split again soon.
  */
 const MERGED_NODE_ENTRIES_MAX = 48;
 
@@ -30,7 +30,10 @@ class Leaf<V> {
   }
 }
 
-/** An inner node. `children[i]` holds the `sizes[i]` keys k with `separators[i-1] <= k < separators[i]`. */
+/**
+ * An inner node of the B+tree. Child `i` holds the keys from `separators[i-1]` (inclusive) to `separators[i]`
+ * (exclusive), and `sizes[i]` is their number.
+ */
 class Inner<V> {
   separators: ByteString[];
   children: Node<V>[];
@@ -45,7 +48,7 @@ class Inner<V> {
 
 type Node<V> = Leaf<V> | Inner<V>;
 
-/** A node with its smallest key and the number of entries in its subtree. */
+/** A B+tree node, together with the smallest key and the number of entries in its subtree. */
 interface Subtree<V> {
   readonly node: Node<V>;
   readonly first: ByteString;
@@ -96,14 +99,20 @@ export class SortedMapCursor<V> {
  */
 export class SortedMap<V> {
   #root: Node<V> = new Leaf<V>([], [], undefined);
-  /** Number of levels of inner nodes above the leaves. */
+  /** Height of the B+tree, not counting the leaves. */
   #height = 0;
   #size = 0;
-  /** The path of the last descent, root first. The arrays are reused so that a descent allocates nothing. */
+  /**
+   * The inner nodes on the path from the root to the leaf of the latest insertion or removal. The array is
+   * reused to avoid allocations.
+   */
   readonly #pathNodes: Inner<V>[] = [];
   readonly #pathIndexes: number[] = [];
 
-  /** Builds a map from non-empty, linked leaves in ascending order. Used by SortedMapBuilder. */
+  /**
+   * Builds a B+tree on top of existing leaves. The leaves must be non-empty, linked, and in ascending key
+   * order.
+   */
   static ofLeaves<V>(leaves: readonly Leaf<V>[]): SortedMap<V> {
     const map = new SortedMap<V>();
     let level = leaves.map((node): Subtree<V> => {
@@ -205,7 +214,7 @@ export class SortedMap<V> {
     return node as Leaf<V>;
   }
 
-  /** Returns the leaf for `key` and records the path to it. */
+  /** Returns the B+tree leaf in which `key` belongs, and records the path from the root to that leaf. */
   #descend(key: ByteString): Leaf<V> {
     let node = this.#root;
     for (let depth = 0; depth < this.#height; depth++) {
@@ -238,7 +247,10 @@ export class SortedMap<V> {
     this.#insertSibling(leaf, right, right.keys[0] as ByteString, right.keys.length);
   }
 
-  /** Inserts `right` as the next sibling of `left`, and splits inner nodes upwards as needed. */
+  /**
+   * Inserts the B+tree node `right` next to its sibling `left`. Splits each ancestor that becomes too large
+   * as a result.
+   */
   #insertSibling(left: Node<V>, right: Node<V>, separator: ByteString, rightSize: number): void {
     for (let depth = this.#height - 1; depth >= 0; depth--) {
       const parent = this.#pathNodes[depth] as Inner<V>;
@@ -264,8 +276,8 @@ export class SortedMap<V> {
   }
 
   /**
-   * Merges or rebalances the undersized nodes on the path of the last descent after a removal, starting at
-   * the leaf.
+   * Rebalances the B+tree after a key was removed. Starting at the key's leaf and moving up, merges each
+   * undersized node with a sibling or moves entries between them.
    */
   #rebalance(): void {
     for (let depth = this.#height - 1; depth >= 0; depth--) {
@@ -287,7 +299,10 @@ export class SortedMap<V> {
 /** Bulk-loads a map from entries with distinct keys in ascending order, without searching the tree. */
 export class SortedMapBuilder<V> {
   readonly #leaves: Leaf<V>[] = [];
-  /** Entries for the next leaf. They are copied into arrays of the exact size when the leaf is complete. */
+  /**
+   * The keys for the B+tree leaf that is being built. They are copied into an array of the exact size when
+   * the leaf is complete.
+   */
   readonly #keys: ByteString[] = [];
   readonly #values: V[] = [];
   #count = 0;
@@ -299,7 +314,7 @@ export class SortedMapBuilder<V> {
     this.#count++;
   }
 
-  /** Returns the map of all added entries. Call this only once. */
+  /** Returns a sorted map with all entries that were added to this builder. Call this only once. */
   finish(): SortedMap<V> {
     if (this.#count > 0) this.#endLeaf();
     const [beforeLast, last] = this.#leaves.slice(-2);
@@ -350,7 +365,7 @@ function rebalanceLeaves<V>(parent: Inner<V>, index: number): boolean {
   return false;
 }
 
-/** Redistributes the entries of two sibling leaves evenly. */
+/** Moves entries between two sibling B+tree leaves, so that each holds half of them. */
 function shareEvenly<V>(left: Leaf<V>, right: Leaf<V>): void {
   const keys = left.keys.concat(right.keys);
   const values = left.values.concat(right.values);
@@ -391,7 +406,9 @@ function rebalanceInners<V>(parent: Inner<V>, index: number): boolean {
   return false;
 }
 
-/** Removes the child at `index` from its parent, after its entries have been merged into its left sibling. */
+/**
+ * Removes child `index` from a B+tree node, after the child's entries have been merged into its left sibling.
+ */
 function dropChild<V>(parent: Inner<V>, index: number): void {
   parent.sizes[index - 1] = (parent.sizes[index - 1] as number) + (parent.sizes[index] as number);
   removeAt(parent.separators, index - 1);

@@ -9,13 +9,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode } from "../errors.ts";
 
 /**
- * Number of file descriptors in reserve: one each for the WAL and for snapshots being written, read and
- * removed, plus one for the directory of each.
+ * Number of spare file descriptors kept for storage. The WAL needs one, and writing, reading and removing a
+ * snapshot need one each. Each of the four also needs one for its directory.
  */
 const RESERVED_MAX = 8;
 /**
- * Delay before an operation is retried if no file descriptor is free and the reserve is empty too, in
- * milliseconds.
+ * Delay before a file operation is retried when the process has run out of file descriptors, including the
+ * spare ones kept for storage, in milliseconds.
  */
 const WAIT_MS = 50;
 const WAITS_MAX = 200;
@@ -25,12 +25,12 @@ const reserved: number[] = [];
 let refilling: NodeJS.Timeout | undefined;
 
 /**
- * Runs an operation that needs a file descriptor. If the process has none left, releases one from the reserve
- * and retries.
+ * Runs an operation that needs a file descriptor. If the process has none left, closes one of the spare
+ * descriptors kept for this purpose and retries.
  *
  * @param runAsync - The operation in its normal, asynchronous form.
- * @param runSync - The same operation in synchronous form, so that no new connection can take the released
- *   descriptor first.
+ * @param runSync - The same operation in synchronous form. The retry uses it, so that a new connection cannot
+ *   take the freed descriptor first.
  */
 export async function withDescriptor<T>(runAsync: () => Promise<T>, runSync: () => T): Promise<T> {
   if (reserved.length < RESERVED_MAX && refilling === undefined) refill();
@@ -55,8 +55,8 @@ export async function withDescriptor<T>(runAsync: () => Promise<T>, runSync: () 
 }
 
 /**
- * Closes a descriptor. If the reserve is not full, refills it synchronously, before a new connection can take
- * the descriptor.
+ * Closes a file descriptor. If storage is short of spare descriptors, immediately reopens the freed one as a
+ * spare, before a new connection can take it.
  */
 export function closeDescriptor(descriptor: number): Promise<void> {
   if (refilling === undefined) {
@@ -76,7 +76,10 @@ function isExhausted(error: unknown): boolean {
   return code === "EMFILE" || code === "ENFILE";
 }
 
-/** Refills the reserve as far as possible, and schedules another attempt if it is still not full. */
+/**
+ * Opens spare file descriptors for storage until there are enough. If the process runs out of descriptors
+ * first, tries again later.
+ */
 function refill(): void {
   clearTimeout(refilling);
   refilling = undefined;

@@ -7,22 +7,24 @@ import { crc32 } from "../hash/crc32.ts";
 import { secretUint32 } from "../secure-random.ts";
 
 /**
- * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a lock entry with a
- * unique name and then lists the directory. It holds the lock if no other entry belongs to a live process.
+ * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a lock
+ * entry (a file with a unique name) and then lists the directory. The process holds the lock if no other
+ * entry belongs to a live process.
  *
- * An entry is a Unix socket on which its owner listens. The kernel closes the socket when the process exits, and finds it by
- * its inode, so the check also works between containers. If the file system has no sockets, the entry is an empty file, and
- * the process id and start time in its name decide.
+ * An entry is a Unix socket on which its owner listens, so a successful connection shows that the owner is
+ * alive, even in another container. If the file system does not support sockets, the entry is an empty file.
+ * The owner is then looked up by the process id and start time in the file's name.
  */
 
 const POLL_INTERVAL_MS = 10;
 /**
- * Maximum number of polls for which a process waits until competitors for the lock that started later have
- * withdrawn.
+ * When several processes try to lock a directory at once, the earliest waits for the others to give up. This
+ * is the maximum number of times that it checks whether they have.
  */
 const POLLS_MAX = 200;
 /**
- * Name of a lock entry after the prefix: creation time, random part, process id, process start, directory id.
+ * Matches the name of a lock file after its prefix. The parts are the creation time, a random number, the
+ * owner's process id, a hash of its start time, and the directory's id.
  */
 const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
 const UNKNOWN_START = "0";
@@ -55,13 +57,14 @@ interface LockEntry {
 }
 
 /**
- * Names of the lock entries that this process owns. Any other entry with this process id was left by an
- * earlier process.
+ * Names of the lock files that this process has created. Any other lock file with this process id was left by
+ * an earlier process that had the same id.
  */
 const ownEntries = new Set<string>();
 
 /**
- * Locks the directory of `prefix` with an entry named `prefix.*`, and removes stale entries.
+ * Locks a directory by creating a lock file whose path starts with `prefix`. Removes the lock files of dead
+ * processes.
  *
  * @throws {@link DirectoryLocked} if a live process holds the lock.
  */
@@ -158,7 +161,10 @@ async function isOwnerAlive(path: string, pid: number, start: string, platform: 
   return start === UNKNOWN_START || actualStart === UNKNOWN_START || actualStart === start;
 }
 
-/** Calls `use` with a short alias of `path`, because a socket address is limited to about 100 bytes. */
+/**
+ * Calls `use` with a short path that refers to the same file as `path`, because the path of a Unix socket is
+ * limited to about 100 bytes.
+ */
 async function withSocketAddress(
   path: string,
   platform: string,

@@ -6,9 +6,12 @@ import type { Fs, FsFile } from "./fs.ts";
 
 const ZERO_CHUNK_BYTES = 1 << 18;
 const zeros = Buffer.alloc(ZERO_CHUNK_BYTES);
-/** Bytes that `freeInSteps` truncates in one step. */
+/** Number of bytes that are truncated at a time when a large file is deleted gradually. */
 const FREED_BYTES_MAX = 4 * 1024 * 1024;
-/** Length of the pause after each step of `freeInSteps`, as a multiple of the step's duration. */
+/**
+ * When a large file is deleted gradually, each truncation is followed by a pause of this many times the
+ * truncation's duration.
+ */
 const FREE_PAUSE_FACTOR = 4;
 
 /** Calls `FsFile.write` and returns a promise. */
@@ -79,8 +82,8 @@ export async function writeAtomically(fs: Fs, path: string, bytes: Uint8Array): 
 }
 
 /**
- * Durably renames an obsolete file to a temporary name and returns that name, to be passed to `freeInSteps`.
- * After a crash, the remains are cleaned up like any other temporary file.
+ * Durably renames an obsolete file to a temporary name, so that it can be deleted gradually, and returns the
+ * new path. After a crash, what is left of the file is cleaned up like any other temporary file.
  */
 export async function retire(fs: Fs, path: string): Promise<string> {
   const retired = `${path}.tmp`;

@@ -44,8 +44,8 @@ export interface Fs {
    */
   lock(path: string): Promise<FsLock>;
   /**
-   * Rejects with DirectoryLocked if a live process holds the lock. It does not take the lock, so another
-   * process can take it immediately afterwards.
+   * Rejects with DirectoryLocked if a live process has locked the directory. This only checks, so another
+   * process can lock the directory immediately afterwards.
    */
   assertUnlocked(path: string): Promise<void>;
 }
@@ -88,7 +88,10 @@ export interface FileStat {
 }
 
 export interface FsLock {
-  /** Returns false if a process on another host, which cannot see that this one is alive, has taken the lock. */
+  /**
+   * Returns whether this process still holds the directory lock. A process on another host can take the lock
+   * over, because it cannot see that this process is alive.
+   */
   isHeld(): Promise<boolean>;
   release(): Promise<void>;
 }
@@ -98,7 +101,10 @@ const TRANSFER_BYTES_MAX = 0x4000_0000;
 
 /** The real file system. */
 export class NodeFs implements Fs {
-  /** The flag that makes each write durable, or undefined if each write needs a separate sync. */
+  /**
+   * The open(2) flag that makes every write durable (O_DSYNC). Undefined on platforms where each write needs
+   * a separate sync.
+   */
   readonly #durableFlag: number | undefined;
 
   constructor(platform = process.platform) {
@@ -231,7 +237,10 @@ class NodeFile implements FsFile {
     this.#writeFrom(buffers, 0, 0, position, finish);
   }
 
-  /** Writes the buffers starting at byte `skip` of buffer `first`, and continues after a partial write. */
+  /**
+   * Writes the buffers to the file, starting at offset `skip` in `buffers[first]`. After a partial write,
+   * continues with the remaining bytes.
+   */
   #writeFrom(
     buffers: readonly Uint8Array[],
     first: number,

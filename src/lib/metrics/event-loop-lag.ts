@@ -1,7 +1,7 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { Clock } from "../clock.ts";
 
-/** Quantiles of the event-loop delay, in seconds, excluding the sampling interval. */
+/** Quantiles of how late the event loop runs a timer, in seconds. */
 export interface LagQuantiles {
   readonly p50: number;
   readonly p99: number;
@@ -13,8 +13,8 @@ const resolutionMs = 10;
 const windowMs = 30_000;
 
 /**
- * Measures event-loop lag. The histogram is reset by the first read after 30 s and not by every read, so that
- * one scraper does not hide a maximum from another.
+ * Measures event-loop lag for metrics. The measurements are reset at most every 30 s and not on every read,
+ * so that several Prometheus scrapers can all see the same spike.
  */
 export class EventLoopLag {
   readonly #clock: Clock;
@@ -47,8 +47,8 @@ export class EventLoopLag {
 }
 
 /**
- * Converts a sample to lag in seconds. Node records the interval between two ticks of its timer, so the lag
- * is the excess over the requested interval.
+ * Converts a measurement of Node's event-loop monitor to lag in seconds. Node reports the time between two
+ * timer ticks, so the timer's own interval is subtracted.
  */
 function lagSeconds(intervalNs: number): number {
   const lag = intervalNs / 1e9 - resolutionMs / 1e3;

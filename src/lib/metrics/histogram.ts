@@ -50,14 +50,20 @@ export class CountedHistogram extends Histogram<string> {
     this.#bounds = configuration.buckets;
   }
 
-  /** Adds a series, which is exposed from now on with all counts at zero. */
+  /**
+   * Adds a time series with these labels to the histogram. It appears in scrapes immediately, with all counts
+   * at zero.
+   */
   addCell(labels: Labels): HistogramCell {
     const cell = new Cell(labels, this.#bounds);
     this.#cells.push(cell);
     return cell;
   }
 
-  /** Returns the samples. prom-client calls this method for a scrape and from `get()`. */
+  /**
+   * Returns the histogram's bucket counts, sums and totals in prom-client's format. prom-client calls this
+   * method when the metrics are scraped.
+   */
   async getForPromString() {
     const { name, help } = this as unknown as { readonly name: string; readonly help: string };
     const values = this.#cells.flatMap((cell) => this.#valuesOf(name, cell));

@@ -1,6 +1,6 @@
 /** An entry in the dashboard's event list, such as a leader change or a lost member. */
 export interface ClusterEvent {
-  /** Milliseconds since the Unix epoch. */
+  /** Time of the event, in milliseconds since the Unix epoch. */
   readonly wallMs: number;
   /** The member's name, or undefined if the event concerns the whole cluster. */
   readonly member: string | undefined;

@@ -1,4 +1,4 @@
-/** Derives events by comparing two consecutive cluster models. */
+/** Detects events, such as a leader change, by comparing the cluster's state at two consecutive polls. */
 
 import { countText } from "../../cli/index.ts";
 import type { ClusterEvent } from "./cluster-event.ts";
@@ -7,11 +7,15 @@ import { formatAge } from "./format.ts";
 import type { MemberModel } from "./member-model.ts";
 
 type EventText = Omit<ClusterEvent, "wallMs">;
-/** A cluster model without its events, from which the events are derived. */
+/**
+ * The cluster's state as the dashboard shows it, without the event list. Events are detected by comparing two
+ * such states.
+ */
 export type ModelWithoutEvents = Omit<ClusterModel, "events">;
 
 /**
- * Returns the events between two models. For the first model with a response, describes the initial state.
+ * Returns the events, such as a leader change, that happened between two polls of the cluster. After the
+ * first successful poll, the events describe the initial state.
  */
 export function eventsBetween(
   previous: ModelWithoutEvents | undefined,

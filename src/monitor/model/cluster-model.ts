@@ -1,4 +1,7 @@
-/** The types of the cluster model, which update-model.ts computes from samples. */
+/**
+ * Types that describe the cluster's state as the dashboard shows it. update-model.ts computes this state from
+ * the polls of the cluster.
+ */
 
 import type { ClusterEvent } from "./cluster-event.ts";
 import type { MemberHistory } from "./member-history.ts";
@@ -11,7 +14,7 @@ export interface Series {
   readonly name: string;
   /** The latest value, or undefined if it is unknown. */
   readonly current: number | undefined;
-  /** One value per sample, oldest first. */
+  /** The recent values of the time series, one per poll of the cluster, oldest first. */
   readonly history: readonly (number | undefined)[];
 }
 
@@ -26,7 +29,10 @@ export interface SpaceModel {
   readonly slowWatchers: number | undefined;
 }
 
-/** Everything that the dashboard shows about the cluster, computed only from samples. */
+/**
+ * Everything that the dashboard shows about the cluster. It is computed only from the results of polling the
+ * members.
+ */
 export interface ClusterModel {
   readonly atMs: number;
   readonly wallMs: number;
@@ -34,9 +40,9 @@ export interface ClusterModel {
   readonly revision: number;
   readonly term: number;
   readonly health: ClusterHealth;
-  /** The leader reported by the member with the highest term. */
+  /** The id of the leader, according to the member that reports the highest Raft term. */
   readonly leaderId: string | undefined;
-  /** The most recent known leader, kept while there is none. */
+  /** The id of the most recent known leader. It keeps its value while the cluster has no leader. */
   readonly lastLeaderId: string | undefined;
   readonly voters: number;
   /** Number of voters that responded and know a leader. */
@@ -56,7 +62,10 @@ export interface ClusterModel {
   readonly alarms: readonly string[];
   /** Recent events, newest first. */
   readonly events: readonly ClusterEvent[];
-  /** Monotonic time of the last sample in which any member responded, or undefined if none has. */
+  /**
+   * Monotonic time of the last poll in which any member responded, or undefined if no member has ever
+   * responded.
+   */
   readonly respondedAtMs: number | undefined;
   /** Why no member could be reached, or undefined if any responded. */
   readonly failure: string | undefined;

@@ -3,8 +3,8 @@
 import type { Histogram } from "../cluster-sample.ts";
 
 /**
- * Returns the observations added between `earlier` and `later`. Returns `later` unchanged if the member
- * restarted in between.
+ * Subtracts an earlier reading of a cumulative histogram from a later one. Returns `later` unchanged if the
+ * counts were reset in between by a restart of the member.
  */
 export function observedSince(later: Histogram, earlier: Histogram | undefined): Histogram {
   if (earlier === undefined || earlier.counts.length !== later.counts.length) return later;

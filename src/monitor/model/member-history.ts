@@ -1,4 +1,7 @@
-/** Per-member state that is carried from one sample to the next, to compute rates and quantiles. */
+/**
+ * Data about each member that is kept from one poll of the cluster to the next, to compute rates and
+ * quantiles.
+ */
 
 import type { Histogram, MemberMetrics, MemberSample, MemberStatus } from "../cluster-sample.ts";
 import { observations, observedSince, quantileOf } from "./histogram.ts";
@@ -19,36 +22,45 @@ export const noRates: MemberRates = {
   deletes: undefined,
 };
 
-/** What the next model needs to know about a member's earlier samples. */
+/** The data from earlier polls of one member that is needed to compute its rates, quantiles and state. */
 export interface MemberHistory {
   readonly status: MemberStatus | undefined;
   readonly metrics: MemberMetrics | undefined;
   /** Monotonic time at which `metrics` was sampled. */
   readonly metricsAtMs: number;
   readonly rates: MemberRates;
-  /** The fsync histograms of the samples in the quantile window, oldest first. */
+  /** The member's fsync latency histograms from the last few polls, oldest first. */
   readonly fsyncs: readonly Histogram[];
   readonly peerRoundTrips: readonly Histogram[];
-  /** Number of consecutive samples in which the member was slow (positive) or not slow (negative). */
+  /**
+   * Number of consecutive polls in which the member was slow. A negative number counts consecutive polls in
+   * which it was not slow.
+   */
   readonly slowStreak: number;
   readonly isSlow: boolean;
-  /** True if the member is new or has come back, and has not caught up since. */
+  /**
+   * True if the member has just joined or become reachable again, and has not caught up with the Raft log
+   * yet.
+   */
   readonly isReturning: boolean;
   readonly lag: number | undefined;
   readonly state: MemberState;
   readonly stateSinceMs: number;
-  /** The lag when the current state began. */
+  /** How many log entries the member was behind when it entered its current state, such as "catching up". */
   readonly stateStartLag: number;
   readonly lagHistory: readonly (number | undefined)[];
   readonly responseHistory: readonly (number | undefined)[];
 }
 
-/** Number of samples that quantiles are computed over: ten seconds at the default interval. */
+/**
+ * Number of recent polls over which latency quantiles are computed. At the default polling interval, they
+ * cover ten seconds.
+ */
 const windowSamples = 10;
 
 export type Observed = Pick<MemberHistory, "metrics" | "metricsAtMs" | "rates" | "fsyncs" | "peerRoundTrips">;
 
-/** Updates the rates and histogram windows with a sample's metrics. */
+/** Updates a member's operation rates and recent latency histograms with the metrics from a new poll. */
 export function observe(history: MemberHistory | undefined, sample: MemberSample, atMs: number): Observed {
   const { metrics } = sample;
   if (metrics === undefined) {
@@ -88,7 +100,10 @@ function append(window: readonly Histogram[], histogram: Histogram | undefined):
   return histogram === undefined ? [] : [...window, histogram].slice(-windowSamples - 1);
 }
 
-/** Returns a quantile of the observations in the window, in milliseconds, or undefined if there are none. */
+/**
+ * Returns a quantile of the latencies recorded between the first and the last of the given histogram
+ * readings, in milliseconds. Returns undefined if none were recorded.
+ */
 export function windowQuantileMs(window: readonly Histogram[], quantile: number): number | undefined {
   const last = window.at(-1);
   if (last === undefined || window.length < 2) return undefined;

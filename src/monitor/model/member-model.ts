@@ -1,4 +1,7 @@
-/** The model of one member, and the thresholds that classify it as slow or lagging. */
+/**
+ * The state of one member as the dashboard shows it, and the thresholds at which a member counts as slow or
+ * lagging.
+ */
 
 import type { MemberSample, MemberStatus } from "../cluster-sample.ts";
 
@@ -26,18 +29,21 @@ export interface MemberModel {
   readonly clientUrls: readonly string[];
   readonly role: MemberRole;
   readonly state: MemberState;
-  /** Monotonic time at which the current state began. */
+  /** Monotonic time at which the member entered its current state, such as "healthy" or "unreachable". */
   readonly stateSinceMs: number;
   /** The last status received, or undefined if the member has never responded. */
   readonly status: MemberStatus | undefined;
-  /** Whether `status` is from the last sample. */
+  /**
+   * True if the member's status comes from the latest poll, and false if the member did not respond to that
+   * poll.
+   */
   readonly isCurrent: boolean;
   readonly failure: string | undefined;
   /** Names of the alarms in the member's status, such as NOSPACE. */
   readonly alarms: readonly string[];
   /**
    * Number of log entries that the member has yet to apply, compared with the most advanced member. Undefined
-   * if it did not respond.
+   * if the member did not respond.
    */
   readonly lag: number | undefined;
   readonly responseMs: number | undefined;
@@ -51,7 +57,7 @@ export interface MemberModel {
   readonly responseHistory: readonly (number | undefined)[];
 }
 
-/** Number of samples kept for the charts. */
+/** Number of recent polls whose values are kept for the dashboard's charts. */
 export const historySamples = 180;
 
 /** The fsync p99 at which a member counts as slow, in milliseconds. etcd recommends a p99 below 10 ms. */
@@ -61,12 +67,12 @@ export const highFsyncMs = 25;
 /** The status response time at which a member counts as slow, in milliseconds. */
 export const slowResponseMs = 500;
 const lagEntriesMin = 1_000;
-/** Number of consecutive samples needed for a member to enter or leave the slow state. */
+/** Number of consecutive polls that must agree before a member is marked as slow, or as no longer slow. */
 export const slowSamplesMin = 3;
 
 /**
- * Returns whether a lag is significant. Members are not polled at exactly the same moment, so under heavy
- * writes some apparent lag is normal.
+ * Returns whether a member is far enough behind in the Raft log to count as lagging. Some apparent lag is
+ * normal under heavy writes, because members are not polled at exactly the same moment.
  */
 export function isLagging(lag: number, entriesPerSecond: number): boolean {
   return lag > Math.max(lagEntriesMin, 2 * entriesPerSecond);
@@ -94,8 +100,8 @@ const alarmPattern = /\balarm:\s*([A-Z]+)/;
 const alarmMemberPattern = /\bmemberID:\s*(\d+)/;
 
 /**
- * Parses the alarms from a status's error strings. Returns each alarm's name and the hexadecimal id of the
- * member that raised it.
+ * Extracts the alarms from the error strings in a member's status response. Returns each alarm's name and the
+ * hexadecimal id of the member that raised it.
  */
 export function alarmsIn(status: MemberStatus): { readonly memberId: string | undefined; name: string }[] {
   return status.errors.flatMap((error) => {

@@ -1,4 +1,6 @@
-/** Computes the next cluster model from the previous model and a new sample. */
+/**
+ * Computes the cluster state that the dashboard shows, from the previous state and the results of a new poll.
+ */
 
 import type { ClusterSample, MemberSample } from "../cluster-sample.ts";
 import { eventsBetween } from "./cluster-events.ts";
@@ -20,8 +22,8 @@ import {
 const eventsMax = 200;
 
 /**
- * Returns the model after one more sample. The function is pure and takes all times from the sample. Members
- * that did not respond keep their last values, marked as stale.
+ * Returns the dashboard's cluster state, updated with the results of one more poll. Members that did not
+ * respond keep their last values, marked as stale. The function is pure and does not read the clock.
  */
 export function updateModel(last: ClusterModel | undefined, sample: ClusterSample): ClusterModel {
   // Discard the previous model if a different cluster now runs at the same addresses.
@@ -67,7 +69,10 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
   return { ...partial, events: [...happened, ...(previous?.events ?? [])].slice(0, eventsMax) };
 }
 
-/** Returns the previously known members as unresponsive, for a sample that has no member list. */
+/**
+ * Returns the previously known members, marked as not responding. Used when a poll could not fetch the member
+ * list.
+ */
 function unresponsiveMembers(
   previous: ClusterModel | undefined,
   { failure, isLate }: ClusterSample,
@@ -147,7 +152,9 @@ function updateHistory(
   };
 }
 
-/** Updates whether a member is slow. The state changes only after several consecutive samples agree. */
+/**
+ * Decides whether a member counts as slow. The verdict changes only after several consecutive polls agree.
+ */
 function slowness(
   known: MemberHistory | undefined,
   observed: Observed,
@@ -209,7 +216,10 @@ function toModel(sample: MemberSample, history: MemberHistory, context: Context)
   };
 }
 
-/** Returns the catch-up progress, estimating the remaining time from the average speed so far. */
+/**
+ * Returns how far a lagging member has caught up with the Raft log. The remaining time is estimated from its
+ * average speed so far.
+ */
 function progressOf(history: MemberHistory, { highestIndex, atMs }: Context): MemberModel["progress"] {
   const lag = history.lag ?? 0;
   const done = history.stateStartLag - lag;

@@ -1,7 +1,7 @@
 import type { ScreenAbilities } from "../screen-state.ts";
 import { fitLine, type Segment, type StyledLine } from "../styled-line.ts";
 
-/** Renders the last line: a message if there is one, otherwise the available keys. */
+/** Renders the dashboard's last line: a message if there is one, and otherwise the keyboard shortcuts. */
 export function footerLine(
   message: Segment | undefined,
   { canMoveLeader, canInjectFaults }: ScreenAbilities,

@@ -27,8 +27,8 @@ export function votersText({ voters, votersReady, learners }: ClusterModel): str
 interface Part {
   readonly line: StyledLine;
   /**
-   * Priority of this part of the header line. Parts with a higher weight are kept first if the terminal is
-   * too narrow.
+   * Priority of this item in the dashboard's header line. If the terminal is too narrow, items with a lower
+   * priority are left out first.
    */
   readonly weight: number;
 }

@@ -85,8 +85,8 @@ const allColumns: readonly Column[] = [
 ];
 
 /**
- * The order in which the member table's columns are dropped on a narrow terminal. Dropping "sizes" (DB SIZE /
- * IN USE) shows the shorter "size" instead.
+ * The order in which the member table's columns are hidden on a narrow terminal. When the "DB SIZE / IN USE"
+ * column is hidden, the narrower "DB SIZE" column replaces it.
  */
 const dropOrder: readonly ColumnName[] = [
   "version",

@@ -3,17 +3,22 @@
 import { fitLine, type StyledLine, textWidth } from "../styled-line.ts";
 
 export interface RuleSpec {
-  /** Total width of the rule, in columns. */
+  /** Total width of the horizontal border, in terminal columns. */
   readonly width: number;
   readonly ends: readonly [left: string, right: string];
-  /** Columns at which a vertical divider meets the rule from above (`above`) and from below (`below`). */
+  /** The terminal columns at which a vertical divider meets this horizontal border from above. */
   readonly above: readonly number[];
   readonly below: readonly number[];
-  /** Titles, each with the column of the divider that it follows. */
+  /**
+   * The panel titles to draw in the horizontal border. Each title starts just after the terminal column `at`.
+   */
   readonly titles: readonly { readonly at: number; readonly text: string }[];
 }
 
-/** Draws a horizontal rule with titles, and with junctions where vertical dividers meet it. */
+/**
+ * Draws a horizontal border of the dashboard, with panel titles, and with junctions where vertical dividers
+ * meet it.
+ */
 export function rule({ width, ends, above, below, titles }: RuleSpec): StyledLine {
   const line: { text: string; tone: "dim" | "title" }[] = [];
   let column = 0;
@@ -74,8 +79,8 @@ export function sideBySide(panels: readonly Panel[], rows: number): StyledLine[]
 }
 
 /**
- * Divides the inside of a frame of `width` columns among panels by fraction. The last panel gets the
- * remainder.
+ * Returns the widths of side-by-side panels that fill `width` terminal columns, including their borders. Each
+ * panel gets its fraction in `shares`, and the last gets the remainder.
  */
 export function divide(width: number, shares: readonly number[]): number[] {
   const inside = width - 1 - shares.length;

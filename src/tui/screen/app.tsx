@@ -4,7 +4,7 @@ import type { KeyPress } from "../screen-state.ts";
 import type { ScreenStore } from "../screen-store.ts";
 import { Screen } from "./screen.tsx";
 
-/** The root component. It renders the store's view and passes key presses to `onKey`. */
+/** The dashboard's root React component. It renders the data in `store` and passes key presses to `onKey`. */
 export function App({
   store,
   onKey,

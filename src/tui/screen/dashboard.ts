@@ -36,9 +36,9 @@ export type DashboardExit =
 
 const clockIntervalMs = 1_000;
 /**
- * Signals that terminate a process by default. The dashboard must handle them to restore the terminal: if
- * Ink's signal-exit is the only listener, it kills the process without an exit event. The base command
- * handles SIGINT.
+ * Signals that terminate a process by default. The dashboard handles them so that it can restore the terminal
+ * first; otherwise the Ink library would kill the process without an exit event. SIGINT is not listed,
+ * because every command already handles it.
  */
 const fatalSignals: readonly NodeJS.Signals[] = [
   ...(["SIGTERM", "SIGHUP", "SIGQUIT", "SIGABRT", "SIGALRM", "SIGUSR2"] as const),
@@ -239,8 +239,8 @@ class Dashboard {
 /** The stream that Ink uses as its stdout. Each write is a complete frame. */
 class Canvas extends EventEmitter {
   /**
-   * False, so that Ink does not treat this stream as a terminal and write its own control sequences between
-   * frames.
+   * Always false, so that the Ink rendering library does not treat this stream as a terminal and write its
+   * own control sequences to it.
    */
   readonly isTTY = false;
   readonly #terminal: Terminal;

@@ -13,7 +13,10 @@ const styles: Record<Tone, TextProps> = {
 };
 const staleStyle: TextProps = { dimColor: true };
 
-/** Renders lines vertically. Stale lines are grey regardless of their tones. */
+/**
+ * Renders lines of text one below the other. If `isStale` is set, all text is grey to show that the data is
+ * out of date.
+ */
 export function Lines({
   lines,
   isStale,

@@ -5,7 +5,10 @@ import type { KeyPress } from "../screen-state.ts";
 import type { ScreenStore } from "../screen-store.ts";
 import { App } from "./app.tsx";
 
-/** Starts rendering the store's view to `canvas`, which receives one complete frame per write. */
+/**
+ * Starts rendering the dashboard with the Ink library. Each write to the `canvas` stream is one complete
+ * screen.
+ */
 export function renderApp(
   store: ScreenStore,
   onKey: (key: KeyPress) => void,
