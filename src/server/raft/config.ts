@@ -43,7 +43,10 @@ export interface RaftConfig {
 
   /** Number of ticks between a leader's heartbeats. Default: 1. */
   readonly heartbeatTicks?: number;
-  /** Index of the last applied entry. Only needed if it is later than the snapshot that precedes the log. */
+  /**
+   * Index of the last entry that was applied before this start. It can be omitted if no entry after the
+   * latest snapshot was applied.
+   */
   readonly applied?: number;
   /**
    * Enables Pre-Vote: a member checks that it could win an election before it increments its term (Raft
@@ -77,8 +80,8 @@ export interface RaftConfig {
    */
   readonly disableConfChangeValidation?: boolean;
   /**
-   * Requests log writes and applies through storage messages instead of `advance()`; see `Ready`. Default:
-   * true.
+   * Makes Raft request log writes and the applying of entries through messages, which the caller completes
+   * asynchronously. If false, the caller completes each Ready and then calls `advance()`. Default: true.
    */
   readonly asyncStorageWrites?: boolean;
   /**
@@ -87,7 +90,7 @@ export interface RaftConfig {
    * etcd-io/raft sends.
    */
   readonly coalesceAppends?: boolean;
-  /** Receives Raft's log lines instead of `log`, if set. */
+  /** A custom logger for the Raft core. By default, Raft writes to the member's ordinary log. */
   readonly logger?: RaftLogger;
 }
 
@@ -113,21 +116,24 @@ export function resolveConfig(config: RaftConfig): RaftSettings {
     logger: createRaftLogger(config.log),
     ...config,
   };
-  assert(settings.id !== NONE, "a member id must not be 0: cannot use none as id");
-  assert(settings.id !== LOCAL_APPEND && settings.id !== LOCAL_APPLY, "cannot use local target as id");
-  assert(settings.heartbeatTicks > 0, "heartbeat tick must be greater than 0");
+  assert(settings.id !== NONE, "a member id must not be 0");
+  assert(
+    settings.id !== LOCAL_APPEND && settings.id !== LOCAL_APPLY,
+    "a member id must not be one of the ids reserved for Raft's local storage messages",
+  );
+  assert(settings.heartbeatTicks > 0, "the heartbeat interval must be at least one tick");
   assert(
     settings.electionTicks > settings.heartbeatTicks,
-    "election tick must be greater than heartbeat tick",
+    "the election timeout must be longer than the heartbeat interval",
   );
-  assert(settings.inflightMessagesMax > 0, "max inflight messages must be greater than 0");
+  assert(settings.inflightMessagesMax > 0, "the limit on in-flight append messages must be greater than 0");
   assert(
     settings.inflightBytesMax >= settings.maxSizePerMessage,
-    "max inflight bytes must be >= max message size",
+    "the limit on in-flight bytes must be at least the maximum size of an append message",
   );
   assert(
     settings.readOnly !== readOnlyOption.leaseBased || settings.checkQuorum,
-    "CheckQuorum must be enabled when ReadOnlyOption is ReadOnlyLeaseBased",
+    "lease-based reads require CheckQuorum to be enabled",
   );
   return settings;
 }

@@ -12,8 +12,9 @@ import type { RaftState } from "./state.ts";
 import { LOCAL_APPEND, LOCAL_APPLY, type Message, messageType, NONE, role, type Snapshot } from "./types.ts";
 
 /**
- * Maximum amount by which a message's term may exceed this member's term. This allows one election per second
- * for over a century. Without a limit, a single message with a huge term could use up all remaining terms.
+ * Maximum amount by which the term of a received message may exceed this member's term. Without a limit, one
+ * message with a huge term could use up all remaining term numbers. The limit is enough for one election per
+ * second for over a century.
  */
 const TERMS_AHEAD_MAX = 2 ** 32;
 /** Highest term accepted from any message. Terms must stay below 2^53 to be exact as JavaScript numbers. */
@@ -40,11 +41,12 @@ export function validateMessage(raft: RaftState, message: Message): string | und
   if (from === raft.id && !isForwarded(message)) return "the sender id is this member's own id";
   if (type === messageType.prop || type === messageType.readIndex) {
     if (term !== 0) return "a forwarded request must not have a term";
-  } else if (term < 1) return "the message has no term";
-  else if (term > TERM_MAX || term > raft.term + TERMS_AHEAD_MAX) return "the term is too far ahead";
+  } else if (term < 1) return "the Raft message has no term";
+  else if (term > TERM_MAX || term > raft.term + TERMS_AHEAD_MAX)
+    return "the message's term is too far ahead of this member's term";
   switch (type) {
     case messageType.prop:
-      return message.entries.length === 0 ? "the proposal has no entries" : undefined;
+      return message.entries.length === 0 ? "the forwarded proposal has no entries" : undefined;
     case messageType.readIndex:
     case messageType.readIndexResp:
       return message.entries.length === 1 ? undefined : "a read index message must have exactly one entry";
@@ -53,7 +55,7 @@ export function validateMessage(raft: RaftState, message: Message): string | und
     case messageType.heartbeat:
       if (term < raft.term || message.commit <= raft.log.lastIndex()) return undefined;
       return detectLogLoss(raft, message) === undefined
-        ? "the heartbeat commits entries beyond the end of the log"
+        ? "the heartbeat's commit index is beyond the end of the log on this member"
         : undefined;
     case messageType.appResp:
       if (raft.role !== role.leader || term !== raft.term || message.reject) return undefined;
@@ -76,12 +78,13 @@ export function validateMessage(raft: RaftState, message: Message): string | und
 }
 
 /**
- * Returns a fatal error if a heartbeat shows that this member has lost log entries, and undefined otherwise.
+ * Returns a fatal error if a leader's heartbeat shows that this member has lost log entries, and undefined
+ * otherwise.
  *
- * A heartbeat's commit index never exceeds what the follower has acknowledged. If that entry is missing or
- * has another term, the follower has lost it. Such a member must stop, because its vote could elect a leader
- * that lacks committed entries. The sender need not be a known voter, since the lost entries may include the
- * change that added or promoted it.
+ * The commit index in a heartbeat names an entry that this follower has acknowledged. If that entry is now
+ * missing or has another term, it was lost. The member must then stop, because its vote could elect a leader
+ * that lacks committed entries. Heartbeats from unknown members count too, because the lost entries may
+ * include the one that added the sender.
  */
 export function detectLogLoss(raft: RaftState, message: Message): StorageFailure | undefined {
   const { type, from, term, commit, logTerm } = message;
@@ -101,9 +104,9 @@ export function detectLogLoss(raft: RaftState, message: Message): StorageFailure
 }
 
 /**
- * Returns the message with `logTerm` set to the term of the entry at its commit index, if it is a heartbeat.
- * A follower can then detect that it has lost an acknowledged entry even if its log is long enough. Standard
- * Raft leaves this field unset.
+ * If the message is a heartbeat, returns a copy whose `logTerm` is the term of the entry at the heartbeat's
+ * commit index. Standard Raft leaves that field unset. The follower compares the term with its own log to
+ * detect that it has lost an acknowledged entry.
  */
 export function withCommitTerm(raft: RaftState, message: Message): Message {
   if (message.type !== messageType.heartbeat || message.commit === 0) return message;
@@ -123,7 +126,9 @@ function validateEntries({ index, logTerm, term, entries }: Message): string | u
     lastIndex = entry.index;
     lastTerm = entry.term;
   }
-  return lastTerm > term || lastIndex > INDEX_MAX ? "an entry's term or index is too high" : undefined;
+  return lastTerm > term || lastIndex > INDEX_MAX
+    ? "an entry in the append message has a term or index that is too high"
+    : undefined;
 }
 
 function validateSnapshot(raft: RaftState, { snapshot, term }: Message): string | undefined {

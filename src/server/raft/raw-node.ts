@@ -31,9 +31,9 @@ import {
   type SoftState,
 } from "./types.ts";
 
-/** Reasons why a message was not stepped. The texts are those of etcd-io/raft. */
+/** The reasons for which the Raft core can refuse to process a message. */
 export const stepError = {
-  localMessage: "raft: cannot step raft local message",
+  localMessage: "a Raft message type that is only for local use was received from a peer",
   peerNotFound: "raft: cannot step as peer not found",
   proposalDropped: "raft proposal dropped",
 } as const;
@@ -69,7 +69,8 @@ export class RawNode {
   /** Number of peer messages rejected as invalid. */
   #rejectedCount = 0;
   /**
-   * With synchronous writes, the messages that `advance()` will step. Undefined if no Ready is outstanding.
+   * The messages that this member delivers to itself when `advance()` is called. Used only with synchronous
+   * storage writes. Undefined if no Ready is being processed.
    */
   #stepsOnAdvance: Message[] | undefined;
 
@@ -134,8 +135,8 @@ export class RawNode {
   }
 
   /**
-   * True if this member is a new leader that has not yet applied the entries of earlier terms. Raft assumes that they contain a
-   * membership change, so `hasPendingConfChange` is true until then.
+   * True if this member is a new leader that has not yet applied all entries from earlier terms. Until then,
+   * Raft refuses membership changes, because those entries might contain one.
    */
   get isApplyingEarlierTerms(): boolean {
     const { log, pendingConfIndex, term } = this.state;
@@ -239,7 +240,10 @@ export class RawNode {
     this.tryStep(message);
   }
 
-  /** Steps a message like `step`, and returns the reason if the message was ignored. */
+  /**
+   * Passes a message to the Raft state machine. Returns the reason if the message was ignored, and undefined
+   * otherwise.
+   */
   tryStep(message: Message): StepError | undefined {
     const { type, from } = message;
     const isFromStorage = from === LOCAL_APPEND || from === LOCAL_APPLY;
@@ -352,15 +356,16 @@ export class RawNode {
 
   /** Reports that the caller has finished processing the last Ready. Only for synchronous storage writes. */
   advance(): void {
-    assert(!this.#isAsync, "Advance must not be called when using AsyncStorageWrites");
+    assert(!this.#isAsync, "advance() must not be called when storage writes are asynchronous");
     const steps = this.#stepsOnAdvance ?? [];
     this.#stepsOnAdvance = undefined;
     for (const message of steps) this.#raft.step(message);
   }
 
   /**
-   * Returns the messages to step in `advance()` with synchronous writes. Responses to peers are added to
-   * `messages` instead, because the caller persists a Ready before sending its messages.
+   * With synchronous storage writes, returns the messages that this member delivers to itself when
+   * `advance()` is called. Responses to peers are added to `messages` instead. They are safe to send, because
+   * the caller persists a Ready before sending its messages.
    */
   #collectStepsOnAdvance(
     messages: Message[],
@@ -402,9 +407,9 @@ export class RawNode {
   }
 
   /**
-   * Builds the response that marks unstable entries as durable, or returns undefined if nothing is unstable.
-   * It names the last entry of the whole log, not of this batch, so that it also covers earlier writes whose
-   * responses were ignored after a term change.
+   * Builds the message that tells Raft that a log write is durable. Returns undefined if there is nothing to
+   * persist. The message names the last entry of the whole log, so that it also confirms earlier writes whose
+   * confirmations were ignored after a term change.
    */
   #storageAppendResp(snapshot: Snapshot | undefined): Message | undefined {
     const { log, id, term } = this.state;

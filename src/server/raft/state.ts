@@ -18,8 +18,8 @@ import {
 } from "./types.ts";
 
 /**
- * Returns true for votes and append responses, which may only be sent once the state that they report is
- * durable.
+ * Returns true for responses to vote, pre-vote and append requests. Raft may send these only after its
+ * pending log and vote changes are on disk.
  */
 function waitsForStorage(type: MessageType): boolean {
   return type === messageType.appResp || type === messageType.voteResp || type === messageType.preVoteResp;
@@ -71,7 +71,10 @@ export class RaftState {
 
   /** Outgoing messages that can be sent immediately. */
   messages: Message[] = [];
-  /** Messages that must wait until the next write is durable, including those addressed to this member. */
+  /**
+   * Raft messages that are held back until the next log write is on disk. They include this member's
+   * acknowledgements to itself.
+   */
   messagesAfterAppend: Message[] = [];
   readStates: ReadState[] = [];
 
@@ -89,12 +92,16 @@ export class RaftState {
   /** Total size, in bytes, of the proposals that this leader has appended but not applied yet. */
   uncommittedBytes = 0;
   reads: ReadRounds;
-  /** Reads that wait for the first commit of this leader's term. */
+  /** Read index requests that are postponed until this leader has committed an entry in its current term. */
   pendingReads: Message[] = [];
-  /** With `coalesceAppends`, true if the leader must acknowledge its own new entries in the next Ready. */
+  /**
+   * True if the leader has appended entries and must still acknowledge them to itself in the next Ready. Used
+   * only when appends are batched.
+   */
   isSelfAckDue = false;
   /**
-   * With `coalesceAppends`, true if the next Ready must send new entries or a new commit index to the peers.
+   * True if the leader must send new entries or a new commit index to its peers in the next Ready. Used only
+   * when appends are batched.
    */
   isBroadcastDue = false;
 
@@ -119,16 +126,19 @@ export class RaftState {
     const { type, term } = message;
     if (message.from === NONE) message.from = this.id;
     if (hasExplicitTerm(type)) {
-      if (term === 0) fail(`term should be set when sending ${describeMessageType(type)}`);
+      if (term === 0) fail(`the caller must set the term of a ${describeMessageType(type)} message`);
     } else {
-      if (term !== 0) fail(`term should not be set when sending ${describeMessageType(type)} (was ${term})`);
+      if (term !== 0)
+        fail(
+          `the caller must not set the term of a ${describeMessageType(type)} message, but set it to ${term}`,
+        );
       if (!hasNoTerm(type)) message.term = this.term;
     }
     if (waitsForStorage(type)) {
       this.messagesAfterAppend.push(message);
     } else {
       if (message.to === this.id) {
-        fail(`message should not be self-addressed when sending ${describeMessageType(type)}`);
+        fail(`a member must not send a ${describeMessageType(type)} message to itself`);
       }
       this.messages.push(message);
     }

@@ -137,8 +137,8 @@ export interface Message {
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
   /**
-   * Messages that the caller must deliver once this storage message's write is durable or its entries are
-   * applied.
+   * For a local storage request: the messages that the caller must deliver after it has persisted or applied
+   * the request's entries.
    */
   readonly responses: readonly Message[];
 }

@@ -43,8 +43,8 @@ export class Changer {
   }
 
   /**
-   * Changes any number of voters in one step. Only safe for rebuilding a membership that is already
-   * committed.
+   * Changes any number of voters in one step, without joint consensus. This is safe only for rebuilding a
+   * membership that is already committed, such as one from a snapshot.
    */
   applyUnchecked(changes: readonly ConfChangeSingle[]): Membership {
     const draft = this.#draft();
@@ -198,23 +198,38 @@ function checkInvariants({ config, progress }: Membership): void {
   const outgoing = new Set(config.outgoing);
   const { learners, learnersNext } = config;
   for (const id of [...incoming, ...outgoing, ...learners, ...learnersNext]) {
-    assert(progress.has(id), `no progress for ${id}`);
+    assert(
+      progress.has(id),
+      `member ${id} is in the Raft configuration, but its replication progress is not tracked`,
+    );
   }
   for (const id of learnersNext) {
-    assert(outgoing.has(id), `${id} is in LearnersNext, but not in Voters[1]`);
+    assert(
+      outgoing.has(id),
+      `member ${id} is due to become a learner after the joint configuration, but is not an outgoing voter`,
+    );
     assert(
       progress.get(id)?.isLearner === false,
-      `${id} is in LearnersNext, but is already marked as learner`,
+      `member ${id} is due to become a learner after the joint configuration, but is already marked as learner`,
     );
   }
   for (const id of learners) {
-    assert(!outgoing.has(id), `${id} is in Learners and Voters[1]`);
-    assert(!incoming.has(id), `${id} is in Learners and Voters[0]`);
-    assert(progress.get(id)?.isLearner === true, `${id} is in Learners, but is not marked as learner`);
+    assert(
+      !outgoing.has(id),
+      `member ${id} is both a learner and an outgoing voter of the joint configuration`,
+    );
+    assert(!incoming.has(id), `member ${id} is both a learner and a voter`);
+    assert(
+      progress.get(id)?.isLearner === true,
+      `member ${id} is listed as a learner, but is not marked as learner in its replication progress`,
+    );
   }
   if (isJoint(config)) return;
-  assert(learnersNext.length === 0, "cfg.LearnersNext must be nil when not joint");
-  assert(!config.autoLeave, "AutoLeave must be false when not joint");
+  assert(
+    learnersNext.length === 0,
+    "only a joint configuration can have voters that are waiting to become learners",
+  );
+  assert(!config.autoLeave, "autoLeave must be false unless the configuration is joint");
 }
 
 /**
@@ -252,7 +267,7 @@ export function restoreMembership(
         );
   assert(
     isEquivalent(confState, confStateOf(membership.config)),
-    "the restored configuration differs from the given ConfState",
+    "the Raft membership is inconsistent: the configuration rebuilt from it differs from the given ConfState",
   );
   return membership;
 }

@@ -1,11 +1,11 @@
 import type { Entry } from "../types.ts";
 
-/** Placeholder that overwrites a dropped entry, so that the entry's data can be garbage-collected. */
-const DROPPED: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
 /**
- * Minimum number of dropped log entries at the front of the buffer before its array is copied to reclaim
- * their slots.
+ * An empty placeholder that replaces a removed log entry in the array, so that the removed entry's data can
+ * be garbage-collected.
  */
+const DROPPED: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
+/** Minimum number of unused slots, left by removed log entries, before the array is copied to free them. */
 const DROPPED_MIN = 64;
 
 /**
@@ -15,7 +15,9 @@ const DROPPED_MIN = 64;
  */
 export class EntryBuffer {
   #entries: Entry[] = [];
-  /** Position of the first entry in #entries. Earlier slots hold the DROPPED placeholder. */
+  /**
+   * Array position of the oldest log entry. The slots before it belonged to removed entries and are unused.
+   */
   #start = 0;
   #firstIndex: number;
 
@@ -32,7 +34,7 @@ export class EntryBuffer {
     return this.#entries.length - this.#start;
   }
 
-  /** Index of the last entry plus one. */
+  /** Log index that the next appended entry will get: the index of the last entry plus one. */
   get endIndex(): number {
     return this.#firstIndex + this.length;
   }
@@ -107,8 +109,8 @@ export function entriesBytes(entries: readonly Entry[]): number {
 }
 
 /**
- * Returns the total size of the entries' data, without per-entry overhead. The in-flight and proposal limits
- * use this size.
+ * Returns the total size of the entries' data, without per-entry overhead. The limits on in-flight appends
+ * and on uncommitted proposals are measured this way.
  */
 export function payloadBytes(entries: readonly Pick<Entry, "data">[]): number {
   let bytes = 0;

@@ -91,7 +91,8 @@ export class RaftLog {
     if (first === undefined) return;
     assert(
       first.index > this.committed,
-      () => `after(${first.index - 1}) is out of range [committed(${this.committed})]`,
+      () =>
+        `cannot append at index ${first.index}: the Raft log is already committed up to index ${this.committed}`,
     );
     this.unstable.truncateAndAppend(entries);
   }
@@ -112,7 +113,8 @@ export class RaftLog {
     if (conflict !== 0) {
       assert(
         conflict > this.committed,
-        () => `entry ${conflict} conflict with committed entry [committed(${this.committed})]`,
+        () =>
+          `entry ${conflict} from the leader conflicts with a committed entry (the commit index is ${this.committed})`,
       );
       this.append(entries.slice(conflict - prevIndex - 1));
     }
@@ -158,7 +160,7 @@ export class RaftLog {
     assert(
       index <= this.lastIndex(),
       () =>
-        `tocommit(${index}) is out of range [lastIndex(${this.lastIndex()})]. Was the raft log corrupted, truncated, or lost?`,
+        `cannot commit index ${index}: the Raft log ends at index ${this.lastIndex()}, so it may be corrupt or truncated`,
     );
     this.committed = index;
   }
@@ -197,8 +199,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the committed entries that have not been passed to the application yet. Returns none while the
-   * entries that are still being applied have reached `applyBytesMax`.
+   * Returns the committed entries that have not been passed to the application yet. For backpressure, it
+   * returns none while the application is still applying `applyBytesMax` bytes or more.
    */
   nextCommitted(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return [];
@@ -222,7 +224,8 @@ export class RaftLog {
   appliedTo(index: number, bytes: number): void {
     assert(
       index <= this.committed && index >= this.applied,
-      () => `applied(${index}) is out of range [prevApplied(${this.applied}), committed(${this.committed})]`,
+      () =>
+        `applied index ${index} is out of range: it must be between the previous applied index ${this.applied} and the commit index ${this.committed}`,
     );
     this.applied = index;
     this.applying = Math.max(this.applying, index);
@@ -241,7 +244,9 @@ export class RaftLog {
   slice(from: number, to: number, bytesMax: number): Entry[] {
     if (from < this.firstIndex() || to > this.lastIndex() + 1) {
       const held = `[${this.firstIndex()},${this.lastIndex()}]`;
-      throw new AssertionError(`slice[${from},${to}) out of bound ${held}`);
+      throw new AssertionError(
+        `the requested entries [${from},${to}) are out of bounds: the Raft log holds ${held}`,
+      );
     }
     if (from >= to) return [];
     const { offset } = this.unstable;

@@ -62,11 +62,12 @@ export class MemoryLog implements StableLog {
   entries(from: number, to: number, bytesMax: number): Entry[] {
     assert(
       from >= this.firstIndex(),
-      () => `entry ${from} is compacted, the log starts at ${this.firstIndex()}`,
+      () =>
+        `cannot read entry ${from}: it has been compacted, and the Raft log now starts at index ${this.firstIndex()}`,
     );
     assert(
       to <= this.lastIndex() + 1,
-      () => `cannot read entries before index ${to}: the log ends at ${this.lastIndex()}`,
+      () => `cannot read up to entry ${to - 1}: the Raft log ends at index ${this.lastIndex()}`,
     );
     return this.#entries.slice(from, to, bytesMax);
   }
@@ -85,7 +86,11 @@ export class MemoryLog implements StableLog {
     const skip = Math.max(0, this.firstIndex() - first.index);
     if (skip >= entries.length) return;
     const from = first.index + skip;
-    assert(from <= this.lastIndex() + 1, () => `log gap: entry ${from} after ${this.lastIndex()}`);
+    assert(
+      from <= this.lastIndex() + 1,
+      () =>
+        `cannot append entry ${from} without leaving a gap: the Raft log ends at index ${this.lastIndex()}`,
+    );
     this.#sizeBytes -= this.#bytesOf(from, this.#entries.endIndex);
     this.#entries.truncateFrom(from);
     for (let i = skip; i < entries.length; i++) {
@@ -99,7 +104,10 @@ export class MemoryLog implements StableLog {
   compact(index: number): void {
     if (index < this.firstIndex()) return;
     const term = this.term(index);
-    assert(term !== undefined, () => `cannot compact to ${index}, the log ends at ${this.lastIndex()}`);
+    assert(
+      term !== undefined,
+      () => `cannot compact the Raft log up to index ${index}: it ends at index ${this.lastIndex()}`,
+    );
     this.#sizeBytes -= this.#bytesOf(this.firstIndex(), index + 1);
     this.#entries.dropThrough(index);
     this.#snapshotTerm = term;

@@ -94,7 +94,8 @@ export class UnstableLog {
   }
 
   /**
-   * Drops the snapshot at `index`, which is now installed. Does nothing if a newer snapshot has replaced it.
+   * Releases the pending snapshot at `index` once the application has installed it. Does nothing if a newer
+   * snapshot is pending by then.
    */
   stableSnapshotTo(index: number): void {
     if (this.snapshot?.metadata.index !== index) return;
@@ -117,7 +118,7 @@ export class UnstableLog {
   /** Appends entries, replacing any existing entries at or after the index of the first new entry. */
   truncateAndAppend(entries: readonly Entry[]): void {
     const from = entries[0]!.index;
-    assert(from <= this.#entries.endIndex, () => `append at ${from} leaves a gap`);
+    assert(from <= this.#entries.endIndex, () => `appending at index ${from} leaves a gap in the Raft log`);
     if (from <= this.offset && this.#entries.endIndex !== from) {
       this.#logger.info(() => `replace the unstable entries from index ${from}`);
       this.#entries.reset(from);

@@ -10,8 +10,8 @@ import { hup } from "./election.ts";
 import { handleSnapshot } from "./snapshots.ts";
 
 /**
- * Number of proposals at which a follower stops adding more to one message to the leader. This limits how
- * many proposals one lost message takes with it.
+ * Maximum number of proposals that a follower batches into one message to the leader. It limits how many
+ * proposals are lost if that message is lost.
  */
 const FORWARDED_ENTRIES_MAX = 64;
 
@@ -114,8 +114,8 @@ function forwardProposal(raft: RaftState, message: Message): boolean {
 }
 
 /**
- * Adds proposed entries to a message to the leader that is already queued for the next Ready, if
- * `coalesceAppends` is on. Returns true on success.
+ * Tries to batch a follower's proposal into the last message that is queued for the leader. Returns false if
+ * batching (`coalesceAppends`) is off or the proposal needs a message of its own.
  */
 function coalesceForwarded({ settings, messages, leader }: RaftState, { from, entries }: Message): boolean {
   const last = messages[messages.length - 1];

@@ -132,8 +132,8 @@ function handleAppendAccepted(raft: RaftState, peer: Progress, index: number): v
 }
 
 /**
- * Handles the reported outcome of a snapshot transfer. Appends stay paused until the peer acknowledges the
- * snapshot or a heartbeat.
+ * Handles the report that sending a snapshot to a peer has succeeded or failed. The leader sends the peer no
+ * entries until the peer responds to the snapshot or to a heartbeat.
  */
 function handleSnapshotStatus(raft: RaftState, peer: Progress, succeeded: boolean): void {
   if (peer.state !== progressState.snapshot) return;

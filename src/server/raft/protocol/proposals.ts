@@ -21,7 +21,7 @@ const emptyEntry: ProposedEntry = { type: entryType.normal, data: new Uint8Array
  * dropped.
  */
 export function propose(raft: RaftState, entries: readonly ProposedEntry[]): boolean {
-  assert(entries.length > 0, () => `${hex(raft.id)} stepped empty MsgProp`);
+  assert(entries.length > 0, () => `member ${hex(raft.id)} received a proposal without entries`);
   if (!acceptsProposals(raft)) return false;
   let accepted: readonly ProposedEntry[] = entries;
   if (entries.some((entry) => entry.type !== entryType.normal)) {

@@ -22,9 +22,7 @@ export class ReadRounds {
   readonly option: ReadOnlyOption;
   readonly #acks = new Map<bigint, number>();
   #unconfirmed: PendingRead[] = [];
-  /**
-   * Number of read index requests confirmed so far, which is also the position of the first unconfirmed one.
-   */
+  /** Number of read index requests that a quorum has confirmed so far. */
   #confirmed = 0;
 
   constructor(option: ReadOnlyOption) {
@@ -40,8 +38,9 @@ export class ReadRounds {
   }
 
   /**
-   * Returns the context for the leader's next heartbeat: the number of read index requests received so far (8
-   * bytes, little-endian), or no bytes if none is waiting.
+   * Returns the context bytes for the leader's next heartbeat, which the followers echo to confirm pending
+   * reads. They encode the number of read index requests received so far (8 bytes, little-endian). They are
+   * empty if no read is pending.
    */
   heartbeatContext(): Uint8Array {
     if (this.#unconfirmed.length === 0) return new Uint8Array(0);

@@ -55,7 +55,7 @@ function maybeSendSnapshot(raft: RaftState, peer: Progress): boolean {
     return false;
   }
   const { index, term } = snapshot.metadata;
-  assert(index > 0, "need non-empty snapshot");
+  assert(index > 0, "cannot send an empty snapshot (index 0) to a peer");
   logger.debug(
     () =>
       `${hex(raft.id)} [firstindex: ${log.firstIndex()}, commit: ${log.committed}] sent snapshot[index: ${index}, term: ${term}] to ${hex(peer.id)} [${describeProgress(peer)}]`,
@@ -84,8 +84,8 @@ export function broadcastAppend(raft: RaftState): void {
 }
 
 /**
- * Sends the appends and the self-acknowledgement that `coalesceAppends` deferred. Called just before a Ready
- * is assembled.
+ * Sends the append messages that the leader has held back for batching, and acknowledges the leader's own new
+ * entries. Called just before a Ready is assembled.
  */
 export function flushAppends(raft: RaftState): void {
   if (raft.isSelfAckDue) {

@@ -39,7 +39,7 @@ export function becomeFollower(raft: RaftState, term: number, leader: bigint): v
 
 /** Enters the Pre-Vote phase. The term, the vote and the timers are left unchanged. */
 export function becomePreCandidate(raft: RaftState): void {
-  assert(raft.role !== role.leader, "invalid transition [leader -> pre-candidate]");
+  assert(raft.role !== role.leader, "invalid Raft role change: a leader cannot become a pre-candidate");
   raft.tracker.resetVotes();
   raft.leader = NONE;
   raft.role = role.preCandidate;
@@ -47,7 +47,7 @@ export function becomePreCandidate(raft: RaftState): void {
 }
 
 export function becomeCandidate(raft: RaftState): void {
-  assert(raft.role !== role.leader, "invalid transition [leader -> candidate]");
+  assert(raft.role !== role.leader, "invalid Raft role change: a leader cannot become a candidate");
   reset(raft, raft.term + 1);
   raft.vote = raft.id;
   raft.role = role.candidate;
@@ -59,7 +59,10 @@ export function becomeCandidate(raft: RaftState): void {
  * entry.
  */
 export function becomeLeader(raft: RaftState): void {
-  assert(raft.role !== role.follower, "invalid transition [follower -> leader]");
+  assert(
+    raft.role !== role.follower,
+    "invalid Raft role change: a follower cannot become the leader without an election",
+  );
   reset(raft, raft.term);
   raft.leader = raft.id;
   raft.role = role.leader;

@@ -1,8 +1,8 @@
 import { assert } from "../../../lib/assert.ts";
 
 /**
- * Minimum number of acknowledged appends at the front of the in-flight window before its arrays are copied to
- * reclaim their slots.
+ * Minimum number of unused array slots, left by acknowledged append messages, before the arrays are copied to
+ * free them.
  */
 const DROPPED_MIN = 64;
 
@@ -16,7 +16,7 @@ export class Inflights {
   readonly #bytesMax: number;
   #indexes: number[] = [];
   #sizes: number[] = [];
-  /** Array position of the oldest in-flight append. */
+  /** Array position of the oldest append message that the peer has not acknowledged yet. */
   #start = 0;
   #bytes = 0;
 
@@ -35,13 +35,19 @@ export class Inflights {
 
   /** Records a sent append whose last entry is `index`. Indexes must be added in ascending order. */
   add(index: number, bytes: number): void {
-    assert(!this.isFull, "cannot add into a Full inflights");
+    assert(
+      !this.isFull,
+      "cannot send another append message: the peer's limit on in-flight appends has been reached",
+    );
     this.#indexes.push(index);
     this.#sizes.push(bytes);
     this.#bytes += bytes;
   }
 
-  /** Frees the appends whose last entry is at or before `index`. */
+  /**
+   * Stops tracking the append messages that the peer has acknowledged: those whose last entry is at or before
+   * `index`.
+   */
   freeThrough(index: number): void {
     while (this.#start < this.#indexes.length && this.#indexes[this.#start]! <= index) {
       this.#bytes -= this.#sizes[this.#start]!;

@@ -13,7 +13,7 @@ import type { Inflights } from "./inflights.ts";
 export const progressState = { probe: "probe", replicate: "replicate", snapshot: "snapshot" } as const;
 export type ProgressState = (typeof progressState)[keyof typeof progressState];
 
-/** A read-only view of a peer's replication progress. */
+/** The leader's record of how far a peer has replicated the log, in read-only form. */
 export interface ProgressView {
   readonly id: bigint;
   /** Index of the last entry the peer is known to have. */
@@ -42,8 +42,8 @@ export class Progress implements ProgressView {
   match = 0;
   next: number;
   /**
-   * Commit index most recently sent to the peer. It can decrease, for example because heartbeats cap it at
-   * `match`.
+   * The commit index that the leader last sent to this peer. It can decrease, because a heartbeat never
+   * carries a commit index beyond the entries that the peer is known to have.
    */
   sentCommit = 0;
   state: ProgressState = progressState.probe;
@@ -62,7 +62,10 @@ export class Progress implements ProgressView {
     this.inflights = inflights;
   }
 
-  /** Returns a copy of this progress. The copy shares the `inflights` window with the original. */
+  /**
+   * Returns a shallow copy of this peer's replication progress. The list of in-flight appends is shared with
+   * the original.
+   */
   clone(): Progress {
     const copy = new Progress(this.id, this.next, this.inflights);
     copy.match = this.match;
@@ -115,11 +118,14 @@ export class Progress implements ProgressView {
   }
 
   /**
-   * Records that an append with `count` entries was sent to the peer. An empty probe does not pause further
-   * appends.
+   * Records that the leader sent the peer an append message with `count` entries, and pauses further appends
+   * if flow control requires it. In the probe state, any message with entries causes a pause.
    */
   sentEntries(count: number, bytes: number): void {
-    assert(this.state !== progressState.snapshot, "sending append in unhandled state StateSnapshot");
+    assert(
+      this.state !== progressState.snapshot,
+      "cannot send entries to a peer while a snapshot is being sent to it",
+    );
     if (this.state === progressState.replicate) {
       if (count > 0) {
         this.next += count;
@@ -146,8 +152,11 @@ export class Progress implements ProgressView {
   }
 
   /**
-   * Lowers `next` after the peer rejected an append whose previous index was `rejected`. `hint` is the last
-   * index at which the logs may match. Returns false if the rejection is stale.
+   * Moves back the next index to send after the peer has rejected an append. Returns false if the rejection
+   * is outdated.
+   *
+   * @param rejected - Index of the entry that preceded the rejected entries.
+   * @param hint - Highest index at which the peer's log may still match the leader's.
    */
   maybeDecreaseTo(rejected: number, hint: number): boolean {
     if (this.state === progressState.replicate) {

@@ -16,7 +16,10 @@ export interface TrackerConfig {
   readonly incoming: readonly bigint[];
   readonly outgoing: readonly bigint[];
   readonly learners: readonly bigint[];
-  /** Voters of the outgoing half that become learners when the joint configuration is left. */
+  /**
+   * Voters that are being demoted. They remain voters in the old configuration during joint consensus, and
+   * become learners when it ends.
+   */
   readonly learnersNext: readonly bigint[];
   readonly autoLeave: boolean;
 }

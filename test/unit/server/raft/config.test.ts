@@ -31,12 +31,12 @@ describe("RaftConfig", () => {
   it("rejects invalid settings", () => {
     for (const [config, text] of [
       [{ id: 0n }, /must not be 0/],
-      [{ id: LOCAL_APPEND }, /local target/],
-      [{ id: LOCAL_APPLY }, /local target/],
-      [{ heartbeatTicks: 0 }, /heartbeat tick/],
-      [{ heartbeatTicks: 10 }, /election tick/],
-      [{ inflightMessagesMax: 0 }, /inflight messages/],
-      [{ inflightBytesMax: 10, maxSizePerMessage: 11 }, /inflight bytes/],
+      [{ id: LOCAL_APPEND }, /ids reserved/],
+      [{ id: LOCAL_APPLY }, /ids reserved/],
+      [{ heartbeatTicks: 0 }, /at least one tick/],
+      [{ heartbeatTicks: 10 }, /election timeout must be longer/],
+      [{ inflightMessagesMax: 0 }, /in-flight append messages/],
+      [{ inflightBytesMax: 10, maxSizePerMessage: 11 }, /in-flight bytes/],
       [{ readOnly: "leaseBased" }, /CheckQuorum/],
     ] as const) {
       assert.throws(() => start(config), text);

@@ -355,14 +355,14 @@ describe("Raft: synchronous storage writes", () => {
 describe("RaftState.send", () => {
   it("throws on a vote without a term, an append with a preset term, or a self-addressed append", () => {
     const { state } = setUp().raw;
-    assert.throws(
-      () => state.send({ type: messageType.vote, to: 2n }),
-      /term should be set when sending MsgVote/,
-    );
+    assert.throws(() => state.send({ type: messageType.vote, to: 2n }), /must set the term of a MsgVote/);
     assert.throws(
       () => state.send({ type: messageType.app, to: 2n, term: 3 }),
-      /should not be set when sending MsgApp/,
+      /must not set the term of a MsgApp/,
     );
-    assert.throws(() => state.send({ type: messageType.app, to: 1n }), /self-addressed when sending MsgApp/);
+    assert.throws(
+      () => state.send({ type: messageType.app, to: 1n }),
+      /must not send a MsgApp message to itself/,
+    );
   });
 });

@@ -175,7 +175,7 @@ ok
 
   it("prints a failed assertion in the Raft core as a panic", () => {
     const text =
-      "add-nodes 1 voters=(1) index=2 inflight=0\n----\npanic: max inflight messages must be greater than 0\n";
+      "add-nodes 1 voters=(1) index=2 inflight=0\n----\npanic: the limit on in-flight append messages must be greater than 0\n";
     assert.equal(run(text).difference, undefined);
   });
 

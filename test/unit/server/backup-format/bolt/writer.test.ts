@@ -101,6 +101,6 @@ describe("encodeBolt", () => {
   it("fails if a bucket exceeds its declared size", async () => {
     const bucket = bucketOf("key", numbered(100, 1_000));
     const { pieces } = encodeBolt([{ ...bucket, sizeMax: { entries: 1, bytes: 10, keyBytes: 10 } }]);
-    await assert.rejects(joined(pieces), /exceeded its declared maximum size/);
+    await assert.rejects(joined(pieces), /needs more pages than were reserved/);
   });
 });

@@ -150,13 +150,13 @@ describe("Changer and restoreMembership", () => {
       [2n, learner],
     ]);
     for (const [config, text] of [
-      [{ incoming: [9n] }, /no progress for 9/],
-      [{ incoming: [1n], learnersNext: [1n] }, /not in Voters\[1\]/],
+      [{ incoming: [9n] }, /member 9 .* progress is not tracked/],
+      [{ incoming: [1n], learnersNext: [1n] }, /is not an outgoing voter/],
       [{ incoming: [1n], outgoing: [2n], learnersNext: [2n] }, /already marked as learner/],
-      [{ incoming: [1n], outgoing: [2n], learners: [2n] }, /Learners and Voters\[1\]/],
-      [{ incoming: [2n], learners: [2n] }, /Learners and Voters\[0\]/],
+      [{ incoming: [1n], outgoing: [2n], learners: [2n] }, /both a learner and an outgoing voter/],
+      [{ incoming: [2n], learners: [2n] }, /both a learner and a voter/],
       [{ learners: [1n] }, /not marked as learner/],
-      [{ incoming: [1n], autoLeave: true }, /AutoLeave must be false/],
+      [{ incoming: [1n], autoLeave: true }, /autoLeave must be false/],
     ] as const) {
       const broken = { config: { ...emptyTrackerConfig, ...config }, progress };
       assert.throws(() => new Changer(broken, 1, limits).simple([]), text);

@@ -104,7 +104,7 @@ describe("RaftLog", () => {
     const { log } = setUp(2, 2);
     assert.throws(() => log.append(entries(6, 6, 2)), /leaves a gap/);
     log.commitTo(4);
-    assert.throws(() => log.append(entries(4, 4, 3)), /out of range \[committed\(4\)\]/);
+    assert.throws(() => log.append(entries(4, 4, 3)), /already committed up to index 4/);
     log.append([]);
     assert.equal(log.lastIndex(), 4);
   });
@@ -194,7 +194,7 @@ describe("RaftLog", () => {
     // A stale append whose entries are all present does not truncate the log.
     assert.equal(log.maybeAppend(4, 2, entries(5, 5, 3), 9), 5);
     assert.deepEqual([log.lastIndex(), log.committed], [7, 6]);
-    assert.throws(() => log.maybeAppend(4, 2, entries(5, 5, 9), 0), /conflict with committed entry/);
+    assert.throws(() => log.maybeAppend(4, 2, entries(5, 5, 9), 0), /conflicts with a committed entry/);
     assert.equal(log.maybeAppend(2, 1, entries(3, 3, 1), 0), 3);
   });
 

@@ -34,7 +34,7 @@ describe("Inflights", () => {
     assert.equal(inflights.isFull, false);
     inflights.add(2, 1_000);
     assert.equal(inflights.isFull, true);
-    assert.throws(() => inflights.add(3, 1), /Full inflights/);
+    assert.throws(() => inflights.add(3, 1), /limit on in-flight appends/);
     inflights.freeThrough(1);
     assert.deepEqual([inflights.count, inflights.isFull], [1, true], "the window must be full by size");
     inflights.freeThrough(2);
