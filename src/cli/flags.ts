@@ -169,7 +169,10 @@ async function toTlsOptions(
   const key = setting(flags.key, "KEY", environment);
   const insecureSkipVerify = flags["insecure-skip-tls-verify"];
   if ((cert === undefined) !== (key === undefined)) {
-    throw new UsageError("--cert and --key must be used together", "specify both or neither");
+    throw new UsageError(
+      "--cert and --key must be used together",
+      "specify both --cert and --key, or neither",
+    );
   }
   if (ca === undefined && cert === undefined && !insecureSkipVerify) return undefined;
   return {

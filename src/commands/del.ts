@@ -58,7 +58,10 @@ Prints the number of keys deleted. A missing key is not an error unless --must-e
     const keys = [...new Set(args.keys as unknown as string[])];
     const isRange = flags.prefix || flags["from-key"] || flags["range-end"] !== undefined;
     if (isRange && keys.length > 1) {
-      throw new UsageError("a range takes exactly one KEY", "omit the other keys, or omit the range flag");
+      throw new UsageError(
+        "a range takes exactly one KEY",
+        "specify only one key, or omit --prefix, --from-key and --range-end",
+      );
     }
     if (isRange && keys[0] === "" && flags["range-end"] === undefined && !flags.yes && !flags["dry-run"]) {
       throw new UsageError("this would delete every key in the store", "add --yes to confirm");

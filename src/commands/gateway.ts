@@ -35,7 +35,7 @@ For compatibility with etcd, "gateway start" is also accepted.`;
       default: "127.0.0.1:23790",
     }),
     "retry-delay": Flags.string({
-      description: "How long a member that failed is tried last.",
+      description: "How long to prefer other members after a member has failed.",
       helpValue: "<duration>",
       default: "1m",
     }),

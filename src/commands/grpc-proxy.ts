@@ -40,7 +40,7 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     }),
     "advertise-client-url": Flags.string({
       description:
-        "Address returned to clients that request the member list. If empty, they get the real members. Default: --listen-addr.",
+        "Address returned to clients that request the member list. If empty, clients get the members' own addresses. Default: --listen-addr.",
       helpValue: "<host:port>",
     }),
     "endpoints-auto-sync-interval": Flags.string({

@@ -68,7 +68,7 @@ Exits with code 6 if the conditions fail and there are no else operations. If th
     const out = this.outputFor(flags);
     const path = args.file ?? "-";
     if (path === "-" && process.stdin.isTTY) {
-      out.notice(withProgramName("Enter the transaction (see metastore txn --help), then press Ctrl-D:"));
+      out.notice(withProgramName('Enter the transaction (see "metastore txn --help"), then press Ctrl-D:'));
     }
     const source = readTxnText(await readInput(path));
     const spec = await parseTxn(source, flags.format ?? formatsByExtension.get(extname(path).toLowerCase()));

@@ -49,7 +49,7 @@ export default class Watch extends ConnectedCommand {
       exclusive: ["rev"],
     }),
     events: Flags.string({
-      description: "Print only these event types: put, delete or put,delete.",
+      description: 'Print only these event types: "put", "delete" or "put,delete".',
       helpValue: "<kinds>",
     }),
     once: Flags.boolean({ description: "Exit after the first change." }),
@@ -98,7 +98,10 @@ function toOnly(text: string): WatchOptions["only"] {
   const kinds = new Set(text.split(",").map((kind) => kind.trim()));
   for (const kind of kinds) {
     if (kind !== "put" && kind !== "delete") {
-      throw new UsageError(`unknown event type ${JSON.stringify(kind)}`, "use put, delete or put,delete");
+      throw new UsageError(
+        `unknown event type ${JSON.stringify(kind)}`,
+        'specify the event types as "put", "delete" or "put,delete"',
+      );
     }
   }
   if (kinds.size === 2) return undefined;

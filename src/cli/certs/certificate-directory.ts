@@ -163,7 +163,7 @@ async function assertNotExisting(paths: readonly string[]): Promise<void> {
     if (!(await exists(path))) continue;
     throw new UsageError(
       `${path} already exists`,
-      "add --overwrite to replace it, or choose another directory with --dir",
+      "add --overwrite to replace the existing certificate, or choose another directory with --dir",
     );
   }
 }
@@ -175,7 +175,7 @@ async function readCa(certPath: string, keyPath: string): Promise<CertifiedKey |
   if (!hasCert || !hasKey) {
     throw new UsageError(
       `${hasCert ? keyPath : certPath} is missing, so the CA cannot sign certificates`,
-      `put it next to ${hasCert ? certPath : keyPath}, or create a new CA in another directory with --dir`,
+      `put the missing file next to ${hasCert ? certPath : keyPath}, or create a new CA in another directory with --dir`,
     );
   }
   const { cert, key } = await findPair(certPath, keyPath);
@@ -208,7 +208,7 @@ async function findPair(
   } catch (error) {
     throw new UsageError(
       `cannot read the CA from ${certPath} and ${keyPath}: ${(error as Error).message}`,
-      "check both files, or create a new CA in another directory with --dir",
+      "check the CA's certificate and key files, or create a new CA in another directory with --dir",
     );
   }
 }

@@ -99,7 +99,7 @@ class Registry {
     if (Number.isSafeInteger(size) && size > 0) return size;
     throw new UsageError(
       `discovery: ${key} does not contain a valid cluster size`,
-      `set the size in the discovery service first: put ${key} 3`,
+      `first store the cluster size in the discovery service, for example with "put ${key} 3"`,
     );
   }
 
@@ -113,7 +113,7 @@ class Registry {
     if (first.length === size && !first.some(({ key }) => key.toString() === this.#ownKey)) {
       throw new UsageError(
         `discovery: cluster ${this.#token} is full: ${size} other members have already registered`,
-        "use a new token for a new cluster, or join the existing cluster with member add",
+        'use a new discovery token for a new cluster, or join the existing cluster with "metastore member add"',
       );
     }
     return { entries: first.map(({ value }) => value.toString().trim()), revision: header.revision };

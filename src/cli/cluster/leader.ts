@@ -27,7 +27,7 @@ export async function findLeader({ client }: Connected): Promise<FoundLeader> {
       "UNAVAILABLE",
       exitCode.unavailable,
       "the cluster has no leader",
-      "a majority of the voting members must be running and connected; check with metastore cluster status --once",
+      'a majority of the voting members must be running and connected; check with "metastore cluster status --once"',
     );
   }
   const { leader: leaderId, raftTerm: term } = newest.status;

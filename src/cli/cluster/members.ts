@@ -19,7 +19,7 @@ export function findMember(members: readonly Member[], text: string): Member {
   if (found.length > 1) {
     throw new UsageError(
       `${JSON.stringify(text)} matches ${found.length} members: ${found.map(({ id }) => toHexId(id)).join(", ")}`,
-      "use the member id shown by metastore member list",
+      'use the member id shown by "metastore member list"',
     );
   }
   if (found[0] !== undefined) return found[0];

@@ -50,7 +50,7 @@ export function assertReplaceable(
   if (learner !== undefined) {
     throw new UsageError(
       `${memberLabel(learner)} is still a learner`,
-      `run metastore member promote ${learner.id.toString(16)} or metastore member remove ${learner.id.toString(16)}, then retry`,
+      `run "metastore member promote ${learner.id.toString(16)}" or "metastore member remove ${learner.id.toString(16)}", then retry`,
     );
   }
   if (haveSameUrls(old, peerUrls) && isRunning(old)) assertNotAlreadyReplaced(old, name);
@@ -61,7 +61,7 @@ export function assertReplaceable(
       "FAILED_PRECONDITION",
       exitCode.runtime,
       `cannot replace ${memberLabel(old)}: it is the only voting member`,
-      `run metastore member add NAME --peer-urls URL --learner, start and promote the new member, then run metastore member remove ${old.id.toString(16)}`,
+      `run "metastore member add NAME --peer-urls URL --learner", start and promote the new member, then run "metastore member remove ${old.id.toString(16)}"`,
     );
   }
   assertQuorum(voters, isRunning, "now");
@@ -77,13 +77,13 @@ function assertNotAlreadyReplaced(old: Member, name: string): void {
   if (old.isLearner) {
     throw new UsageError(
       `${memberLabel(old)} is a learner that is already running at this address`,
-      `to finish an interrupted replacement, run metastore member promote ${id}; to replace this learner, stop it first`,
+      `to finish an interrupted replacement, run "metastore member promote ${id}"; to replace this learner, stop it first`,
     );
   }
   if (old.name !== name) return;
   throw new UsageError(
     `${memberLabel(old)} is already running at this address`,
-    "if it is the result of an earlier replacement, there is nothing left to do; to replace it again, stop it first",
+    'if an earlier "member replace" added this member, there is nothing left to do; to replace the member again, stop it first',
   );
 }
 
@@ -97,7 +97,7 @@ function assertQuorum(voters: readonly Member[], isRunning: (member: Member) => 
     "FAILED_PRECONDITION",
     exitCode.runtime,
     `no quorum ${when}: ${needed} of ${voters.length} voting members are needed, but ${running} ${running === 1 ? "is" : "are"} reachable`,
-    `start ${names} first, or add their client URLs to --endpoints. If a majority is permanently lost, run metastore serve --force-new-cluster on a surviving member`,
+    `start ${names} first, or add their client URLs to --endpoints. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member`,
   );
 }
 

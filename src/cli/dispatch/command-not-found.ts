@@ -15,7 +15,7 @@ const commandHints = new Map([
   ["ls", listHint],
   ["list", listHint],
   ["keys", listHint],
-  ["kv", "get, put, del and txn are top-level commands, for example metastore get KEY"],
+  ["kv", 'get, put, del and txn are top-level commands, for example "metastore get KEY"'],
   ["members", "metastore member list"],
   ["users", "metastore user list"],
   ["roles", "metastore role list"],
@@ -26,14 +26,14 @@ const commandHints = new Map([
   ["backup", "metastore snapshot save FILE"],
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
   ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
-  ["completion", "shell completion is not available yet; metastore --help lists the commands"],
+  ["completion", 'shell completion is not available yet; "metastore --help" lists the commands'],
   [
     "lock",
-    "there is no lock command yet; metastore put KEY VALUE --if-absent --ttl 30s acquires a key for a limited time",
+    'there is no lock command yet; "metastore put KEY VALUE --if-absent --ttl 30s" acquires a key for a limited time',
   ],
   [
     "elect",
-    "there is no election command yet; metastore put KEY VALUE --if-absent --ttl 30s acquires a key for a limited time",
+    'there is no election command yet; "metastore put KEY VALUE --if-absent --ttl 30s" acquires a key for a limited time',
   ],
 ]);
 

@@ -28,7 +28,7 @@ export async function handleTopLevelArgs(
   if (end === 0 && !hasHelpFlag(argv)) {
     throw new UsageError(
       `expected a command, but got ${argv[0]}`,
-      "put the command first; metastore --help lists the commands",
+      'put the command before its flags; "metastore --help" lists the commands',
     );
   }
   if (id === "" || hasHelpFlag(argv) || config.findTopic(id) !== undefined) {

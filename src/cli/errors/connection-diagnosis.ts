@@ -130,7 +130,7 @@ function diagnoseHandshake(
     case "CERT_HAS_EXPIRED":
       return {
         why: `the server's certificate has expired: it was valid until ${certificate.valid_to}`,
-        hint: "issue a new server certificate with metastore cert init; the server reloads it without a restart",
+        hint: 'issue a new server certificate with "metastore cert init"; the server reloads it without a restart',
       };
     case "CERT_NOT_YET_VALID":
       return {

@@ -181,7 +181,7 @@ function codeReport(error: MetaStoreError, at: string): CallText {
       exitCode: exitCode.unavailable,
       message: error.outcome === "unknown" ? `lost the connection to ${at}` : `cannot reach ${at}`,
       why: connectionCause(error.message),
-      hint: "start a local server with metastore serve, or choose another server with --endpoints. A running server may be waiting for quorum; its log lists the unreachable peers",
+      hint: 'start a local server with "metastore serve", or choose another server with --endpoints. A running server may be waiting for quorum; its log lists the unreachable peers',
     };
   }
   if (error.code === "UNAVAILABLE" || error.code === "DEADLINE_EXCEEDED") {
@@ -203,7 +203,7 @@ function codeReport(error: MetaStoreError, at: string): CallText {
 }
 
 const quorumHint =
-  "check with metastore cluster status --once that a majority of the members is running, and start any that are down. If a majority is permanently lost, run metastore serve --force-new-cluster on a surviving member";
+  'check with "metastore cluster status --once" that a majority of the members is running, and start any that are down. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member';
 
 /**
  * Returns whether the call failed because the cluster has no leader, in which case a longer timeout does not

@@ -8,7 +8,7 @@ export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: str
   },
   memberExists: {
     message: "a member with that id already exists",
-    hint: "check metastore member list, and retry in a second",
+    hint: 'check "metastore member list", and retry in a second',
   },
   peerUrlExists: {
     message: "another member already uses one of these peer URLs",
@@ -32,15 +32,15 @@ export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: str
   },
   learner: {
     message: "a learner cannot serve this request",
-    hint: "use a voting member in --endpoints; see metastore member list",
+    hint: 'use a voting member in --endpoints; see "metastore member list"',
   },
   memberNotEnoughStarted: {
     message: "the change would leave too few started members for a quorum",
-    hint: "start or remove the members that metastore member list shows as unstarted",
+    hint: 'start or remove the members that "metastore member list" shows as unstarted',
   },
   unhealthy: {
     message: "the cluster is not healthy enough for this change",
-    hint: "find the unreachable member with metastore cluster health --cluster, then start it, or remove it with metastore member remove before adding another. A member counts as healthy after it has been connected for 5 seconds",
+    hint: 'find the unreachable member with "metastore cluster health --cluster", then start it, or remove it with "metastore member remove" before adding another. A member counts as healthy after it has been connected for 5 seconds',
   },
   notLeader: {
     message: "that member is not the leader",

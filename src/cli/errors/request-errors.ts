@@ -22,12 +22,12 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   futureRevision: {
     exitCode: runtime,
     message: "that revision does not exist yet",
-    hint: "specify an earlier revision, or omit --rev to read the current state; metastore cluster status --once -o json shows the current revision",
+    hint: 'specify an earlier revision, or omit --rev to read the current state; "metastore cluster status --once -o json" shows the current revision',
   },
   noSpace: {
     exitCode: exitCode.noSpace,
     message: "the storage quota is exceeded: writes are rejected while the NOSPACE alarm is active",
-    hint: "delete unneeded keys, then run metastore compact now. The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run metastore alarm disarm. To raise the quota, start the servers with a larger --quota-backend-bytes",
+    hint: 'delete unneeded keys, then run "metastore compact now". The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "metastore alarm disarm". To raise the quota, start the servers with a larger --quota-backend-bytes',
   },
   corrupt: {
     exitCode: exitCode.noSpace,
@@ -47,7 +47,7 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   duplicateKey: {
     exitCode: runtime,
     message: "the transaction writes the same key twice",
-    hint: "remove one of the two writes",
+    hint: "remove one of the transaction's two writes to the same key",
   },
   leaseNotFound: { exitCode: exitCode.notFound, message: "no such lease", hint: "metastore lease list" },
   leaseTtlTooLarge: {

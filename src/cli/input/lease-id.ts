@@ -8,7 +8,7 @@ export function parseLeaseId(text: string): bigint {
   if (!/^(0x)?[0-9a-f]{1,16}$/i.test(text)) {
     throw new UsageError(
       `invalid lease id ${JSON.stringify(text)}`,
-      "use the hexadecimal id printed by lease grant",
+      'use the hexadecimal id printed by "metastore lease grant"',
     );
   }
   const id = BigInt(text.toLowerCase().startsWith("0x") ? text : `0x${text}`);

@@ -39,6 +39,6 @@ export async function newPasswordOf(
   if (password !== "") return { name, password };
   throw new UsageError(
     `the new password for ${JSON.stringify(name)} is empty`,
-    "check the source of the password; to create a user without a password, run metastore user add NAME --no-password",
+    'check the source of the password; to create a user without a password, run "metastore user add NAME --no-password"',
   );
 }

@@ -63,8 +63,15 @@ export function takeStdin(): Readable {
 
 function reserveStdin(next: NonNullable<typeof use>): Readable {
   if (use === "commands")
-    throw new UsageError("stdin is already used for the batch commands", "specify a file instead of -");
-  if (use === "file") throw new UsageError("stdin can be read only once", "replace one - with a file");
+    throw new UsageError(
+      "stdin is already used for the batch commands",
+      'specify a file name instead of "-" (stdin)',
+    );
+  if (use === "file")
+    throw new UsageError(
+      "stdin can be read only once",
+      'use "-" (stdin) for only one input, and a file for the other',
+    );
   use = next;
   const { stdin } = process;
   // Node provides an empty stream if stdin has an unsupported type, such as a directory. Reading the

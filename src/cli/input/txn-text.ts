@@ -75,7 +75,7 @@ export function parseCompare(line: string): CompareSpec {
   if (!match || target === undefined) {
     throw new UsageError(
       `not a comparison: ${line}`,
-      'use the form mod("key") > "0", with version, create, mod, value or lease',
+      'write a comparison such as mod("key") > "0"; instead of "mod" you can use "version", "create", "value" or "lease"',
     );
   }
   if ([match[2]!, match[4]!].some((text) => /^[ \t]*`/.test(text)))

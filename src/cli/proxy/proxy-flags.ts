@@ -50,7 +50,7 @@ export function dropUnsupportedFlags(argv: readonly string[]): string[] {
     if (value === "false" || value === "") return false;
     throw new UsageError(
       `this proxy does not support --${name}`,
-      "omit the flag, or connect clients directly to the members",
+      "omit the unsupported flag, or connect clients directly to the members instead of the proxy",
     );
   });
 }

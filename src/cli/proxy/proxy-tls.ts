@@ -34,7 +34,7 @@ export async function tlsOf(flags: ListenerFlags): Promise<ProxyTls | undefined>
     if (cert === key && ca === undefined) return undefined;
     throw new UsageError(
       "TLS requires both --cert-file and --key-file",
-      "specify both, or omit all TLS files",
+      "specify both --cert-file and --key-file, or omit all TLS files",
     );
   }
   return {

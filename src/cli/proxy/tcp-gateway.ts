@@ -138,7 +138,7 @@ export class TcpGateway {
         socket.destroy();
         this.#unavailableUntilMs.delete(other);
         if (server.destroyed || server.bytesRead > 0) return;
-        this.#markUnavailable(target, "it accepts connections but does not respond");
+        this.#markUnavailable(target, "the server accepts connections but does not respond");
         server.destroy();
       });
     };

@@ -131,11 +131,11 @@ export const op = {
 };
 
 const condition = {
-  description: "a result of compare, such as compare.version(key).equals(0)",
+  description: "a condition such as compare.version(key).equals(0)",
   matches: (value: unknown) => (value as Partial<Compare> | undefined)?.union !== undefined,
 };
 const operation = {
-  description: "a result of op, such as op.put(key, value)",
+  description: "an operation such as op.put(key, value)",
   matches: (value: unknown) => (value as Partial<RequestOp> | undefined)?.case !== undefined,
 };
 

@@ -230,7 +230,7 @@ export class Connection {
    * once the other calls in flight have finished.
    */
   retire(): void {
-    const text = "the endpoint is no longer in use";
+    const text = "the endpoint was removed from the client's endpoint list";
     this.#closed = new CallFailure(grpcCode.unavailable, text, false);
     for (const end of [...this.#duplexCalls]) end(new CallFailure(grpcCode.unavailable, text, true));
     if (!this.isBusy) this.#disconnect(this.#closed);

@@ -3,7 +3,7 @@ import { ConnectedCommand } from "../../cli/index.ts";
 export default class AuthEnable extends ConnectedCommand {
   static override summary = "Enable authentication.";
   static override description =
-    "A user named root with the root role must exist first: run metastore user add root:PASSWORD and metastore user grant root root. The permissions of other users come from their roles.";
+    'A user named root with the root role must exist first: run "metastore user add root:PASSWORD" and "metastore user grant root root". The permissions of other users come from their roles.';
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --user root --password-file root.txt",

@@ -57,7 +57,7 @@ async function move(
       "UNAVAILABLE",
       exitCode.unavailable,
       `the leader ${memberLabel(leader)} has not advertised a client URL`,
-      "add its address to --endpoints",
+      "add the leader's address to --endpoints",
     );
   }
   const leaderClient = library.connect({ ...options, endpoints: leader.clientUrls });

@@ -61,7 +61,7 @@ Add one member at a time, and only to a healthy cluster. Unsafe changes are reje
       `Member ${toHexId(added.member.id)} added${manner} to cluster ${toHexId(added.header.clusterId)}`,
     );
     if (isPendingVoter)
-      await out.line("It joins as a learner and is promoted automatically once it has caught up.");
+      await out.line("The member joins as a learner and is promoted automatically once it has caught up.");
     const variables = Object.entries(environment).map(([name, value]) => `${name}=${JSON.stringify(value)}`);
     await out.line(`\n${variables.join("\n")}\n\nStart it with:\n${command}`);
     if (note !== undefined) out.notice(note);

@@ -3,7 +3,7 @@ import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
 export default class MemberPromote extends MemberChangeCommand {
   static override summary = "Promote a learner to a voting member.";
   static override description =
-    "Fails until the learner has nearly caught up with the leader. Use cluster status to see its lag.";
+    'Fails until the learner has nearly caught up with the leader. Use "metastore cluster status" to see the learner\'s lag.';
   static override examples = ["<%= config.bin %> <%= command.id %> n4"];
   static override args = { member: memberArg };
 

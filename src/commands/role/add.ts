@@ -3,7 +3,7 @@ import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class RoleAdd extends ConnectedCommand {
   static override summary = "Add a role.";
-  static override description = "A new role has no permissions. Grant some with metastore role grant.";
+  static override description = 'A new role has no permissions. Grant some with "metastore role grant".';
   static override examples = ["<%= config.bin %> <%= command.id %> editor"];
   static override args = {
     role: Args.string({ required: true, ignoreStdin: true, description: "Role name." }),

@@ -33,7 +33,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
     const dump = await server.dumpWal(new NodeFs(), flags["data-dir"]);
     if (!dump.complete) {
       out.notice(
-        "Snapshots have replaced part of this log. Skips that depend on the missing entries are not detected.",
+        "Snapshots have replaced part of this log, so some repeated or outdated commands may not be marked as skipped.",
       );
     }
     if (out.format === "json") await printDocument(out, dump);
