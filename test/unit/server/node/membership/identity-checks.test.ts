@@ -97,7 +97,7 @@ describe("IdentityChecks", () => {
     assert.ok(checks.isEmpty);
   });
 
-  it("reports that a peer is unknown to a one-voter cluster only if the peer was never removed and no member is being added", () => {
+  it("isOnlyVoterWithout(peer) is true only if the log makes this member the sole voter and has never listed that peer", () => {
     const { checks, state, log } = setUp();
     assert.ok(!checks.isOnlyVoterWithout(9n) && !checks.hasRemovedMembers);
     state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });

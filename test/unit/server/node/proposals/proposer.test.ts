@@ -118,7 +118,7 @@ describe("Proposer", () => {
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
-  it("re-proposes a pending lease grant to a new leader without the TTL's start time, but does not re-propose a lease expiry", () => {
+  it("re-proposes a pending lease grant to a new leader without the TTL's start time, but not a leader-only lease revocation", () => {
     const { raw, taken, proposals, proposer } = setUp();
     const grant = { kind: "leaseGrant", id: 5n, ttl: 10 } as const;
     void proposer.propose({ ...grant, leaseTimeMs: 70_000 }, true);
