@@ -70,7 +70,7 @@ class FakeCluster {
   }
 }
 
-describe("ClusterObserver", () => {
+describe("ClusterObserver (polls the members for the dashboard)", () => {
   let cluster: FakeCluster;
   const open: ClusterObserver[] = [];
 
@@ -137,7 +137,7 @@ describe("ClusterObserver", () => {
     assert.equal(last.members[2]!.failure, undefined);
   });
 
-  it("marks a silent member as late only during the grace period, even if it has never responded", async () => {
+  it("marks a member that does not respond as late only during a grace period, even if it has never responded", async () => {
     cluster.behaviour.fill("silent", 1);
     const observer = observe(cluster.servers[0]!.endpoint, 100, 200, 1_000);
     const first = await observer.sample();
@@ -154,7 +154,7 @@ describe("ClusterObserver", () => {
     );
   });
 
-  it("reports a failed request in the next sample, with a short reason", async () => {
+  it("reports a member's failed request in the result of the next poll, with a short reason", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
     cluster.behaviour[1] = "fails";

@@ -24,16 +24,16 @@ describe("validateChain", () => {
     }
   });
 
-  it("rejects a chain whose intermediate is not reported, because the intermediate may be revoked", () => {
+  it("rejects a certificate if its intermediate CA is neither in the presented chain nor in the CA file", () => {
     assert.match(validateChain(reported(leaf), { ca: caFile(root) }) ?? "", /no valid chain/);
   });
 
-  it("rejects a reported issuer that has the right name but did not sign the certificate", async () => {
+  it("rejects a chain whose issuer has the right name but did not sign the certificate", async () => {
     const namesake = await certificate("intermediate", { issuer: root, isCa: true });
     assert.match(validateChain(reported(leaf, namesake, root), { ca: caFile(root) }) ?? "", /no valid chain/);
   });
 
-  it("rejects a reported root that is not in the CA file", async () => {
+  it("rejects a chain whose root is not in the CA file", async () => {
     for (const ca of [caFile(await createCa("root")), undefined]) {
       assert.match(validateChain(reported(leaf, intermediate, root), { ca }) ?? "", /no valid chain/);
     }

@@ -138,7 +138,7 @@ describe("secureServer", () => {
     assert.equal(await greetingFor(port, leaf), "hello leaf");
   });
 
-  it("rejects a revoked intermediate CA that is preceded by an expired, forged intermediate", async () => {
+  it("rejects a revoked intermediate CA even if the client hides it behind an expired, forged intermediate in its chain", async () => {
     const { root, intermediate, leaf } = await threeLevels();
     const chain = {
       cert: leaf.cert.replace(intermediate.cert, expiredCopyOf(intermediate) + intermediate.cert),

@@ -65,7 +65,7 @@ describe("Dashboard panel borders", () => {
     );
   });
 
-  it("fill the frame's width exactly, with dividers at the junction columns", () => {
+  it("make a row of panels exactly as wide as requested, with vertical dividers at the computed columns", () => {
     fc.assert(
       fc.property(fc.integer({ min: 20, max: 200 }), (width) => {
         const widths = divide(width, [0.42, 0.3, 0.28]);

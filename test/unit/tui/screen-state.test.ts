@@ -82,7 +82,7 @@ describe("Dashboard key handling (press)", () => {
     assert.equal(settle(state, "leadership transferred").dialog, undefined);
   });
 
-  it("shows an error for a wrong name, accepts a correction, and cancels on Escape", () => {
+  it("shows an error if the wrong member name is typed to confirm a leadership transfer, accepts a correction, and cancels on Escape", () => {
     const wrong = afterKeys(["down", "m", "n", "3", "enter"]);
     assert.deepEqual(wrong.effects, []);
     assert.equal(wrong.state.dialog?.error, "type n2 to confirm");
@@ -91,7 +91,7 @@ describe("Dashboard key handling (press)", () => {
     assert.equal(afterKeys(["escape"], model, abilities, wrong.state).state.dialog, undefined);
   });
 
-  it("rejects a transfer to the leader, a learner or an unresponsive member", () => {
+  it("rejects a leadership transfer to the current leader, a learner or an unresponsive member", () => {
     const learner = member(3, { isLearner: true, status: status({ isLearner: true }) });
     const mixed = modelOf([member(1), silent(2), learner]);
     const notices = [["m"], ["down", "m"], ["down", "down", "m"]].map((keys) => afterKeys(keys, mixed).state);

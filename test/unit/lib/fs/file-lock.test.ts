@@ -120,7 +120,7 @@ describe("The directory lock of NodeFs", () => {
     writeFileSync(withOwner, "");
   }
 
-  it("is taken over if nothing listens on its socket, although a process with the owner's id exists", async function () {
+  it("can be taken after its owner has died, even if another process now has the owner's process id", async function () {
     this.timeout(30_000);
     await (await startHolder()).kill();
     const entry = onlyEntry();
@@ -129,7 +129,7 @@ describe("The directory lock of NodeFs", () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  it("does not lock a hard-linked copy of its directory, and stays held when the copy is locked", async () => {
+  it("is independent of the lock in a copy of the directory that was made with hard links", async () => {
     const lock = await fs.lock(path);
     const names = readdirSync(directory);
     mkdirSync(join(directory, "copy"));
@@ -141,7 +141,7 @@ describe("The directory lock of NodeFs", () => {
     await lock.release();
   });
 
-  it("uses the process id and start time if its entry is not a socket", async () => {
+  it("checks the owner's process id and start time to detect a stale lock if the lock file is not a socket", async () => {
     const stale: [number, string?][] = [[2 ** 30], [process.pid], [process.pid, "0"]];
     if (process.platform === "linux") stale.push([process.ppid, "1"]);
     for (const [pid, start] of stale) {
@@ -173,7 +173,7 @@ describe("The directory lock of NodeFs", () => {
     });
   }
 
-  it("is no longer held after its lock entry was removed, as a process on another host could do", async () => {
+  it("reports that it is no longer held after its lock file was deleted and the lock was taken again", async () => {
     const lock = await fs.lock(path);
     rmSync(onlyEntry());
     const successor = await fs.lock(path);

@@ -31,7 +31,7 @@ async function setUp(sizeBytes: number): Promise<{ fs: Fs; done: string[] }> {
   return { fs, done };
 }
 
-describe("retire and freeInSteps (gradual deletion of a large file)", () => {
+describe("The functions that delete a large file gradually (retire and freeInSteps)", () => {
   it("rename the file durably before any of it is freed", async () => {
     const { fs, done } = await setUp(10);
     assert.equal(await retire(fs, "/a"), "/a.tmp");
@@ -47,7 +47,7 @@ describe("retire and freeInSteps (gradual deletion of a large file)", () => {
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 
-  it("pause for four times the duration of each step, and stop pausing once the work is urgent", async () => {
+  it("pause for four times as long as each truncation step took, unless the deletion has become urgent", async () => {
     const { fs, done } = await setUp(13 * MIB);
     const clock = new SimClock();
     const open = fs.open.bind(fs);

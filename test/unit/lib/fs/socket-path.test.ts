@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freeSocketPath } from "../../../../src/lib/fs/socket-path.ts";
 
-describe("freeSocketPath", () => {
-  it("keeps a socket that is listening and a regular file, and ignores a missing path", async () => {
+describe("freeSocketPath (removes a stale Unix socket file)", () => {
+  it("does not remove a listening socket or a regular file, and ignores a missing path", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-socket-"));
     const [live, file] = [join(folder, "live"), join(folder, "file")];
     writeFileSync(file, "text");

@@ -16,7 +16,7 @@ describe("histogram", () => {
     assert.equal(quantileOf({ bounds: [], counts: [] }, 0.5), undefined);
   });
 
-  it("subtracts an earlier histogram, or returns the later one after a restart", () => {
+  it("returns the observations between two scrapes, or all of the later scrape if the member restarted", () => {
     assert.deepEqual(observedSince(histogram(5, 5, 0, 0), histogram(5, 1, 0, 0)), histogram(0, 4, 0, 0));
     assert.deepEqual(observedSince(histogram(1, 0, 0, 0), histogram(5, 5, 0, 0)), histogram(1, 0, 0, 0));
   });
@@ -73,7 +73,7 @@ go_goroutines 99
     assert.deepEqual(parseMetrics(text).peerRoundTrip?.counts, [3, 4]);
   });
 
-  it("falls back to the older metric name, and returns undefined for a missing metric", () => {
+  it("falls back to etcd's older etcd_debugging_* metric name, and returns undefined for a missing metric", () => {
     assert.equal(parseMetrics("etcd_debugging_mvcc_put_total 41").puts, 41);
     assert.equal(parseMetrics("<html>not found</html>").puts, undefined);
   });

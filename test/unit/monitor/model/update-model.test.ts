@@ -156,7 +156,7 @@ describe("updateModel (the dashboard's model of the cluster)", () => {
     );
   });
 
-  it("describes the cluster at its first response, even after failed samples", () => {
+  it("emits one event that summarizes the cluster when it first responds, even if earlier polls failed", () => {
     const model = modelOf([], [silent(1), silent(2), silent(3)], healthy);
     assert.deepEqual(eventTexts(model), ["cluster: watching 3 members; n1 is the leader in term 14"]);
   });
@@ -210,7 +210,7 @@ describe("updateModel (the dashboard's model of the cluster)", () => {
   });
 });
 
-describe("updateModel: member lag", () => {
+describe("The dashboard's measure of member lag", () => {
   const behind = (entries: number, change: Partial<MemberSample> = {}) =>
     member(3, { status: status({ applied: 2_901_337 - entries }), ...change });
   const with3 = (third: MemberSample) => [member(1), member(2), third];
@@ -224,13 +224,13 @@ describe("updateModel: member lag", () => {
     assert.equal(model.members[2]!.state, "healthy");
   });
 
-  it("is measured against the last index of an unreachable member that was ahead", () => {
+  it("compares with the last known index of the most advanced member, even if that member is now unreachable", () => {
     const ahead = member(1, { status: status({ index: 3_000_000, applied: 3_000_000 }) });
     const model = modelOf([ahead, member(2), member(3)], [silent(1), member(2), member(3)]);
     assert.equal(model.members[1]!.lag, 3_000_000 - 2_901_337);
   });
 
-  it("marks a member as slow after three lagging samples, and as healthy after three normal ones", () => {
+  it("marks a member as slow after it lags in three polls, and as healthy after three polls without lag", () => {
     const lagging = with3(behind(5_000));
     assert.equal(modelOf(healthy, lagging, lagging).members[2]!.state, "healthy");
     const slow = [healthy, ...repeat(3, lagging)];
@@ -244,7 +244,7 @@ describe("updateModel: member lag", () => {
     ]);
   });
 
-  it("does not mark a member as slow if the write rate explains its lag", () => {
+  it("does not mark a member as slow if it is less than a second of writes behind", () => {
     const at = (second: number) => {
       const index = 1_000_000 + second * 20_000;
       const latest = status({ index, applied: index });
@@ -282,7 +282,7 @@ describe("updateModel: member lag", () => {
   });
 });
 
-describe("updateModel: rates, latency and storage", () => {
+describe("The dashboard's model of rates, latency and storage", () => {
   const counting = (puts: number, ranges: number) =>
     [1, 2, 3].map((number) => member(number, { metrics: metrics({ puts, ranges }) }));
   const current = (model: ClusterModel, name: string) =>
@@ -294,7 +294,7 @@ describe("updateModel: rates, latency and storage", () => {
     assert.equal(current(model, "range"), 600);
   });
 
-  it("has no rate after one sample, and leaves gaps for samples without metrics", () => {
+  it("has no request rate after the first poll, and leaves gaps in the rate's history for polls without metrics", () => {
     const first = modelOf(counting(1, 1));
     assert.equal(current(first, "put"), undefined);
     const model = modelOf(counting(0, 0), counting(10, 0), healthy, counting(30, 0), counting(40, 0));
@@ -307,11 +307,11 @@ describe("updateModel: rates, latency and storage", () => {
     ]);
   });
 
-  it("treats a counter that decreased as a restart", () => {
+  it("assumes that a counter that decreased was reset to zero by a member restart", () => {
     assert.equal(current(modelOf(counting(1_000, 0), counting(40, 0)), "put"), 40);
   });
 
-  it("keeps the rate if metrics were not fetched again for a sample", () => {
+  it("keeps the previous request rate if a poll reuses the metrics of the previous poll", () => {
     const later = counting(1_100, 0);
     assert.equal(current(modelOf(counting(1_000, 0), later, later), "put"), 100);
   });
@@ -356,7 +356,7 @@ describe("updateModel: rates, latency and storage", () => {
   });
 });
 
-describe("updateModel: arbitrary samples", () => {
+describe("The dashboard's model of the cluster, given random poll results", () => {
   const statuses = fc.record({
     version: fc.constantFrom("3.4.23", "3.6.0"),
     clusterVersion: fc.constantFrom("", "3.6.0"),
@@ -392,7 +392,7 @@ describe("updateModel: arbitrary samples", () => {
     { selector: ({ id }) => id },
   );
 
-  it("produces a consistent and deterministic model", () => {
+  it("is deterministic, and has consistent member counts and no negative lag or rate", () => {
     fc.assert(
       fc.property(fc.array(members, { minLength: 1, maxLength: 8 }), (steps) => {
         const model = modelOf(...steps);
@@ -421,7 +421,7 @@ describe("updateModel: arbitrary samples", () => {
     );
   });
 
-  it("bounds the number of events and the length of the histories", () => {
+  it("keeps at most 200 events and 180 data points per throughput graph", () => {
     let model: ClusterModel | undefined;
     for (let second = 0; second < 500; second++) {
       model = updateModel(

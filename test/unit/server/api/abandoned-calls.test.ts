@@ -64,7 +64,7 @@ describe("A write that waits for a leader", () => {
     ["client", "POST /v3/kv/put"],
     ["keys", "PUT /a"],
   ] as const) {
-    it(`is abandoned after the client of ${requestLine} closes its connection`, async () => {
+    it(`is abandoned when the client that sent the HTTP request "${requestLine}" closes its connection`, async () => {
       const fixture = await HttpFixture.start({ surface });
       const calls = holdWrites(fixture.node);
       const socket = connect(fixture.port, "127.0.0.1");

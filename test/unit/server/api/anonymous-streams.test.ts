@@ -6,7 +6,7 @@ import { AuthFixture, spanOf } from "./auth-fixture.ts";
 
 const head = { ":method": "POST", ":path": "/etcdserverpb.Watch/Watch", "content-type": "application/grpc" };
 
-describe("Anonymous streams with authentication enabled", () => {
+describe("A watch stream without credentials, with authentication enabled", () => {
   let fixture: AuthFixture;
   let session: ClientHttp2Session;
   before(async function () {
@@ -30,7 +30,7 @@ describe("Anonymous streams with authentication enabled", () => {
     return Number(/^grpc_server_msg_received_total\{.*grpc_method="Watch".*\} (\d+)/m.exec(text)?.[1]);
   }
 
-  it("reads no more watch requests until the rejection of the previous one has been sent", async () => {
+  it("has its next request read only after the server has sent the rejection of the previous request", async () => {
     const request = methodOf("Watch/Watch").requestSerialize({ create_request: spanOf("k") });
     const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, request.length]), request]);
     const stream = session.request(head).on("error", () => {});

@@ -89,7 +89,7 @@ describe("The API over a store that must read from disk", () => {
     assert.deepEqual([valueIn(responses[0].response), header?.revision], ["2", 3]);
   });
 
-  it("streams a range in chunks from one revision that add up to the unary response", async () => {
+  it("returns the same keys from RangeStream as from Range, even if a key is written between two chunks", async () => {
     for (let i = 0; i < 60; i++) await put(`k${String(i).padStart(3, "0")}`, "v".repeat(30));
     const unary = await range("k", { rangeEnd: OPEN_END });
     const request = rangeRequest("k", { rangeEnd: OPEN_END });

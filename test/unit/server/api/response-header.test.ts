@@ -4,18 +4,18 @@ import { completeHeader, headerAt } from "../../../../src/server/api/response-he
 import { FakeNode } from "./fake-node.ts";
 import { putRequest } from "./requests.ts";
 
-describe("Response headers", () => {
+describe("etcd's ResponseHeader", () => {
   const node = new FakeNode();
   const member = { clusterId: node.clusterId, memberId: node.memberId, raftTerm: 3 };
 
-  it("get the responding member's ids and term, and keep their revision", () => {
+  it("is filled in with the cluster id, member id and Raft term, and keeps its revision", () => {
     const header: ResponseHeader = { clusterId: 0n, memberId: 0n, revision: 42, raftTerm: 0 };
     completeHeader({ header }, node);
     assert.deepEqual(header, { ...member, revision: 42 });
     assert.deepEqual(headerAt(0, node), { ...member, revision: 0 });
   });
 
-  it("are created with the current revision if the response has none", () => {
+  it("is added, with the current revision, to a response that has no header", () => {
     node.kv.put(putRequest("a", "1"));
     const response = { header: undefined };
     completeHeader(response, node);

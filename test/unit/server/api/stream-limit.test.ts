@@ -8,7 +8,7 @@ import { StreamLimit, streamsMaxOf, streamWeightOf } from "../../../../src/serve
 import { startServer } from "../../../../src/server/server.ts";
 import { ServerFixture } from "../server-fixture.ts";
 
-describe("StreamLimit", () => {
+describe("StreamLimit (the limit on open streams across all connections)", () => {
   let limit: StreamLimit;
   let evicted: string[];
   beforeEach(() => {
@@ -23,7 +23,7 @@ describe("StreamLimit", () => {
     return account;
   }
 
-  it("rejects new streams of the largest connection until some are released", () => {
+  it("rejects new streams on the connection with the most streams when the limit is reached", () => {
     connection("a1", 2);
     const largest = connection("b1", 30);
     assert.deepEqual([largest.acquire(1), largest.acquire(1)], [false, false]);
@@ -32,40 +32,40 @@ describe("StreamLimit", () => {
     assert.deepEqual(evicted, []);
   });
 
-  it("closes the largest connection when another connection of the same host needs capacity", () => {
+  it("closes the connection with the most streams to admit a stream on another connection from the same host", () => {
     connection("a1", 2);
     connection("a2", 30);
     connection("a3", 1);
     assert.deepEqual(evicted, ["a2"]);
   });
 
-  it("spares a large connection if another host has more streams in many small ones", () => {
+  it("closes small connections of the host with the most streams instead of another host's large connection", () => {
     const large = connection("a1", 12);
     for (let i = 0; i < 20; i++) connection(`b${i}`, 1);
     assert.equal(large.acquire(1), true);
     assert.deepEqual(evicted, ["b0", "b1"]);
   });
 
-  it("closes anonymous connections before a larger authenticated one", () => {
+  it("closes an anonymous connection instead of an authenticated one that has more streams", () => {
     connection("a0", 20).markAuthenticated();
     for (let i = 1; i <= 4; i++) connection(`a${i}`, 4);
     assert.deepEqual(evicted, ["a1"]);
   });
 
-  it("closes an authenticated connection that uses the whole limit when a new connection needs capacity", () => {
+  it("closes an authenticated connection that holds all allowed streams to admit a stream on a new connection", () => {
     connection("a1", 32).markAuthenticated();
     connection("b1", 1);
     assert.deepEqual(evicted, ["a1"]);
   });
 
-  it("does not count the streams of a closed connection twice", () => {
+  it("frees a connection's streams only once if they are released after the connection has closed", () => {
     const closed = connection("a1", 32);
     closed.close();
     closed.release(32);
     assert.equal(connection("a2", 32).acquire(1), false);
   });
 
-  it("scales with the store's memory but is at least streamsMin, and counts a stream with large headers several times", () => {
+  it("grows with the memory for the store, is at least streamsMin, and counts a stream with large headers as several streams", () => {
     assert.deepEqual([streamsMaxOf(0), streamsMaxOf(2 ** 30)], [limits.streamsMin, 131_072]);
     assert.deepEqual([streamWeightOf(1_500), streamWeightOf(limits.headerBytesMax)], [1, 33]);
   });

@@ -45,7 +45,7 @@ describe("A client without write permission", () => {
     return await api.call(`/etcdserverpb.${rpc}`, requests[rpc], metadata);
   }
 
-  it("cannot raise the NOSPACE alarm, and gets the permission error instead of errors about the store", async () => {
+  it("gets an auth error instead of a quota error, and does not trigger the NOSPACE alarm", async () => {
     node.quotaBytes = 1;
     for (const rpc of ["KV/Put", "KV/Txn"] as const) {
       await assert.rejects(call(rpc), /user name is empty/);

@@ -19,12 +19,12 @@ function drain(queue: FairQueue<string>, endsTurns: boolean): string {
   return taken.join(" ");
 }
 
-describe("FairQueue", () => {
-  it("alternates between groups at every level, and keeps the order within a group", () => {
+describe("FairQueue (a round-robin queue over nested groups)", () => {
+  it("takes items from groups and their subgroups in turn, and keeps the order within a subgroup", () => {
     assert.equal(drain(queueOf("ax1 ax2 ax3 ay1 bx1 bx2"), true), "ax1 bx1 ay1 bx2 ax2 ax3");
   });
 
-  it("keeps taking from the same group until endTurn is called", () => {
+  it("keeps taking items from the same group until endTurn() moves on to the next group", () => {
     assert.equal(drain(queueOf("ax1 bx1 ay1 ax2"), false), "ax1 ax2 ay1 bx1");
   });
 

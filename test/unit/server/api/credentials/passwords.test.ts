@@ -5,7 +5,7 @@ import { Passwords } from "../../../../../src/server/api/credentials/passwords.t
 
 const from = (peer: string) => ({ peer, isCancelled: false });
 
-describe("Passwords", () => {
+describe("Password checking", () => {
   let passwords: Passwords;
   beforeEach(() => {
     passwords = new Passwords(4);
@@ -57,7 +57,7 @@ describe("Passwords", () => {
       Array.from({ length: count }, (_, i) => passwords.isRight("alice", `guess ${i}`, hash, callOf(i)));
 
     for (const password of ["secret", "wrong"]) {
-      it(`shares one bcrypt run among 500 identical checks from one host (${password})`, async () => {
+      it(`runs bcrypt only once for 500 identical logins from one host (password "${password}")`, async () => {
         const checks = Array.from({ length: 500 }, (_, port) =>
           passwords.isRight("alice", password, hash, from(`a:${port}`)),
         );
@@ -66,7 +66,7 @@ describe("Passwords", () => {
       });
     }
 
-    it("confirms a cached password only after bcrypt has run for each earlier guess on the same connection (etcd issue 13768)", async () => {
+    it("does not let a cached correct password skip the wrong guesses queued before it on its connection (etcd issue 13768)", async () => {
       await passwords.isRight("alice", "secret", hash, from("b:1"));
       const guesses = guess(30, () => from("a:1"));
       const last = passwords.isRight("alice", "secret", hash, from("a:1")).then(bcryptRuns);
@@ -81,7 +81,7 @@ describe("Passwords", () => {
       ["another connection of the same host", () => "a:2", true],
       ["many connections of the same host, for another user", (i: number) => `a:${i}`, false],
     ] as const) {
-      it(`accepts the right password after only one of 300 queued guesses from ${source}`, async () => {
+      it(`makes a correct login wait for only one of 300 queued wrong guesses from ${source}`, async () => {
         const own = isSameUser ? hash : await passwords.hash("secret", from("a:1"));
         let finished = 0;
         for (const each of guess(300, (i) => from(peerOf(i)))) each.then(() => finished++).catch(() => {});

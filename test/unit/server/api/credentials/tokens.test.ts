@@ -103,7 +103,7 @@ describe("Simple tokens", () => {
     await assert.rejects(tokens.issue(caller), { code: "authNotEnabled" });
   });
 
-  describe("forged with the signing key from a copy of the data directory", () => {
+  describe("forged with a stolen signing key", () => {
     const tokensOf = (passwordHash: string) =>
       new SimpleTokens(usersWith(passwordHash), new SystemClock(), TTL_MS);
 
@@ -113,7 +113,7 @@ describe("Simple tokens", () => {
       assert.equal(await tokensOf("new hash").verify(forged), undefined);
     });
 
-    it("are rejected if they name a future revision, which would outlast a password change", async () => {
+    it("are rejected if they carry an auth revision from the future", async () => {
       const tokens = tokensOf("hash");
       assert.equal(await tokens.verify(await tokens.issue({ ...caller, checkedAt: 8 })), undefined);
     });

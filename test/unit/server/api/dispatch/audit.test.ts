@@ -99,13 +99,13 @@ describe("The audit log", () => {
     assert.deepEqual(column("user", "code").at(-1), ["root", "OK"]);
   });
 
-  it("shows the key that was written if the request repeats the field with another wire type", async () => {
+  it("records the key that was really written if a crafted request repeats the key field with another protobuf wire type", async () => {
     const decoy = Buffer.from("\x09\x07decoy-1", "latin1");
     await api.call(PUT, Buffer.concat([encodePutRequest(putRequest("real", "v")), decoy]));
     assert.deepEqual(column("request", "code"), [[{ key: "real" }, "OK"]]);
   });
 
-  it("lists every executed operation of a transaction that does not fit in one line", async () => {
+  it("lists every executed operation of a large transaction, using several log lines", async () => {
     const keys = Array.from({ length: 100 }, (_, i) => String(i).padEnd(300, "."));
     const nested: RequestOp = {
       case: "txn",

@@ -144,7 +144,7 @@ describe("GrpcServer at the connection limit", () => {
     }
   });
 
-  it("does not close a connection that still has a response to write", async () => {
+  it("does not close a connection as idle while part of its last response is still unsent", async () => {
     const limiterClock = new SimClock();
     const limiter = new ConnectionLimiter(1, limiterClock, transportOptions.log);
     const part = Buffer.alloc(500_000);
@@ -198,7 +198,7 @@ class StillClock extends SystemClock {
   }
 }
 
-describe("GrpcServer with a client that violates the protocol on many connections", () => {
+describe("GrpcServer after 30 connections that violated the protocol", () => {
   const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
   const tlsFile = (name: string): Buffer =>
     readFileSync(new URL(`../../../../support/fixtures/tls/${name}`, import.meta.url));
@@ -208,7 +208,7 @@ describe("GrpcServer with a client that violates the protocol on many connection
     "with plaintext HTTP on the TLS port": Buffer.from("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
   };
   for (const [how, bytes] of Object.entries(cases)) {
-    it(`does not delay other clients from the same address after violations ${how}`, async () => {
+    it(`still responds at once to a well-behaved client from the same address (violations ${how})`, async () => {
       const tls = {
         rules: { isClientCertRequired: false },
         material: { cert: tlsFile("localhost.cert.pem"), key: tlsFile("localhost.key.pem") },

@@ -199,7 +199,7 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
     peer.socket.destroy();
   });
 
-  it("serves a GET only after the request has ended without error", async () => {
+  it("passes a GET to the handler only after the client has ended the request stream without a protocol error", async () => {
     let served = 0;
     const server = createServer((_request, response) => {
       served++;

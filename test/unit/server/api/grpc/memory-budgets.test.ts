@@ -22,7 +22,7 @@ class FastClock extends SystemClock {
 
 const MEBIBYTE = 1 << 20;
 
-describe("Memory budgets shared by all connections", () => {
+describe("The gRPC server's memory limits across all connections", () => {
   let transport: Transport | undefined;
   const sessions: ClientHttp2Session[] = [];
 
@@ -62,7 +62,7 @@ describe("Memory budgets shared by all connections", () => {
     return stream;
   }
 
-  it("delays compressed requests beyond decompressedRequestBytesMax and eventually serves them all", async () => {
+  it("make compressed requests wait while decompressedRequestBytesMax is in use, and all are served in the end", async () => {
     const responded = createDeferred<Buffer>();
     let received = 0;
     const handle = () => {
@@ -86,7 +86,7 @@ describe("Memory budgets shared by all connections", () => {
     assert.equal(received, 20);
   });
 
-  it("closes the non-reading connection with the largest backlog when unreadResponseBytesMax is exceeded", async () => {
+  it("close the stalled connection with the most unread data when unreadResponseBytesMax is exceeded", async () => {
     // Clear what the fake connections of other tests have left in the process-wide budget.
     responseBudget.add(-responseBudget.bytes);
     const response = Buffer.alloc(limits.unreadResponseBytesMax / 6);
@@ -110,7 +110,7 @@ describe("Memory budgets shared by all connections", () => {
     assert.equal(responseBudget.isFull, false);
   });
 
-  it("closes a slowly reading connection only after another response has waited for the budget", async () => {
+  it("close a slow reader that exceeds unreadResponseBytesMax only once another response has to wait for memory", async () => {
     responseBudget.add(-responseBudget.bytes);
     const response = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
     await start({ kind: "unary", handle: () => response }, 1_000, new FastClock());
@@ -130,7 +130,7 @@ describe("Memory budgets shared by all connections", () => {
     await capacity;
   });
 
-  it("resumes the requests of a client with unread responses when other connections release the budget", async () => {
+  it("let a paused client continue once the unread responses of other connections fall below unreadResponseBytesMax", async () => {
     responseBudget.add(-responseBudget.bytes);
     const list = Buffer.alloc(MEBIBYTE);
     await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);
@@ -146,7 +146,7 @@ describe("Memory budgets shared by all connections", () => {
     assert.equal(await Promise.race([responded, delay(5_000, "timed out")]), "hello");
   });
 
-  it("closes the connection with the most partial message bytes when unfinishedRequestBytesMax is exceeded", async () => {
+  it("close the connection with the most bytes of incomplete requests when unfinishedRequestBytesMax is exceeded", async () => {
     const most = Buffer.alloc(60_000_000);
     const some = Buffer.alloc((limits.unfinishedRequestBytesMax - most.length) / 3);
     await start({ kind: "unary", handle: () => Buffer.alloc(0) }, most.length + 1);

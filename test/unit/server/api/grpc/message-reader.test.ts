@@ -174,7 +174,7 @@ describe("gRPC MessageReader", () => {
     assert.deepEqual(sink.compressed, [true, false]);
   });
 
-  it("delivers nothing and releases its buffer if it is stopped during a delivery", () => {
+  it("delivers no further message and releases its buffer if the message handler calls stop()", () => {
     const { sink, reader } = createReader();
     push(reader, messageOf(contentOf(50)).subarray(0, 20));
     assert.ok(sink.keptBytes > 0);

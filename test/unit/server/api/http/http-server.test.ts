@@ -81,7 +81,7 @@ describe("HttpServer", () => {
     assert.match(response, /^HTTP\/1\.1 413 /);
   });
 
-  it("sends 100 Continue if the declared body is within the limit", async () => {
+  it("sends 100 Continue if Content-Length is within the body size limit", async () => {
     const socket = connect(fixture.port, "127.0.0.1");
     socket.write(
       "PUT /k HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 3\r\nConnection: close\r\n\r\n",
@@ -160,7 +160,7 @@ describe("HttpServer with the JSON gateway", () => {
 });
 
 describe("HttpServer with sockets from another listener", () => {
-  it("serves the sockets and enforces the same timeouts", async () => {
+  it("serves requests on those sockets, and responds with 408 if the headers arrive too slowly", async () => {
     const server = new HttpServer({ ...bare(), timeouts: quick });
     const acceptor = createServer((socket) => server.serve(socket));
     acceptor.listen(0, "127.0.0.1");
@@ -283,7 +283,7 @@ describe("HttpServer with TLS", () => {
     }
   });
 
-  it("does not close an idle-timed-out connection while the client is still reading the response", async () => {
+  it("ignores the socket's idle timeout while the client is still reading the response", async () => {
     const bytes = 48 << 20;
     let fireTimeout = (): void => {};
     const server = new HttpServer({

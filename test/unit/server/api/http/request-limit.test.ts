@@ -8,7 +8,7 @@ import { HttpServer } from "../../../../../src/server/api/http/http-server.ts";
 import { StreamLimit } from "../../../../../src/server/api/stream-limit.ts";
 import { until } from "../fake-call.ts";
 
-describe("HTTP requests under a stream limit that admits two at a time", () => {
+describe("An HTTP server that allows two requests in flight", () => {
   let endpoint: HttpServer;
   let port: number;
   let waiting: ServerResponse[];
@@ -36,7 +36,7 @@ describe("HTTP requests under a stream limit that admits two at a time", () => {
     return socket;
   }
 
-  it("do not count toward the limit once they are finished", async () => {
+  it("does not count finished requests toward that limit", async () => {
     const socket = send();
     for (let i = 0; i < 5; i++) {
       socket.write("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
@@ -44,7 +44,7 @@ describe("HTTP requests under a stream limit that admits two at a time", () => {
     }
   });
 
-  it("get 503 if their own connection holds the whole limit", async () => {
+  it("responds with 503 to a third request that is pipelined on the same connection", async () => {
     const socket = send("/wait", "/", "/");
     await until(() => waiting.length === 1);
     waiting[0]?.end();
@@ -52,7 +52,7 @@ describe("HTTP requests under a stream limit that admits two at a time", () => {
     assert.deepEqual(statuses, ["200", "200", "503"]);
   });
 
-  it("replace the oldest waiting request of another connection", async () => {
+  it("closes the connection with the oldest pending request to admit a request from a third connection", async () => {
     const oldest = send("/wait").resume();
     await until(() => waiting.length === 1);
     send("/wait");

@@ -119,7 +119,7 @@ describe("Auth service", () => {
     );
   });
 
-  it("creates a new token key if the users were restored from a backup without one", async () => {
+  it("creates a new key for signing tokens if the users were restored from a backup that has no such key", async () => {
     await call("AuthEnable", NOTHING);
     const { users } = node.authorizer;
     const token = await authenticate("alice", "hers");

@@ -68,7 +68,7 @@ describe("ConnectionLimiter", () => {
     assert.equal(warnings.length, 1);
   });
 
-  it("rejects a new connection and reclaims idle ones if all connections have sent data", async () => {
+  it("rejects a new connection at the limit if every open connection has sent data, and asks the servers to close idle ones", async () => {
     let reclaims = 0;
     limiter.onFull(() => {
       reclaims++;

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { ResponseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
 
-describe("ResponseBudget", () => {
-  it("blocks waitForCapacity only while the budget is exhausted", async () => {
+describe("ResponseBudget (the memory limit for unread responses)", () => {
+  it("makes waitForCapacity() wait only while the limit is reached", async () => {
     const unread = new ResponseBudget(100);
     await unread.waitForCapacity();
     unread.add(60);

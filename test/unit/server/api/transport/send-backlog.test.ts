@@ -25,7 +25,7 @@ describe("SendBacklog", () => {
     assert.equal(byMessages.hasCapacity(), false);
   });
 
-  it("calls onDrain once at half of the limit, and only after hasCapacity returned false", () => {
+  it("calls onDrain once when a backlog that was reported as full has shrunk to half of its byte limit", () => {
     const { backlog: queue, drains } = backlog();
     queue.add(bytesMax / 2);
     queue.remove(bytesMax / 2, false);

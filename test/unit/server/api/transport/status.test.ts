@@ -12,7 +12,7 @@ import {
 import { type Logger, silentLogger } from "../../../../../src/lib/logger.ts";
 import { toStatus } from "../../../../../src/server/api/transport/status.ts";
 
-describe("toStatus", () => {
+describe("toStatus (converts an error to a gRPC status)", () => {
   it("maps each RequestError to the code and text in the error table", () => {
     for (const name of Object.keys(errorTable) as ErrorName[]) {
       const { code, text } = toStatus(new RequestError(name), silentLogger);
@@ -20,7 +20,7 @@ describe("toStatus", () => {
     }
   });
 
-  it("marks only the NOSPACE and CORRUPT errors as certainly not applied", () => {
+  it("sets the flag that a request was certainly not applied only for the NOSPACE and CORRUPT errors", () => {
     const unapplied = (Object.keys(errorTable) as ErrorName[]).filter(
       (name) => toStatus(new RequestError(name), silentLogger).isUnapplied,
     );
@@ -47,7 +47,7 @@ describe("toStatus", () => {
     });
   });
 
-  it("returns the well-formed first line of an unexpected error and logs the whole error", () => {
+  it("returns only the first line of an unexpected error, as valid Unicode, and logs the whole error", () => {
     const logged: unknown[] = [];
     const log: Logger = { ...silentLogger, error: (_message, fields) => logged.push(fields?.["error"]) };
     const error = new TypeError("odd \ud800 thing\n    at secret.ts:1");

@@ -6,7 +6,7 @@ const find = (cache: BlockCache<string>, text: string) => cache.find(block(`..${
 const add = (cache: BlockCache<string>, text: string) =>
   cache.add(block(`.${text}..`), 1, 1 + text.length, `result of ${text}`);
 
-describe("HPACK BlockCache", () => {
+describe("HPACK BlockCache (a cache of decoded header blocks)", () => {
   it("finds a block by its content, at any offset in the buffer", () => {
     const cache = new BlockCache<string>();
     assert.equal(find(cache, "abc"), undefined);
@@ -44,7 +44,7 @@ describe("HPACK BlockCache", () => {
     }
   });
 
-  it("finds no earlier block after clear", () => {
+  it("forgets all cached blocks on clear()", () => {
     const cache = new BlockCache<string>();
     cache.clear();
     for (let i = 0; i < 10; i++) add(cache, `block ${i}`);

@@ -156,7 +156,7 @@ describe("HpackDecoder", () => {
     });
   }
 
-  it("decodes every representation that the reference encoder writes, and keeps its table in sync", () => {
+  it("decodes random header blocks from a reference encoder, and ends up with the same dynamic table as that encoder", () => {
     fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
@@ -176,7 +176,7 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("keeps its table in sync even if header lists exceed the limits", () => {
+  it("keeps its dynamic table in sync with the encoder even if header lists exceed the size limits", () => {
     fc.assert(
       fc.property(blocks, (blocks) => {
         const encoder = new ReferenceEncoder();
@@ -235,7 +235,7 @@ describe("HpackDecoder", () => {
     );
   });
 
-  it("reads nothing beyond the block", () => {
+  it("reads no bytes of the buffer beyond the end of the header block", () => {
     const decoder = createDecoder();
     const bytes = Buffer.concat([hex("ffff"), hex("8286"), hex("84")]);
     assert.deepEqual(decoder.decode(bytes, 2, 4).fields, [":method", "GET", ":scheme", "http"]);
@@ -329,7 +329,7 @@ describe("HpackDecoder", () => {
       assertRejects(decoder, hex("bf"));
     });
 
-    it("references into a table of the initial size until the client sends a size update, regardless of the advertised size", () => {
+    it("a dynamic table of 4,096 bytes until the client sends a size update, whatever size the server advertised", () => {
       for (const tableBytesMax of [0, 8_192]) {
         const decoder = createDecoder({ tableBytesMax });
         decode(decoder, hex("40"), string("a", false), string("v".repeat(4_000), false));
@@ -340,7 +340,7 @@ describe("HpackDecoder", () => {
     });
   });
 
-  describe("list limits", () => {
+  describe("header list limits", () => {
     it("marks a list as too large only above listBytesMax or fieldsMax", () => {
       const field = Buffer.concat([hex("00"), string("n", false), string("v".repeat(67), false)]);
       const isTooLarge = (limits: Partial<typeof options>, count: number) => {
@@ -374,7 +374,7 @@ describe("HpackDecoder", () => {
       assert.deepEqual(decode(decoder, hex("be")).fields, ["a", value]);
     });
 
-    it("marks many literals that refer to a long name as too large, and keeps the table in sync", () => {
+    it("marks a list that repeats a long header name 100,000 times as too large, and still updates the dynamic table", () => {
       const decoder = createDecoder();
       const name = "n".repeat(2_000);
       decode(decoder, hex("40"), string(name, false), hex("00"));
@@ -386,14 +386,14 @@ describe("HpackDecoder", () => {
     });
   });
 
-  describe("block cache", () => {
+  describe("cache of decoded header blocks", () => {
     const warm = (): HpackDecoder => {
       const decoder = createDecoder();
       decode(decoder, hex("40 01 61 01 62"));
       return decoder;
     };
 
-    it("returns the same list, including its parsed form, for the same bytes", () => {
+    it("returns the same header list object for the same bytes", () => {
       const decoder = warm();
       const list = decode(decoder, hex("82 86 be"));
       list.parsed = "GET";
@@ -407,18 +407,18 @@ describe("HpackDecoder", () => {
       assert.equal(list.parsed, "GET");
     });
 
-    it("caches a block with literals that do not change the table", () => {
+    it("caches a block whose literal fields do not change the dynamic table", () => {
       const decoder = warm();
       const block = hex("82 04 0c 2f73 616d 706c 652f 7061 7468");
       assert.equal(decode(decoder, block), decode(decoder, block));
     });
 
-    it("caches a list that is too large", () => {
+    it("also caches a block whose header list exceeds the limits", () => {
       const decoder = createDecoder({ fieldsMax: 1 });
       assert.equal(decode(decoder, hex("82 82")), decode(decoder, hex("82 82")));
     });
 
-    it("is cleared when a field is added to the table", () => {
+    it("is cleared when a field is added to the dynamic table", () => {
       const decoder = warm();
       const list = decode(decoder, hex("be"));
       decode(decoder, hex("40 01 63 01 64"));
@@ -426,21 +426,21 @@ describe("HpackDecoder", () => {
       assert.deepEqual(list.fields, ["a", "b"]);
     });
 
-    it("is cleared when the table is resized", () => {
+    it("is cleared when the dynamic table is resized", () => {
       const decoder = warm();
       decode(decoder, hex("be"));
       decode(decoder, hex("20"));
       assertRejects(decoder, hex("be"));
     });
 
-    it("is cleared when an oversized field empties the table", () => {
+    it("is cleared when an oversized field empties the dynamic table", () => {
       const decoder = warm();
       decode(decoder, hex("be"));
       decode(decoder, hex("40 01 63"), string("v".repeat(5_000), false));
       assertRejects(decoder, hex("be"));
     });
 
-    it("does not cache a block that changes the table or has a never-indexed field", () => {
+    it("does not cache a block that changes the dynamic table or has a never-indexed field", () => {
       const decoder = warm();
       for (const bytes of ["40 01 61 01 62", "20 82", "82 10 01 61 01 62"]) {
         assert.notEqual(decode(decoder, hex(bytes)), decode(decoder, hex(bytes)));

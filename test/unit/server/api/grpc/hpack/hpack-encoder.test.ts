@@ -43,8 +43,8 @@ const warm = (): ResponseHeaderEncoder => {
   return encoder;
 };
 
-describe("ResponseHeaderEncoder", () => {
-  it("writes the fields of a successful response as literals once, then as one byte each", () => {
+describe("HPACK ResponseHeaderEncoder", () => {
+  it("writes the headers and trailers of a successful gRPC response in full once, and afterwards as one byte per field", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
     assert.deepEqual(decoded(decoder, headersOf(encoder)), grpcHeaders);
@@ -57,7 +57,7 @@ describe("ResponseHeaderEncoder", () => {
     }
   });
 
-  it("indexes the fields of a successful response correctly if trailers are written before headers", () => {
+  it("uses the right dynamic table indexes if the first block that it writes holds trailers instead of headers", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
     for (let i = 0; i < 2; i++) {
@@ -112,7 +112,7 @@ describe("ResponseHeaderEncoder", () => {
     );
   });
 
-  describe("when the client's table size changes", () => {
+  describe("when the client changes the dynamic table size", () => {
     it("sends no size update for a larger table", () => {
       for (const bytes of [4_096, 65_536, 2 ** 32 - 1]) {
         const encoder = warm();
@@ -133,7 +133,7 @@ describe("ResponseHeaderEncoder", () => {
       }
     });
 
-    it("uses the smallest of several sizes and ignores later increases", () => {
+    it("uses the smallest size that the client has announced, and ignores later increases", () => {
       const encoder = warm();
       for (const bytes of [1_000, 200, 4_096]) encoder.setTableBytesMax(bytes);
       assert.equal(hex(trailersOf(encoder)), "3fa901bfbe");
@@ -141,7 +141,7 @@ describe("ResponseHeaderEncoder", () => {
       assert.equal(hex(trailersOf(encoder)), "bfbe");
     });
 
-    it("stops using the dynamic table permanently once it is too small for the three fields of a successful response", () => {
+    it("stops using the table for good once it is too small for the headers and trailers of a successful response", () => {
       for (const sizes of [[147], [0], [100, 4_096], [1_000, 0, 200]]) {
         const encoder = warm();
         const decoder = createDecoder(4_096);
@@ -159,7 +159,7 @@ describe("ResponseHeaderEncoder", () => {
       }
     });
 
-    it("sends the size update in the next block of any kind", () => {
+    it("sends the size update in the next header block, whether that holds headers or trailers", () => {
       const encoders = [0, 1, 2].map(() => warm());
       for (const encoder of encoders) encoder.setTableBytesMax(200);
       const blocks = [

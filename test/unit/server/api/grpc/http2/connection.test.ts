@@ -70,7 +70,7 @@ describe("HTTP/2 Connection", () => {
     const streams = Array.from({ length: calls }, (_, number) => 1 + 2 * number);
     const together = Buffer.concat(streams.map((stream) => callOf(stream, "Echo", nothing)));
 
-    it("pauses the socket after limits.http2TimeSliceMsMax and processes the remaining frames in later iterations", () => {
+    it("pauses the socket after processing frames for http2TimeSliceMsMax, and handles the rest in later event-loop iterations", () => {
       const { peer, started } = slowPeer();
       peer.socket.emit("data", together);
       // The clock is read every 16 frames, which is eight calls.
@@ -83,7 +83,7 @@ describe("HTTP/2 Connection", () => {
       assert.equal(peer.socket.isPaused(), false);
     });
 
-    it("writes the responses of other connections before resuming a paused connection", () => {
+    it("writes other connections' responses before it resumes a connection that has used up its time slice", () => {
       const { peer, started } = slowPeer();
       const other = new PeerSocket();
       peer.transport.connect(other, "peer:2");
@@ -99,7 +99,7 @@ describe("HTTP/2 Connection", () => {
       assert.equal(started(), calls + 1);
     });
 
-    it("does not reset a completed call whose separate END_STREAM frame is in the unprocessed input", () => {
+    it("does not reset a finished call whose END_STREAM frame has arrived but waits for a later time slice", () => {
       const { peer } = slowPeer();
       const begun = streams.map((stream) => callOf(stream, "Echo", nothing, 0));
       const ends = streams.map((stream) => dataFrame(stream, nothing, frameFlag.endStream));
@@ -110,7 +110,7 @@ describe("HTTP/2 Connection", () => {
       );
     });
 
-    it("discards the unprocessed input if the socket is destroyed during the pause", () => {
+    it("discards frames that wait for a later time slice if the socket is destroyed", () => {
       const { peer, started } = slowPeer();
       peer.socket.emit("data", together);
       const before = started();
@@ -120,7 +120,7 @@ describe("HTTP/2 Connection", () => {
       assert.equal(started(), before);
     });
 
-    it("closes the connection for a protocol error in the deferred input", () => {
+    it("sends GOAWAY for an invalid frame that is processed in a later time slice", () => {
       const { peer } = slowPeer();
       peer.socket.emit("data", Buffer.concat([together, dataFrame(0, nothing)]));
       assert.equal(peer.read().at(-1), `GOAWAY ${streams.at(-1)} PROTOCOL_ERROR`);
@@ -188,7 +188,7 @@ describe("HTTP/2 Connection", () => {
       assertServes(peer, 7);
     });
 
-    it("accepts any number of small messages, even with the prefix in a separate frame", () => {
+    it("stays open under thousands of small gRPC messages, even if their length prefixes arrive in separate frames", () => {
       const peer = opened();
       peer.send(headersFrame(1, requestFields("/t.T/Chat")));
       const message = messageOf(contentOf(10));
@@ -222,7 +222,7 @@ describe("HTTP/2 Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("rejects only the message that exceeds http2PartialMessageBytesMax", () => {
+    it("rejects only the newest call when incomplete request messages together exceed http2PartialMessageBytesMax", () => {
       const peer = opened({ messageBytesMax: 8_388_608 });
       const piece = contentOf(16_384);
       const sent = 7_340_032;
@@ -437,7 +437,7 @@ describe("HTTP/2 Connection", () => {
       assertServes(peer, 3);
     });
 
-    it("returns the withheld connection credit when a paused stream is reset", () => {
+    it("returns the unread bytes of a paused stream to the connection's window when that stream is reset", () => {
       const peer = opened();
       const piece = messageOf(contentOf(16_379));
       const given: string[] = [];
@@ -461,7 +461,7 @@ describe("HTTP/2 Connection", () => {
     });
   });
 
-  it("is flushed first if it has a complete response and other connections have only stream messages", () => {
+  it("writes a unary response before another connection writes the messages of a streaming call", () => {
     const watching = opened();
     assert.deepEqual(watching.send(callOf(1, "Chat", nothing, 0)), ["HEADERS 1", "DATA 1 5"]);
     const calling = new PeerSocket();

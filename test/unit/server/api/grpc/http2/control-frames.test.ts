@@ -33,7 +33,7 @@ describe("HTTP/2 ControlFrames", () => {
       ]);
     });
 
-    it("closes the connection if it overflows a stream's window (CVE-2026-21714)", () => {
+    it("closes the connection if a new initial window size overflows a stream's flow-control window (CVE-2026-21714)", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing), windowUpdate(1, 2_147_483_647 - 65_535));
       assert.deepEqual(peer.send(settingsFrame([[initialWindowSize, 65_536]])), [
@@ -53,7 +53,7 @@ describe("HTTP/2 ControlFrames", () => {
       assert.deepEqual(peer.read(), ["PING ACK"]);
     });
 
-    it("is sent early, and only once, if a response is written before its delay has passed", () => {
+    it("is sent once, together with a response, if the response is written within the 1 ms acknowledgement delay", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["PING ACK", ...echoed(1)]);
@@ -61,7 +61,7 @@ describe("HTTP/2 ControlFrames", () => {
       assert.deepEqual(peer.read(), []);
     });
 
-    it("is not delayed if many acknowledgements are queued", () => {
+    it("is sent without the usual 1 ms delay if a hundred PINGs arrive at once", () => {
       const peer = opened();
       const [first, ...rest] = peer.send(callOf(1, "Never", nothing), timesOf(100, pingFrame()));
       assert.equal(first, "PING ACK");

@@ -21,8 +21,8 @@ function framesOf(share: ConnectionShare, clock: SimClock, frameMs: number): num
   return Number.POSITIVE_INFINITY;
 }
 
-describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
-  it("is used up shortly after limits.http2TimeSliceMsMax, and not before", () => {
+describe("An HTTP/2 connection's processing time per event-loop iteration (ConnectionShare)", () => {
+  it("runs out shortly after http2TimeSliceMsMax, and not before", () => {
     for (const frameMs of [0.002, 0.01, 0.05]) {
       const clock = new SimClock();
       const tookMs = framesOf(new ConnectionShare(createScheduler(clock)), clock, frameMs) * frameMs;
@@ -31,7 +31,7 @@ describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
     }
   });
 
-  it("is restored in the next event-loop iteration", () => {
+  it("is available again in the next iteration", () => {
     const clock = new SimClock();
     const share = new ConnectionShare(createScheduler(clock));
     const first = framesOf(share, clock, 0.01);
@@ -40,7 +40,7 @@ describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
     assert.ok(framesOf(share, clock, 0.01) >= first - 16);
   });
 
-  it("is checked more often for large frames", () => {
+  it("is checked after every frame if the frames are large", () => {
     const clock = new SimClock();
     const share = new ConnectionShare(createScheduler(clock));
     const isSpent = Array.from({ length: 3 }, () => {
@@ -50,7 +50,7 @@ describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
     assert.deepEqual(isSpent, [false, true, true]);
   });
 
-  it("is never used up by a few frames per iteration, regardless of other connections", () => {
+  it("always suffices for a few frames, even if other connections have used up the total time budget", () => {
     const clock = new SimClock();
     const scheduler = createScheduler(clock);
     const share = new ConnectionShare(scheduler);
@@ -63,7 +63,7 @@ describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
     }
   });
 
-  it("shrinks so that all connections together stay near limits.http2TimeSliceTotalMsMax", () => {
+  it("shrinks so that all connections together stay near http2TimeSliceTotalMsMax", () => {
     const clock = new SimClock();
     const scheduler = createScheduler(clock);
     const tookMs = Array.from(
@@ -77,7 +77,7 @@ describe("ConnectionShare (an HTTP/2 connection's time slice)", () => {
 });
 
 describe("FairScheduler", () => {
-  it("resumes paused connections in order, as many per iteration as the time budget allows", () => {
+  it("resumes paused HTTP/2 connections in order, as many per event-loop iteration as fit in http2TimeSliceTotalMsMax", () => {
     const clock = new SimClock();
     const seen: (number | string)[] = [];
     const scheduler = new FairScheduler(clock, () => seen.push("flush"));

@@ -151,7 +151,7 @@ describe("HTTP/2 FrameReader", () => {
     }
   });
 
-  it("passes on an error from the sink after delivering the earlier frames", () => {
+  it("rethrows an error from the frame handler after delivering the earlier frames", () => {
     const { reader, frames } = createReader(({ type }) => {
       if (type === 2) throw new ConnectionError(http2Error.internalError, "no");
     });

@@ -19,7 +19,7 @@ describe("HTTP/2 HeaderBlock", () => {
     assert.equal(block.isSelfDependent, false);
   });
 
-  it("rejects more than four times the header list limit in compressed bytes", () => {
+  it("rejects a compressed header block that is more than four times as large as the header list size limit", () => {
     const block = new HeaderBlock(1, false, false);
     for (let i = 0; i < 4; i++) block.append(Buffer.alloc(100), 0, 100, 100);
     assert.equal(block.bytes().length, 400);

@@ -65,7 +65,7 @@ describe("PeerLiveness (HTTP/2 keepalive)", () => {
     assert.equal(isGone, false);
   });
 
-  it("reports no stall for time during which this process was paused", () => {
+  it("does not count time during which the server process was paused as time that the client failed to read", () => {
     const { clock, liveness: peer } = liveness();
     for (const ms of [0, 0, limits.http2StallMsMax]) {
       clock.advance(ms);

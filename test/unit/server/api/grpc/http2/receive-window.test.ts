@@ -20,7 +20,7 @@ describe("HTTP/2 ReceiveWindow", () => {
     assert.equal(window.consume(49), 0);
   });
 
-  it("withholds less than half of the window, and accepts no more than the credit it has given", () => {
+  it("returns consumed bytes as flow-control credit before they reach half of the window, and rejects data beyond the credit", () => {
     const step = fc.tuple(fc.boolean(), fc.nat(150));
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

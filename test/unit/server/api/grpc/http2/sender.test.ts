@@ -190,7 +190,7 @@ describe("HTTP/2 Sender", () => {
     assert.equal(written().length, sent + 1);
   });
 
-  it("returns false when a window overflows", () => {
+  it("rejects an update that would grow a flow-control window beyond 2^31 - 1 bytes", () => {
     const { sender } = createSender();
     const state = new State(1, 65_535);
     assert.equal(sender.addStreamWindow(state, 2_147_483_647 - 65_535), true);

@@ -16,7 +16,7 @@ import {
 import { assertServes, echoed, nothing, opened } from "./connection-fixture.ts";
 
 describe("An HTTP/2 connection", () => {
-  it("lingers for one second after a connection error, and reads only 64 KiB more", () => {
+  it("stays open for one second after sending GOAWAY for an error, and stops reading after another 64 KiB", () => {
     const peer = opened();
     assert.deepEqual(peer.send(windowUpdate(0, 2_147_483_647)), ["GOAWAY 0 FLOW_CONTROL_ERROR"]);
     assert.deepEqual(peer.send(Buffer.alloc(65_536)), []);
@@ -46,7 +46,7 @@ describe("An HTTP/2 connection", () => {
     assert.equal(peer.socket.destroyed, true);
   });
 
-  it("after the grace period cancels unfinished calls and allows stopResponsesMsMax for sending complete responses", async () => {
+  it("cancels unfinished calls when the shutdown grace period ends, and waits stopResponsesMsMax for finished responses to be sent", async () => {
     const peer = opened();
     let cancelled = 0;
     peer.send(callOf(1, "Pour", uint32(100_000)), callOf(3, "Stream", nothing));
@@ -68,7 +68,7 @@ describe("An HTTP/2 connection", () => {
     assert.equal(peer.socket.destroyed, true);
   });
 
-  it("closes at the end of the grace period if the client is silent and has nothing to read", async () => {
+  it("closes when the shutdown grace period ends if no response data is waiting to be sent", async () => {
     const peer = opened();
     peer.send(callOf(1, "Stream", nothing));
     const closed = peer.transport.close(1_000);
@@ -120,7 +120,7 @@ describe("An HTTP/2 connection", () => {
     assertServes(peer, 3);
   });
 
-  it("ignores the trailers of a stream that got an early response, even hundreds of streams later", () => {
+  it("ignores request trailers that arrive after the response was sent, even hundreds of streams later", () => {
     const peer = opened();
     const streams = Array.from({ length: 300 }, (_, at) => 1 + 2 * at);
     for (const stream of streams) peer.send(callOf(stream, "Echo", nothing, 0));

@@ -11,7 +11,7 @@ function write(output: WriteBuffer, bytes: Buffer): void {
   output.offset = at + bytes.length;
 }
 
-describe("WriteBuffer", () => {
+describe("HTTP/2 WriteBuffer", () => {
   it("writes copied and referenced bytes in order for any sequence of flushes and socket stalls", () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant("write" as const), bytes: fc.oneof(fc.nat(50), fc.nat(16_384)) }),
@@ -86,7 +86,7 @@ describe("WriteBuffer", () => {
     assert.equal(output.waitingBytes, 0);
   });
 
-  it("counts the socket's write queue in the response budget until the socket drains or closes", async () => {
+  it("counts bytes queued in the socket toward the memory limit for unread responses until the socket drains or closes", async () => {
     const before = responseBudget.bytes;
     for (const end of [(socket: PeerSocket) => socket.release(), (socket: PeerSocket) => socket.destroy()]) {
       const socket = new PeerSocket();

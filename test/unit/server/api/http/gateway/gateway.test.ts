@@ -144,7 +144,7 @@ describe("The JSON gateway", () => {
     await until(() => fixture.node.watchHub.metrics().watchers === 0);
   });
 
-  it("accepts further requests on an open stream and names the field of an invalid one", async () => {
+  it("accepts more requests on an open keep-alive stream, and names the invalid field in the error for a bad request", async () => {
     await post("/v3/lease/grant", { TTL: 100, ID: 7 });
     const { lines, call } = open("/v3/lease/keepalive", '{"ID":"7"}');
     await until(() => lines.length === 1);
@@ -206,7 +206,7 @@ describe("The JSON gateway", () => {
     call.destroy();
   });
 
-  it("yields to the event loop while a stream sends thousands of requests in one chunk (loop-lag)", async () => {
+  it("yields to the event loop while it processes 30,000 watch requests that were sent at once (loop-lag)", async () => {
     const { lines, call } = open("/v3/watch", "{}".repeat(30_000));
     call.write(`{"create_request":{"key":"${base64("a")}"}}`);
     let iterations = 0;
@@ -253,7 +253,7 @@ describe("The JSON gateway", () => {
     assert.equal((await post("/v3/kv/range", { ...all, limit: 1_000 })).status, 200);
   });
 
-  it("sends the response of a write and its watch events regardless of their size", async () => {
+  it("does not apply its response size limits to the response of a delete or to the resulting watch events", async () => {
     const value = "x".repeat(1 << 20);
     const fewLarge = limits.httpGatewayResponseBytesMax / value.length + 1;
     const manySmall = limits.httpGatewayResponseMessagesMax;

@@ -10,7 +10,7 @@ function* read(reader: JsonSplitter, chunk: Buffer): Generator<unknown> {
   for (let next = reader.next(); next !== undefined; next = reader.next()) yield next;
 }
 
-describe("JsonSplitter", () => {
+describe("JsonSplitter (splits a request body into JSON objects)", () => {
   const objects = [{ a: '}{\\"' }, {}, { b: { c: [{ d: "é" }] } }];
   const text = Buffer.from(objects.map((each) => JSON.stringify(each)).join("\n"));
 
@@ -36,7 +36,7 @@ describe("JsonSplitter", () => {
     });
   });
 
-  it("rejects huge malformed runs of quotes or digits in under two seconds", () => {
+  it("takes less than two seconds to reject malformed input with hundreds of thousands of quotes or digits", () => {
     const startMs = performance.now();
     for (const rest of [
       '""'.repeat(200_000),
@@ -57,7 +57,7 @@ describe("JsonSplitter", () => {
     reader.takePartial();
   });
 
-  it("evicts the oldest incomplete object when httpUnfinishedBytesMax is exceeded", () => {
+  it("drops the oldest partly received object when such objects together exceed httpUnfinishedBytesMax", () => {
     const half = Buffer.alloc(limits.httpUnfinishedBytesMax / 2, "x");
     const evicted: string[] = [];
     const readers = ["first", "second"].map((name) => {

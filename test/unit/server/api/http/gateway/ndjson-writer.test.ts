@@ -37,7 +37,7 @@ describe("NdjsonWriter", () => {
     assert.equal(lineOf(TYPE, small).toString(), '{"result":{"ID":"5","TTL":"7"}}\n');
   });
 
-  it("queues a large message and those behind it, and charges them to the response budget", async () => {
+  it("queues a large message and all later ones, and counts them toward the memory limit for unread responses", async () => {
     const before = responseBudget.bytes;
     const { res, lines, events } = open();
     for (const message of [large(100_000), small, large(100_001)]) assert.equal(lines.send(message), false);

@@ -7,7 +7,7 @@ import { BodyBudget } from "../../../../../../src/server/api/http/io/body-budget
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("BodyBudget (memory limit for HTTP bodies)", () => {
-  it("evicts the oldest large body when exceeded, but never a small body or the only one", () => {
+  it("drops the oldest large unfinished upload when the limit is exceeded, but not a small upload or the only one", () => {
     const bodies = new BodyBudget(1_000);
     const evicted: string[] = [];
     const begin = (name: string, bytes: number) => {
@@ -31,7 +31,7 @@ describe("BodyBudget (memory limit for HTTP bodies)", () => {
     assert.deepEqual(evicted, ["first", "third"]);
   });
 
-  it("charges a held body until it is released, and notifies its owner on eviction", () => {
+  it("counts bytes reserved with hold() until they are released, and calls the eviction callback if the limit is exceeded", () => {
     const bodies = new BodyBudget(1_000);
     const evicted: string[] = [];
     const hold = (name: string, bytes: number) => bodies.hold(bytes, () => evicted.push(name));

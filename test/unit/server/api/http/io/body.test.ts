@@ -39,7 +39,7 @@ describe("readBody", () => {
     await assert.rejects(body, hasStatus(413));
   });
 
-  it("rejects an oversized body without throwing if the response has already been sent", async () => {
+  it("rejects an oversized body with 413 even if a response has already been sent", async () => {
     const { req, res } = exchange();
     const body = readBody(req, res, 5);
     res.writeHead(504).end();

@@ -15,7 +15,7 @@ describe("chunkedJson", () => {
     assert.ok(iterations > 5, `${iterations} event-loop iterations`);
   });
 
-  it("stops early once the result is no longer wanted", async () => {
+  it("stops converting a message to JSON when the caller reports that the result is no longer needed", async () => {
     const kvs = Array.from({ length: 20_000 }, () => ({ key: "YQ==" }));
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });
     const json = await chunkedJson("etcdserverpb.RangeResponse", message, new SystemClock(), () => false);

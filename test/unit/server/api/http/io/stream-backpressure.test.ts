@@ -12,7 +12,7 @@ import { responseBudget } from "../../../../../../src/server/api/transport/respo
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeResponse } from "../fake-response.ts";
 
-describe("StreamBackpressure", () => {
+describe("Backpressure on streamed HTTP responses", () => {
   const clock = new SimClock();
   const stalledResponses: FakeResponse[] = [];
   const open = () => {
@@ -23,7 +23,7 @@ describe("StreamBackpressure", () => {
     };
   };
 
-  it("charges unread data to the response budget until the client reads it or disconnects", () => {
+  it("counts data toward the memory limit for unread responses until the client reads it or disconnects", () => {
     const before = responseBudget.bytes;
     const { res, stream } = open();
     stream.write(Buffer.alloc(1_000));
@@ -36,7 +36,7 @@ describe("StreamBackpressure", () => {
     assert.equal(responseBudget.bytes, before);
   });
 
-  it("disconnects a client that reads nothing while the response budget is exhausted", () => {
+  it("disconnects a client that reads nothing while unread responses exceed unreadResponseBytesMax", () => {
     const { res: small, stream } = open();
     stream.write(Buffer.alloc(10));
     clock.advance(60_000);
@@ -66,7 +66,7 @@ describe("StreamBackpressure", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("disconnects a client that reads less than a tenth of its backlog per interval", () => {
+  it("disconnects a client that reads less than a tenth of its unread data in 10 s while unreadResponseBytesMax is exceeded", () => {
     const { res, stream } = open();
     for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
     for (let i = 0; i < 3 && !res.destroyed; i++) {

@@ -5,7 +5,7 @@ import {
   responseYieldQueue,
 } from "../../../../../../src/server/api/http/io/yield-queue.ts";
 
-describe("YieldQueue", () => {
+describe("YieldQueue (spreads HTTP work over event-loop iterations)", () => {
   it("runs tasks in order, each in its own event-loop iteration", async () => {
     const clock = new SystemClock();
     const seen: string[] = [];
@@ -20,7 +20,7 @@ describe("YieldQueue", () => {
     assert.match(seen.join(""), /a-+b-+c/);
   });
 
-  it("does not make responses wait behind a backlog of requests", async () => {
+  it("does not make work on responses wait behind a thousand queued requests", async () => {
     const clock = new SystemClock();
     let read = 0;
     const requests = Array.from({ length: 1_000 }, () => requestYieldQueue.next(clock).then(() => read++));

@@ -7,7 +7,7 @@ function member(id: bigint, name: string) {
 }
 
 describe("joinCommand", () => {
-  it("returns flags that identify the new member, even if the member numbers have gaps", () => {
+  it("returns a command line that starts the new member under its own name and peer URL, even if members are not numbered consecutively", () => {
     for (const [names, number] of [
       [["1", "2", "3"], "4"],
       [["1", "3"], "4"],

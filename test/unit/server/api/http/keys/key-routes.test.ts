@@ -272,7 +272,7 @@ describe("The HTTP key API", () => {
       assert.deepEqual(seen, ["dir/a", "dir/b", "ZGlyL/8=", "other"]);
     });
 
-    it("start at the prefix if ?after sorts before it, and are empty if ?after sorts behind all its keys", async () => {
+    it("contain all keys with the prefix if ?after sorts before them, and none if ?after sorts after them", async () => {
       assert.equal(keysOf((await fixture.call("GET", "/dir/?prefix&after=a")).text).length, 3);
       assert.equal(keysOf((await fixture.call("GET", "/dir/?prefix&after=z")).text).length, 0);
     });
@@ -358,7 +358,7 @@ describe("The HTTP key API", () => {
       assert.equal(responses.filter(({ status }) => status === 412).length, 19);
     });
 
-    it("reject malformed and unknown entity tags without proposing a write", async () => {
+    it("reject a malformed If-Match header with 400 and an unknown ETag with 412, without proposing a write", async () => {
       assert.equal((await put("/k", "1", { "if-match": "2" })).status, 400);
       assert.equal((await put("/k", "1", { "if-match": '"1", "2"' })).status, 400);
       assert.equal((await put("/k", "1", { "if-match": 'W/"2"' })).status, 412);
@@ -433,7 +433,7 @@ describe("The HTTP key API", () => {
       assert.equal(response.headers.connection, "close");
     });
 
-    it("count the key once for the put and once for each condition", async () => {
+    it("count the key's length once for the write and once more for a conditional header such as If-None-Match", async () => {
       const ifNew = { "if-none-match": "*" };
       assert.equal((await put("/k", Buffer.alloc(bytesMax), ifNew)).status, 413);
       assert.equal((await put("/k", Buffer.alloc(bytesMax - 1), ifNew)).status, 204);
@@ -441,7 +441,7 @@ describe("The HTTP key API", () => {
       assert.equal((await put(`/${"k".repeat(1_001)}`, Buffer.alloc(bytesMax - 1_000))).status, 204);
     });
 
-    it("reject a key that exceeds the limit on its own", async () => {
+    it("reject a conditional write with 413 if its key alone makes the request too large", async () => {
       const response = await put(`/${"k".repeat(60_000)}`, "v", { "if-match": '"1"' });
       assert.equal(response.status, 413);
       assert.match(response.text, /request is too large/);

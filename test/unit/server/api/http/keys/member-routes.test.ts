@@ -25,7 +25,7 @@ describe("Membership changes over plain HTTP", () => {
   const post = (path: string, body: string, headers: Record<string, string> = {}) =>
     fixture.call("POST", path, { body, headers });
 
-  describe("POST /N", () => {
+  describe("POST /N (add member number N)", () => {
     it("adds a member with the peer URLs in the body, as curl -d sends them", async () => {
       const form = { "content-type": "application/x-www-form-urlencoded" };
       const added = await post("/4", "http://10.0.0.4:2380", form);
@@ -62,7 +62,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.deepEqual(fixture.node.changes, []);
     });
 
-    it("responds with 405 if the path is not a valid member number", async () => {
+    it("responds with 405 if N is not a plain decimal number from 1 to 65535", async () => {
       for (const path of ["/0", "/04", "/65536", "/-1", "/a", "/4/", "/v1/keys/4", "/"]) {
         const response = await post(path, "http://h:4");
         assert.deepEqual([response.status, response.headers.allow], [405, "GET, HEAD, PUT, DELETE"], path);
@@ -82,8 +82,8 @@ describe("Membership changes over plain HTTP", () => {
     });
   });
 
-  describe("DELETE /N", () => {
-    it("removes the member with the given number, hexadecimal id or decimal id", async () => {
+  describe("DELETE /N (remove member N)", () => {
+    it("finds the member by its number, its hexadecimal id or its decimal id", async () => {
       const paths = ["/2", "/62B0A90D1DBF05E", `/${0xf726241696771d39n}`];
       for (const path of paths) {
         const removed = await fixture.call("DELETE", path);
@@ -97,7 +97,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.ok(fixture.node.barriers >= 3, "the check for a key of that name must be linearizable");
     });
 
-    it("deletes the key named N instead of the member if both exist, and rejects a repeated DELETE as ambiguous", async () => {
+    it("deletes the key named N instead of the member if both exist, and responds with 409 if the request is repeated", async () => {
       await fixture.call("PUT", "/2", { body: "v" });
       assert.equal((await fixture.call("DELETE", "/2")).status, 204);
       assert.equal((await fixture.call("GET", "/2")).status, 404);
@@ -124,7 +124,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.equal(fixture.node.changes.length, 1);
     });
 
-    it("refers to a key if the request has a condition or option, or no member has that number", async () => {
+    it("treats N as a key if the request has a conditional header or query option, or if no member has that number", async () => {
       for (const [path, headers] of [
         ["/2", { "if-match": "*" }],
         ["/2", { "if-none-match": '"7"' }],

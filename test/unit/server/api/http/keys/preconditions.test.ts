@@ -15,12 +15,12 @@ const shape = (headers: Parameters<typeof conditionsOf>[1]): [number, number | u
     union.case === "modRevision" ? union.value : undefined,
   ]);
 
-describe("Preconditions from If-Match and If-None-Match", () => {
-  it("are empty without conditional headers", () => {
+describe("Parsing of If-Match and If-None-Match", () => {
+  it("yields no transaction comparison if the request has neither header", () => {
     assert.deepEqual(conditionsOf(key, {}), []);
   });
 
-  it("compare the mod revision of the key", () => {
+  it("turns each header into a comparison of the key's mod revision", () => {
     assert.deepEqual(shape({ "if-match": '"7"' }), [[compareResult.equal, 7]]);
     assert.deepEqual(shape({ "if-match": "*" }), [[compareResult.notEqual, 0]]);
     assert.deepEqual(shape({ "if-none-match": "*" }), [[compareResult.equal, 0]]);
@@ -31,11 +31,11 @@ describe("Preconditions from If-Match and If-None-Match", () => {
     ]);
   });
 
-  it("need no comparison if If-None-Match has a tag that this server cannot have issued", () => {
+  it("ignores an If-None-Match header whose ETag is not a revision number", () => {
     assert.deepEqual(shape({ "if-none-match": '"abc"' }), []);
   });
 
-  it("fail with 412 if If-Match has a tag that this server cannot have issued", () => {
+  it("fails with 412 if the ETag in If-Match is weak or is not a valid revision number", () => {
     for (const tag of ['"abc"', '"0"', '"07"', 'W/"7"', '""', '"9007199254740993"']) {
       assert.throws(
         () => conditionsOf(key, { "if-match": tag }),
@@ -45,7 +45,7 @@ describe("Preconditions from If-Match and If-None-Match", () => {
     }
   });
 
-  it("are rejected with 400 unless the header is a single well-formed tag", () => {
+  it("fails with 400 if If-Match is not a single quoted ETag", () => {
     for (const tag of ["7", "", "abc", '"1","2"', '"1']) {
       assert.throws(
         () => conditionsOf(key, { "if-match": tag }),
@@ -55,7 +55,7 @@ describe("Preconditions from If-Match and If-None-Match", () => {
     }
   });
 
-  it("detect that If-None-Match matches the current value of a read", () => {
+  it('reports a key as unchanged if If-None-Match is "*" or lists the key\'s current ETag', () => {
     assert.equal(isUnchanged(undefined, 7), false);
     assert.equal(isUnchanged(entityTag(7), 7), true);
     assert.equal(isUnchanged('"6", W/"7"', 7), true);

@@ -23,7 +23,7 @@ const headers = [
 ];
 
 describe("valueBytesMax", () => {
-  it("keeps the command within --max-request-bytes for any key and conditions", () => {
+  it("returns a value size that keeps the proposed write within --max-request-bytes, for any key and conditional headers", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: limits.requestSizeBytesMin, max: 3_000_000 }),

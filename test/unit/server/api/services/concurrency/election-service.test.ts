@@ -110,7 +110,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("leaves the updates for a slow observer in the history instead of buffering them", async () => {
+  it("queues few messages for a slow Observe client, and still delivers every update in order", async () => {
     const leader = await campaign(0xa1n, "0");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }), false);
     await until(() => stream.queuedMessages === 1);
@@ -129,7 +129,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("reports a new leader whose key is older than the previous leader's last value", async () => {
+  it("tells an observer about a new leader that campaigned before the previous leader's last Proclaim", async () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     const second = campaign(0xb2n, "B");
@@ -145,7 +145,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("reports leaders that had already resigned by the time the observer read the history", async () => {
+  it("tells a lagging observer about every leader, including those that have already resigned", async () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
@@ -162,7 +162,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("lets an observer continue with the current leader if the history has been compacted", async () => {
+  it("sends a lagging observer the current leader if the revisions that it missed have been compacted", async () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     await until(() => stream.sent.length === 1);
@@ -177,7 +177,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("keeps the key's lease whichever lease a Proclaim request names", async () => {
+  it("keeps the leader's key attached to its original lease, even if a Proclaim request names another lease", async () => {
     const leader = await campaign(0xa1n, "A");
     for (const lease of [0n, 0xb2n]) await proclaim({ ...leader, lease }, "A2");
     await node.propose<"leaseRevoke">({ kind: "leaseRevoke", request: { id: 0xa1n } });

@@ -57,7 +57,7 @@ describe("Lock service", () => {
     assert.deepEqual(order, ["db/b2", "db/c3"]);
   });
 
-  it("shares the queue with clients that implement the lock themselves", async () => {
+  it("waits for a lock that a client holds by writing its own key under the lock's prefix", async () => {
     await node.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
     let isGiven = false;
     const given = lock(0xa1n).then(() => {
@@ -82,7 +82,7 @@ describe("Lock service", () => {
     assert.equal((await third).key, "db/c3");
   });
 
-  it("keeps a waiter's key if the call that created it is cancelled after a retry with the same lease has joined the wait", async () => {
+  it("keeps a waiter's key if its first Lock call is cancelled while a retry with the same lease is waiting", async () => {
     await lock(0xa1n);
     const context = new FakeContext();
     const earlier = lock(0xb2n, context);
@@ -107,7 +107,7 @@ describe("Lock service", () => {
     return { retry, late, context };
   }
 
-  it("keeps the holder's key if the cleanup of a cancelled call with the same lease is applied after the lock was acquired", async () => {
+  it("does not release a lock that is acquired while a cancelled Lock call with the same lease is being cleaned up", async () => {
     const { retry, late, context } = await startLateCall();
     const propose = node.propose.bind(node);
     node.propose = (async (...args: Parameters<typeof propose>) => {
@@ -120,7 +120,7 @@ describe("Lock service", () => {
     assert.equal(holds("db/b2"), true);
   });
 
-  it("deletes a waiter's key when a later call with the same lease is cancelled, so that the key cannot block the queue", async () => {
+  it("deletes a waiter's key if a second Lock call with the same lease is cancelled, so that the key cannot block other waiters", async () => {
     const { retry, late, context } = await startLateCall();
     context.cancel();
     await assert.rejects(late, StatusError);
@@ -143,14 +143,14 @@ describe("Lock service", () => {
     await rejected;
   });
 
-  it("grants a lease if the request has none, and rejects an unknown lease", async () => {
+  it("grants a new lease if the Lock request names none, and rejects a request that names an unknown lease", async () => {
     const { key } = await lock(0n);
     assert.equal(key, `db/${4_242n.toString(16)}`);
     assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 60);
     await assert.rejects(lock(0xddn), { code: "leaseNotFound" });
   });
 
-  it("revokes the lease that it granted if the lock request is rejected", async () => {
+  it("revokes the lease that it created for a Lock call if the call is rejected", async () => {
     node.quotaBytes = node.usedBytes + 2_000;
     await assert.rejects(lock(0n, new FakeContext(), "x".repeat(5_000)), { code: "noSpace" });
     assert.equal((await node.leaseTimeToLive(4_242n, false)).grantedTtl, 0);
@@ -160,7 +160,7 @@ describe("Lock service", () => {
     assert.equal((await unlock("db/none")).header?.revision, 1);
   });
 
-  it("revokes the lease that it granted for a call that is cancelled while it waits", async () => {
+  it("revokes the lease that it created for a Lock call if the call is cancelled while waiting", async () => {
     await lock(0xa1n);
     const context = new FakeContext();
     const waiting = lock(0n, context);

@@ -90,14 +90,14 @@ describe("Reads from the disk engine", () => {
     }
   });
 
-  it("are limited in concurrency by loadedResponseBytesMax and all complete", async () => {
+  it("run only as many at a time as fit in loadedResponseBytesMax, and all of them complete", async () => {
     const count = 300;
     const results = await Promise.all(Array.from({ length: count }, () => read(rangeRequest("small"))));
     assert.ok(results.every(({ kvs }) => kvs.length === 1));
     assert.equal(peak.reads, Math.floor(limits.loadedResponseBytesMax / limits.requestSizeBytesMax));
   });
 
-  it("serve a single key while many range reads are waiting", async () => {
+  it("serve a read of a single key ahead of most of the range reads that are already queued", async () => {
     let listed = 0;
     const lists = Array.from({ length: 20 }, () => read(list()).then(() => listed++));
     await read(rangeRequest("small"));

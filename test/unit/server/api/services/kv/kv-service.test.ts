@@ -77,7 +77,7 @@ describe("KV service", () => {
     assert.equal(decodeTxnResponse(await api.call(`${KV}/Txn`, txn)).header?.revision, 4);
   });
 
-  it("waits for a read barrier unless the read is serializable", async () => {
+  it("waits for a linearizable read barrier (ReadIndex) unless the read is serializable", async () => {
     await put("a", "1");
     const linearizable = decodeRangeResponse(
       await api.call(`${KV}/Range`, encodeRangeRequest(rangeRequest("a"))),
@@ -194,7 +194,7 @@ describe("KV service", () => {
       node.quotaBytes = 0;
     });
 
-    it("proposes the NOSPACE alarm once and rejects writes before validating them", async () => {
+    it("proposes the NOSPACE alarm only once, and rejects even an invalid write with the no-space error", async () => {
       const rejections = [
         api.rejects(`${KV}/Put`, encodePutRequest(putRequest("", "x")), "noSpace"),
         api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace"),
@@ -246,7 +246,7 @@ describe("KV service", () => {
       assert.equal(node.compactionWaits, 1);
     });
 
-    it("waits for the removal even if a physical request is rejected", async () => {
+    it("waits for a running compaction to finish even if it rejects a request with physical=true", async () => {
       await put("a", "1");
       await compact(2, false);
       await api.rejects(

@@ -49,15 +49,15 @@ async function iterationsUntil(clock: SimClock, promise: Promise<unknown>): Prom
   }
 }
 
-describe("RangeEncoder", () => {
-  it("encodes a response synchronously if it fits in one batch", () => {
+describe("RangeEncoder (encodes large responses in batches)", () => {
+  it("encodes a response synchronously if it has one key or less than a mebibyte of data", () => {
     const encoder = new RangeEncoder(new SimClock());
     for (const response of [responseOf(0, 0, false), responseOf(1, 5_000_000), responseOf(1_000, 900)]) {
       assert.deepEqual(encoder.encode(response, activeCall), encodeRangeResponse(response));
     }
   });
 
-  it("produces the same bytes incrementally as in one step", async () => {
+  it("produces the same bytes for a range response as encoding it in one step", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.integer({ min: 2, max: 40 }),
@@ -75,7 +75,7 @@ describe("RangeEncoder", () => {
     );
   });
 
-  it("yields once per mebibyte and encodes long responses in request order", async () => {
+  it("yields to the event loop about once per mebibyte, and finishes responses in request order", async () => {
     const clock = new SimClock();
     const encoder = new RangeEncoder(clock);
     const first = encoder.encode(responseOf(40_000, 200), activeCall) as Promise<Buffer>;
@@ -96,7 +96,7 @@ describe("RangeEncoder", () => {
     );
   });
 
-  it("produces the same bytes incrementally for transactions and deletions", async () => {
+  it("produces the same bytes for Txn and DeleteRange responses as encoding them in one step", async () => {
     const clock = new SimClock();
     const encoder = new RangeEncoder(clock);
     const long = responseOf(10_000, 200);
@@ -124,7 +124,7 @@ describe("RangeEncoder", () => {
     assert.ok((await deleted).equals(encodeDeleteRangeResponse(deletion)));
   });
 
-  it("reads long ranges one at a time, and not while unread responses exceed unreadResponseBytesMax", async () => {
+  it("reads one large range at a time, and none while unread responses exceed unreadResponseBytesMax", async () => {
     const clock = new SimClock();
     const encoder = new RangeEncoder(clock);
     let reads = 0;
@@ -146,7 +146,7 @@ describe("RangeEncoder", () => {
     assert.ok((await second).equals(await first));
   });
 
-  it("defers a large response with few keys while unread responses exceed unreadResponseBytesMax", async () => {
+  it("delays a response with one large value while unread responses exceed unreadResponseBytesMax", async () => {
     const clock = new SimClock();
     const encoder = new RangeEncoder(clock);
     const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];

@@ -90,7 +90,7 @@ describe("Lease service", () => {
     assert.equal(response.header?.clusterId, node.clusterId);
   });
 
-  it("lists more leases than fit in one batch to concurrent callers", async () => {
+  it("returns the complete list of 25,000 leases to two concurrent callers", async () => {
     const count = 25_000;
     for (let i = 1; i <= count; i++) await node.leaseGrant(BigInt(i), 100 + i);
     const query = () => api.call(`${LEASE}/LeaseLeases`, Buffer.alloc(0));
@@ -120,7 +120,7 @@ describe("Lease service", () => {
       assert.equal(stream.ended, "ok");
     });
 
-    it("keeps responses in order when renewals finish out of order, each with the revision from before its renewal", async () => {
+    it("responds in request order even if renewals finish out of order, with the revision at which each request arrived", async () => {
       const renewals: ((ttl: number) => void)[] = [];
       node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
@@ -178,7 +178,7 @@ describe("Lease service", () => {
       });
     });
 
-    it("reads one request at a time until a renewal has passed the permission check", async () => {
+    it("reads only one request from a new stream before checking permissions, if authentication is enabled", async () => {
       Object.defineProperty(node.authorizer.users, "isEnabled", { value: true });
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
       for (let i = 0; i < 10; i++) stream.receive(keepAlive(1n));
@@ -186,7 +186,7 @@ describe("Lease service", () => {
       await until(() => stream.ended instanceof RequestError);
     });
 
-    it("reads one request per stream while keepAlivesInFlightMax renewals are pending", async () => {
+    it("accepts only one renewal at a time per stream while the member has keepAlivesInFlightMax renewals pending", async () => {
       const renewals: ((ttl: number) => void)[] = [];
       node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
       const flood = (count: number) => {

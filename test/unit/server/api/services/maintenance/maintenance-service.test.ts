@@ -103,7 +103,7 @@ describe("Maintenance service", () => {
     assert.equal(node.commands.length, 4);
   });
 
-  it("rejects raising an alarm for an unknown member or type, but clears any alarm", async () => {
+  it("rejects raising an alarm for an unknown member or alarm type, but allows clearing such an alarm", async () => {
     const request = (action: number, memberId: bigint, alarm: number) =>
       encodeAlarmRequest({ action, memberId, alarm });
     const { activate, deactivate } = alarmAction;

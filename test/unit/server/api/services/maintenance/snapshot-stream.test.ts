@@ -118,7 +118,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("spills to an unlinked file and releases the state after waiting backupHoldMsMax for a slow client", async () => {
+  it("copies the backup to a temporary file and closes its store snapshot if a slow client takes longer than backupHoldMsMax", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     writeFileSync(join(directory, "left.tmp"), "left by a killed process");
     const freed: number[] = [Number.POSITIVE_INFINITY];
@@ -147,7 +147,7 @@ describe("Maintenance.Snapshot", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("opens a spill file only if backupFreeBytesMin plus twice the backup's size is free", async () => {
+  it("uses a temporary file for a backup only if the free disk space is at least backupFreeBytesMin plus twice the backup's size", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     let free = limits.backupFreeBytesMin + 300;
     const space = new SpillFiles(new NodeFs(), directory, async () => free, silentLogger);
@@ -163,7 +163,7 @@ describe("Maintenance.Snapshot", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("releases the state when the call is cancelled", async () => {
+  it("closes its snapshot of the store when the call is cancelled", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);
@@ -172,7 +172,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("aborts and releases the state if the client reads nothing for backupStallMsMax", async () => {
+  it("fails the call and closes its snapshot of the store if the client reads nothing for backupStallMsMax", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);

@@ -71,7 +71,7 @@ describe("Large responses", () => {
     await assertDeferred(beginDelete, () => responded, 1);
   });
 
-  it("of streaming calls are deferred while unread responses exceed unreadResponseBytesMax", async () => {
+  it("of Watch and RangeStream are delayed while the data that clients have not read exceeds unreadResponseBytesMax", async () => {
     const api = new FakeApi(node);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     const watch = api.open("/etcdserverpb.Watch/Watch");
@@ -87,7 +87,7 @@ describe("Large responses", () => {
     await assertDeferred(begin, () => sent(), 2);
   });
 
-  it("of a transaction yield to the event loop after each large result", async () => {
+  it("of a transaction are encoded with a yield to the event loop after each large range result", async () => {
     const clock = new SimClock();
     const api = new FakeApi(node, { clock });
     const keys = Array.from({ length: 20 }, (_, i) => `large ${i}`);

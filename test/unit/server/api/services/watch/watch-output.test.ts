@@ -100,7 +100,7 @@ describe("A watch response with very many events", () => {
     );
   });
 
-  it("limits how many responses queue up behind it, and all later events still arrive", async () => {
+  it("makes another watcher on the same stream fall behind instead of queueing its events, and that watcher later gets them all", async () => {
     const stream = api.open(PATH);
     stream.receive(create("k", whole));
     stream.receive(create("o"));
@@ -119,7 +119,7 @@ describe("A watch response with very many events", () => {
     );
   });
 
-  it("is abandoned if its call is cancelled, while that of another call is still sent", async () => {
+  it("is dropped if its stream is cancelled, while another stream still receives the same events", async () => {
     const [gone, stays] = [api.open(PATH), api.open(PATH)];
     gone.receive(create("k", whole));
     stays.receive(create("k", whole));

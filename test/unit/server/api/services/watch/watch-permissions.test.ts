@@ -6,7 +6,7 @@ import { AuthStore, authChange } from "../../../../../../src/server/auth/index.t
 import { until } from "../../fake-call.ts";
 
 describe("WatchPermissions", () => {
-  it("rechecks the permissions of all watch streams within a second of an auth change, even if many checks are slow", async () => {
+  it("rechecks a watch stream's permissions within a second of an auth change, even behind a thousand slow checks of other streams", async () => {
     const users = new AuthStore();
     const permissions = new WatchPermissions(users, new SystemClock());
     // The delay stands for the read barrier that an unknown token requires.
