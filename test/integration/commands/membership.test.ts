@@ -285,7 +285,7 @@ describe("membership and leader commands", function () {
     const added = await run(endpoint, "member", "add", "n2", "--peer-urls", "http://127.0.0.1:1");
     assert.match(
       added.out,
-      /^Member [0-9a-f]+ added to cluster [0-9a-f]+\nIt joins as a learner and is promoted automatically once it has caught up\.\n/,
+      /^Member [0-9a-f]+ added to cluster [0-9a-f]+\nThe member joins as a learner and is promoted automatically once it has caught up\.\n/,
     );
     const removed = await run(endpoint, "member", "remove", added.out.split(" ")[1] ?? "");
     assert.equal(removed.exitCode, 0, removed.err);

@@ -198,7 +198,7 @@ describe("CLI error reports", () => {
     assert.equal(
       formatErrorReport(report),
       "Error: cannot reach h:1\nWhy:   connection refused: nothing is listening at that address\n" +
-        "Try:   start a local server with metastore serve, or choose another server with --endpoints. A running server " +
+        'Try:   start a local server with "metastore serve", or choose another server with --endpoints. A running server ' +
         "may be waiting for quorum; its log lists the unreachable peers\n",
     );
     const offline = "connect ENETUNREACH 192.0.2.1:2379 - Local (0.0.0.0:0)";
@@ -219,7 +219,7 @@ describe("CLI error reports", () => {
     for (const text of ["no leader", "request timed out, possibly due to connection lost"]) {
       assert.match(
         hintOf(`etcdserver: ${text}`),
-        /^check with metastore cluster status --once .*--force-new-cluster/,
+        /^check with "metastore cluster status --once" .*--force-new-cluster/,
       );
       assert.doesNotMatch(hintOf(`etcdserver: ${text}`), /--timeout/);
     }
@@ -230,7 +230,7 @@ describe("CLI error reports", () => {
     assert.match(late, /a majority of the members .* If all members are running, increase --timeout$/);
     assert.match(
       hintOf("etcdserver: unhealthy cluster"),
-      /remove it with metastore member remove before adding another/,
+      /remove it with "metastore member remove" before adding another/,
     );
   });
 

@@ -49,7 +49,7 @@ describe("assertReplaceable (metastore member replace)", () => {
     assert.throws(() => replace(members(4, 4n), [1n, 2n, 3n]), { message: /^m4 \(4\) is still a learner$/ });
     assert.throws(() => replace(members(2, 2n), [1n, 2n], "http://h:2"), {
       message: /^m2 \(2\) is a learner that is already running at this address/,
-      hint: /run metastore member promote 2;/,
+      hint: /run "metastore member promote 2";/,
     });
   });
 });
