@@ -8,8 +8,9 @@ import type { ServerNode } from "../node/index.ts";
 const CHECKS_WITHOUT_LEADER_MAX = 3;
 
 /**
- * Cancels the streams that carry the metadata `hasleader: true` when the member has had no leader at three
- * consecutive checks, one election timeout apart. The timer runs only while such streams exist.
+ * Cancels the Watch and LeaseKeepAlive streams that carry the metadata `hasleader: true` when the member has
+ * had no leader at three consecutive checks, one election timeout apart. The timer runs only while such
+ * streams exist.
  */
 export class LeaderMonitor {
   readonly #node: Pick<ServerNode, "leaderId">;
@@ -26,8 +27,8 @@ export class LeaderMonitor {
   }
 
   /**
-   * Registers `cancel` to run once if this member has no Raft leader for three election timeouts. Returns a
-   * function that unregisters it.
+   * Registers `cancel` to run once if this member has no Raft leader at three consecutive checks, one
+   * election timeout apart. Returns a function that unregisters it.
    */
   watch(cancel: () => void): () => void {
     this.#cancels.add(cancel);

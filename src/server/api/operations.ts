@@ -73,8 +73,8 @@ export interface OperationsOptions extends GuardOptions {
  *
  * The checks run in etcd's order: preconditions (`RequestGuard`), storage quota, validation, then
  * authorization. A write is then proposed to Raft, and a read is served from the local store. Response
- * headers contain only the revision; `completeHeader` adds the rest. Failures are RequestError or
- * StatusError.
+ * headers contain only the revision; `completeHeader` adds the rest. A request that does not pass a check
+ * fails with RequestError or StatusError.
  */
 export class Operations {
   readonly node: ServerNode;
@@ -217,7 +217,10 @@ export class Operations {
     );
   }
 
-  /** Grants a lease. Throws `leaseTtlTooLarge` or `noSpace` before anything is proposed. */
+  /**
+   * Grants a lease. If the storage quota is exceeded or the TTL is too large, rejects without proposing the
+   * grant to Raft.
+   */
   async leaseGrant({ id, ttl }: LeaseGrantRequest, call: CallContext): Promise<LeaseGrantResponse> {
     call.audit?.setRequest({ id, ttl });
     this.guard.checkPreconditions(call, false);
@@ -294,10 +297,7 @@ export class Operations {
     return await this.asRoot(call, () => this.node.memberRemove(id, call));
   }
 
-  /**
-   * Changes a member's peer URLs. They are validated here, whereas etcd accepts any text and then cannot
-   * reach the member.
-   */
+  /** Validates a member's new peer URLs and changes them. */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
     call.audit?.setRequest({ id, peerUrls });
     this.guard.checkPreconditions(call, false);

@@ -36,7 +36,8 @@ export class RequestGuard {
   /**
    * Checks that this member can serve the call.
    *
-   * @param isServedByLearner - True for the requests that a learner serves: Status, Snapshot and serializable ranges.
+   * @param isServedByLearner - True for the requests that a learner serves: Status, Snapshot and serializable
+   *   Range.
    * @throws RequestError `learner`, `invalidClientApiVersion` or `noLeader`.
    */
   checkPreconditions(context: CallContext, isServedByLearner: boolean): void {
@@ -51,8 +52,8 @@ export class RequestGuard {
 
   /**
    * Checks that this member can serve a streaming call. If the client requires a leader (`hasleader`
-   * metadata), also monitors the leader. After three election timeouts without one, `onLost` runs and the
-   * stream ends with a "no leader" error.
+   * metadata), also checks for a leader once per election timeout. After three consecutive checks without
+   * one, `onLost` runs and the stream ends with a "no leader" error.
    *
    * @returns A function that stops the monitoring. It must be called when the stream ends for any other
    *   reason.
@@ -70,8 +71,8 @@ export class RequestGuard {
    * Checks whether a write of `costBytes` fits in the storage quota, and returns undefined if it does.
    *
    * Otherwise raises the NOSPACE alarm through Raft and returns a promise that rejects with `noSpace`. The
-   * alarm blocks writes on every member, so it is only raised if `assertPermitted` confirms that the client
-   * may write.
+   * alarm makes every member reject writes that add data, so `assertPermitted` must first confirm that the
+   * client may write. If it throws, no alarm is raised and the promise rejects with that error.
    */
   rejectIfOverQuota(
     costBytes: number,

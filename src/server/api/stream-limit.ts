@@ -13,8 +13,9 @@ const STREAM_BYTES = 4_096;
  */
 const HEADER_BYTES_PER_STREAM = 2_048;
 /**
- * When the limit on open streams is reached, connections are closed until this fraction of the limit is free.
- * Freeing many streams at once avoids searching all connections for every new request.
+ * When the limit on open streams is reached, connections of the busiest host are closed, with the aim of
+ * freeing this fraction of the limit. Freeing many streams at once avoids searching all connections for every
+ * new request.
  */
 const EVICTED_SHARE = 1 / 16;
 /**
@@ -77,7 +78,10 @@ export class StreamLimit {
   readonly #holders = new IntMap<Holder>();
   #lastId = 0;
   #count = 0;
-  /** Caches which connection has the most open streams. Cleared when another connection opens a stream. */
+  /**
+   * The connection that was last found to be first in line for closing at the limit on open streams. Cleared
+   * when another connection opens a stream, or when a connection authenticates.
+   */
   #heaviest: Holder | undefined;
   #warnedAtMs = Number.NEGATIVE_INFINITY;
 

@@ -17,7 +17,10 @@ const QUEUED_NAME_LENGTH_MAX = 256;
 export interface AuthenticationSettings {
   /** Settings for JSON Web Tokens. If undefined, simple tokens are used. */
   readonly jwt: JwtSettings | undefined;
-  /** Lifetime of a simple token after its last use, in milliseconds. */
+  /**
+   * Lifetime of a simple token, in milliseconds. Using the token on a member restarts its lifetime on that
+   * member.
+   */
   readonly tokenTtlMs: number;
   readonly bcryptCost: number;
   readonly passwordLengthMin: number;
@@ -41,8 +44,8 @@ interface CredentialsOptions {
  * Authenticates the caller of a request by token or client certificate, and runs permission checks for that
  * caller.
  *
- * Users, roles and permissions are replicated state (`node.authorizer`). This member's copy can lag, so a
- * rejection is confirmed after a read barrier before it is returned.
+ * Users, roles and permissions are replicated state (`node.authorizer`). This member's copy can lag, so the
+ * member tries to catch up through a read barrier and checks again before it rejects a request.
  */
 export class Credentials {
   readonly #options: CredentialsOptions;
@@ -109,18 +112,22 @@ export class Credentials {
     return later;
   }
 
-  /** Returns whether the user exists and still has the password that the token was issued for. */
+  /**
+   * Returns whether a token is still current: its user exists, and since the token was issued the password
+   * has not changed and authentication has not been disabled.
+   */
   #isCurrent({ user, checkedAt }: Caller): boolean {
     const since = this.#options.node.authorizer.users.user(user)?.since;
     return since !== undefined && since <= checkedAt;
   }
 
   /**
-   * Identifies the caller, runs the permission `check`, and returns the result of `next`.
+   * Identifies the caller, runs the permission `check`, and returns the result of `next`. If authentication
+   * is disabled, only `next` runs.
    *
    * If `check` throws a RequestError, it runs once more after a read barrier, because the permission may have
    * been granted by an entry that this member has not applied yet. An error from that second check is passed
-   * on.
+   * on. If the read barrier fails, the first error is passed on.
    */
   authorize<T>(
     call: CallContext,
@@ -154,8 +161,9 @@ export class Credentials {
   /**
    * Verifies a user's password and returns a new token.
    *
-   * @throws RequestError `authNotEnabled` or `authFailed`, or the error of the read barrier.
-   * @throws StatusError if the user has no password or the call is cancelled.
+   * @throws RequestError such as `authNotEnabled` or `authFailed`, or the error of the read barrier.
+   * @throws StatusError if the user has no password, the call is cancelled, or this member has no key to sign
+   *   tokens.
    */
   async authenticate(name: string, password: string, call: PasswordCall): Promise<string> {
     const { node, tokens, passwords } = this.#options;
@@ -167,8 +175,8 @@ export class Credentials {
       if (users.tokenKey === EMPTY)
         await node.propose<"auth">({ kind: "auth", change: enableAuthChange() }, memberItself);
       const user = users.user(name);
-      // An unknown user name can be megabytes long, so it is rejected before it can wait in the queue of
-      // password checks.
+      // An unknown user name can be megabytes long, so a long one is rejected before it can wait in the queue
+      // of password checks.
       if (user === undefined && name.length > QUEUED_NAME_LENGTH_MAX) throw new RequestError("authFailed");
       const checkedAt = users.revision;
       const isRight = await passwords.isRight(name, password, user?.passwordHash ?? "", call);

@@ -30,7 +30,7 @@ export class FairQueue<T> {
 
   /**
    * Removes and returns the next item of the round-robin queue. The item's group keeps its turn until
-   * `endTurn` is called.
+   * `endTurn` is called or the group is empty.
    */
   take(): T | undefined {
     for (const [key, group] of this.#groups) {

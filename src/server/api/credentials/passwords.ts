@@ -66,7 +66,8 @@ interface QueuedTask {
 }
 
 /**
- * Creates and compares bcrypt hashes, which take about 100 ms each, one at a time in a worker thread.
+ * Creates and compares bcrypt hashes, one at a time in a worker thread. Each takes about 100 ms at the
+ * default cost.
  *
  * Waiting tasks are served round-robin by host, then by user, then by connection. The queue needs no limit of
  * its own, because each task belongs to an open request and those are limited.
@@ -101,8 +102,10 @@ export class Passwords {
   }
 
   /**
-   * Returns whether the password matches the hash of the user `name`. An unusable hash, such as "" for an unknown user, matches
-   * no password and takes as long as any other. Rejects with StatusError if the call is cancelled while it waits.
+   * Returns whether the password matches the hash of the user `name`. A password of more than 1,024
+   * characters never matches. An unusable hash, such as "" for an unknown user, matches no password, but the
+   * check takes as long as for a hash with the configured cost. Rejects with StatusError if the call is
+   * cancelled while it waits.
    */
   async isRight(name: string, password: string, hash: string, call: PasswordCall): Promise<boolean> {
     if (password.length > PASSWORD_LENGTH_MAX) return false;

@@ -2,17 +2,18 @@ import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
 
 /**
- * Issues and verifies authentication tokens. A client presents a token instead of its password, and any
- * member accepts it.
+ * Issues and verifies authentication tokens. A client presents a token instead of its password, and can also
+ * use it on other members than the one that issued it.
  */
 export interface Tokens {
-  /** Returns the caller of a token that was verified earlier and has not expired, or undefined. */
+  /**
+   * Returns the caller of a token from the cache of verified tokens. Returns undefined if the token is not
+   * cached or has expired.
+   */
   findCached(token: string): Caller | undefined;
   /** Verifies a token and returns its caller, or undefined if the token is invalid or has expired. */
   verify(token: string): Promise<Caller | undefined>;
-  /**
-   * Returns a new token for the caller. Rejects with StatusError if this member has only a verification key.
-   */
+  /** Returns a new token for the caller. Rejects if this member has no key to sign tokens. */
   issue(caller: Caller): Promise<string>;
 }
 

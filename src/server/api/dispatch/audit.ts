@@ -6,7 +6,10 @@ import type { CallContext, MethodHandler } from "../transport/transport.ts";
 import { AuditEntry, type AuditSink } from "./audit-entry.ts";
 import { observedCall } from "./observed-call.ts";
 
-/** Wraps a handler so that each call has an audit entry, which is written when the handler finishes. */
+/**
+ * Wraps a gRPC handler so that its calls are written to the audit log when they end. Health checks are not
+ * logged, and the end of a bidirectional stream is logged only if the stream fails.
+ */
 export function audited(path: string, handler: MethodHandler, sink: AuditSink, clock: Clock): MethodHandler {
   if (path.startsWith("/grpc.health.")) return handler;
   return observedCall(handler, (_bytes, call) => {

@@ -34,7 +34,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   isCancelled = false;
 
   protected readonly options: TransportOptions;
-  /** True once the status has been sent, or the stream has closed without one. */
+  /** True once the call's final status has been sent or queued, or the stream has closed without one. */
   protected isFinished = false;
   readonly #head: RequestHead;
   readonly #startedAtMs: number;

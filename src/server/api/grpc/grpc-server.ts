@@ -183,9 +183,9 @@ export class GrpcServer implements Transport, ConnectionHooks {
   }
 
   /**
-   * Schedules a flush within a millisecond. grpc-go sends a PING for nearly every response that it reads.
-   * Delaying the acknowledgement lets it share a write with the next response, which saves a system call on
-   * both sides.
+   * Schedules a flush after about a millisecond. grpc-go sends a PING for nearly every response that it
+   * reads. Delaying the acknowledgement lets it share a write with the next response, which saves a system
+   * call on both sides.
    */
   requestLateFlush(connection: Connection): void {
     this.#toFlushLate.push(connection);
@@ -222,7 +222,8 @@ export class GrpcServer implements Transport, ConnectionHooks {
 
   /**
    * Frees memory when unread responses have used up their memory budget. Closes the connections of clients
-   * that read nothing, starting with the one that has the most unread bytes.
+   * that read nothing, starting with the one that has the most unread bytes. Stops once less than half of the
+   * budget is in use.
    *
    * A client that reads slowly is closed only after other responses have waited for memory for some time. It
    * may simply be fetching one large response over a slow link.

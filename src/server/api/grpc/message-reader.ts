@@ -12,8 +12,8 @@ export interface MessageSink {
    */
   rejectOversized(bytes: number): void;
   /**
-   * Called when there is not enough memory to buffer a partially received message. No further messages are
-   * delivered.
+   * Called when buffering more request data would exceed the memory limit for partially received messages. No
+   * further messages are delivered.
    */
   rejectOverBudget(): void;
   /**
@@ -27,7 +27,7 @@ export interface MessageSink {
  * Splits the request body of a call into messages (Length-Prefixed-Message in the gRPC over HTTP2
  * specification).
  *
- * A message that lies within one DATA frame is delivered as a view of that frame. Other messages are
+ * A message that lies within one DATA frame is normally delivered without copying. Other messages are
  * assembled in a buffer that grows with the bytes received, not with the declared length.
  */
 export class MessageReader {
@@ -38,8 +38,8 @@ export class MessageReader {
   #bufferStart = 0;
   #bufferEnd = 0;
   /**
-   * Size of the first buffered gRPC message including its 5-byte length prefix, or 0 if the prefix has not
-   * fully arrived.
+   * Size of the incomplete gRPC message at which parsing stopped, including its 5-byte length prefix. It is 0
+   * if the prefix has not fully arrived or parsing stopped for another reason.
    */
   #expectedBytes = 0;
   #isParsing = false;
@@ -55,7 +55,10 @@ export class MessageReader {
     return this.#bufferEnd - this.#bufferStart;
   }
 
-  /** Whether the prefix and a part of a message have arrived, but not its end. */
+  /**
+   * Whether the length prefix and a part of a message have arrived, but not its end. False while delivery is
+   * paused.
+   */
   get isInMessage(): boolean {
     return !this.isPaused && this.waitingBytes > MESSAGE_PREFIX_BYTES;
   }
@@ -98,7 +101,8 @@ export class MessageReader {
   }
 
   /**
-   * Delivers the complete messages in `source[start, end)` and returns the position of the remaining bytes.
+   * Delivers the complete messages in `source[start, end)`, until delivery is paused or stopped. Returns the
+   * position of the remaining bytes.
    */
   #parse(source: Buffer, start: number, end: number): number {
     let at = start;

@@ -10,8 +10,9 @@ import type { StreamHost } from "./http2/stream.ts";
  * A unary gRPC call. The handler runs as soon as the request message is complete, without waiting for the
  * client to half-close.
  *
- * For a write, the call registers itself as the listener for the result of the Raft proposal, which avoids
- * allocating a promise. `onValue` runs when the write has been applied, and `onError` when it has failed.
+ * If the handler returns a `Pending` (the lightweight result of a Raft proposal), the call registers itself
+ * as its listener, which avoids allocating a promise. `onValue` then receives the response, and `onError` the
+ * error.
  */
 export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<Buffer>> {
   readonly #handle: UnaryHandler;

@@ -30,11 +30,11 @@ export function metricsConnectionsMax(descriptorsMax: number): number {
 }
 
 /**
- * Limits the number of client connections over all listeners. Without a limit, clients could use up the file
- * descriptors and the WAL could not open its next segment.
+ * Limits the total number of client connections on the listeners that it is attached to. Without a limit,
+ * clients could use up the file descriptors and the WAL could not open its next segment.
  *
- * At the limit, a new connection replaces the oldest connection that has not sent any bytes. If there is
- * none, the new connection is rejected and idle connections are asked to close.
+ * By default, a new connection at the limit replaces the oldest connection that has not sent any bytes. If
+ * there is none, the new connection is rejected and idle connections are asked to close.
  */
 export class ConnectionLimiter {
   readonly #countMax: number;

@@ -71,8 +71,8 @@ class Listener {
   }
 
   /**
-   * Binds the address and returns the port, or 0 for a Unix socket. Rejects with the system error
-   * (EADDRINUSE, EACCES, ENOTFOUND).
+   * Binds the address and returns the port, or 0 for a Unix socket. Rejects with the system error, such as
+   * EADDRINUSE, EACCES or ENOTFOUND.
    */
   async listen(): Promise<number> {
     const { host, port, path, startupListener } = this.#address;
@@ -245,8 +245,8 @@ export class Listeners {
 }
 
 /**
- * Detects HTTP/2 or HTTP/1.1 from the first bytes of a connection. Returns "broken" if it is neither, and
- * undefined if more bytes are needed.
+ * Detects HTTP/2 or HTTP/1.1 from the first bytes of a connection. Returns "broken" if it is clearly neither,
+ * and undefined if more bytes are needed. Other doubtful input counts as HTTP/1.1, whose parser validates it.
  */
 function protocolOf(seen: Buffer): "http2" | "http1" | "broken" | undefined {
   const length = Math.min(seen.length, HTTP2_PREFACE.length);

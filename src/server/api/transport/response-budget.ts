@@ -16,8 +16,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Whether responses that clients have not read yet have used up their memory budget. If so, no large
-   * response is encoded until memory is freed.
+   * Whether responses that clients have not read yet have used up their memory budget. If so, large
+   * responses, such as those of Range, Txn and Watch, wait for memory before they are encoded.
    */
   get isFull(): boolean {
     return this.#bytes >= this.#bytesMax;

@@ -6,7 +6,7 @@ import type { ConnectionLimiter } from "./connection-limiter.ts";
 
 /**
  * Holds a client port open while the member is starting. Connections are accepted but not read, and are
- * served as soon as the member is ready.
+ * served as soon as the member is ready. A connection that has waited for 10 seconds is closed.
  *
  * If the port were closed, clients would back off for longer and longer, and could lose short leases in the
  * meantime.

@@ -25,21 +25,26 @@ export interface CallContext {
   readonly metadata: ReadonlyMap<string, string>;
   /**
    * Time until the caller's deadline when the call arrived, in milliseconds. Undefined if there is no
-   * deadline.
+   * deadline, or if it is too far away for a timer (about 25 days).
    */
   readonly timeoutMs: number | undefined;
-  /** Address of the caller, for logs. */
+  /** Network address and port of the caller. */
   readonly peer: string;
   /** The common name in the client's certificate, if the client presented one that a trusted CA signed. */
   readonly commonName?: string | undefined;
-  /** The audit record of the call, if `--audit-log` is set. */
+  /**
+   * The audit record of the call. Undefined if the call is not audited, for example without `--audit-log`.
+   */
   audit?: AuditEntry | undefined;
   /**
-   * Records that the call's connection has presented valid credentials. At the process-wide stream limit,
-   * anonymous connections are evicted first.
+   * Records that the call's connection has presented valid credentials. At the process-wide limit on open
+   * streams, anonymous connections are normally closed first.
    */
   markAuthenticated?(): void;
-  /** Runs `fn` once when the caller cancels, its deadline passes or its connection is lost. */
+  /**
+   * Runs `fn` once if the call ends before the handler has finished it, for example because the caller
+   * cancels, the deadline passes or the connection is lost.
+   */
   onCancel(fn: () => void): void;
   readonly isCancelled: boolean;
   /**
@@ -61,15 +66,18 @@ export type UnaryHandler = (
 /** The response side of a streaming call. */
 export interface ServerStream {
   readonly context: CallContext;
-  /** Queues one message. Returns false to signal backpressure; the handler should then wait for `onDrain`. */
+  /**
+   * Queues one message. Returns false to signal backpressure; the handler should then wait for `onDrain`. If
+   * the call has already ended, drops the message and also returns false.
+   */
   send(message: Buffer): boolean;
   /** Bytes that are queued and not yet sent. */
   readonly queuedBytes: number;
   /** Number of messages that are queued and not yet sent. */
   readonly queuedMessages: number;
   /**
-   * Runs `fn` each time the queue has drained after `send` returned false. A new listener replaces the
-   * previous one.
+   * Runs `fn` when the send queue has shrunk to half of its limits after `send` signalled backpressure. A new
+   * listener replaces the previous one.
    */
   onDrain(fn: () => void): void;
   /** Ends the call with OK, or with the status of `error` (see `toStatus`). */
@@ -110,12 +118,15 @@ export interface TransportOptions extends ListenAddress {
   /** Additional addresses that serve the same methods (--listen-client-urls is a list). */
   readonly alsoListen: readonly ListenAddress[];
   /**
-   * Receives the HTTP/1.1 connections on the same ports, with their first bytes still unread. If undefined,
-   * they are closed.
+   * Receives the HTTP/1.1 connections on the same ports, with their first bytes still unread. HTTP/2 requests
+   * that are not gRPC also arrive here, converted to HTTP/1.1. If undefined, both are rejected.
    */
   readonly onHttp1: ((socket: Duplex) => void) | undefined;
   readonly observer: TransportObserver | undefined;
-  /** Called with the pseudo-headers of each request, for debugging clients. */
+  /**
+   * Called with the pseudo-headers of each HTTP/2 request that passes the protocol checks, for debugging
+   * clients.
+   */
   readonly onHead?: ((head: ShownHead) => void) | undefined;
   /** Limits the number of open client connections. If undefined, there is no limit. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
@@ -163,7 +174,8 @@ export interface Transport {
   readonly ports: readonly number[];
   /**
    * Sends GOAWAY, waits up to `graceMs` for open calls, then closes all connections. If connections remain
-   * after the grace period, `GrpcServer` first awaits `waitForPendingWrites`.
+   * after a nonzero grace period, `GrpcServer` first awaits `waitForPendingWrites`, and then gives clients up
+   * to 5 more seconds to read completed responses.
    */
   close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }

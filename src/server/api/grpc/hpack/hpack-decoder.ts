@@ -237,8 +237,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Reads an HPACK string literal (RFC 7541 section 5.2). If `isNeeded` is false, skips decoding the text,
-   * records only its length and returns "".
+   * Reads an HPACK string literal (RFC 7541 section 5.2). If `isNeeded` is false, only validates the text,
+   * records its decoded length and returns "".
    */
   #readString(source: Buffer, end: number, isNeeded: boolean): string {
     if (this.#position >= end) throw new HpackError("header block ends before a string");

@@ -78,7 +78,8 @@ class TablePosition {
  * encoded.
  *
  * The three fields of a successful gRPC response are added to the client's dynamic table when they are first
- * sent, and take one byte each afterwards. No other field is added, so they are never evicted.
+ * sent, and take one byte each afterwards. No other field is added, so nothing displaces them. If the
+ * client's table is too small for all three, they are sent in full each time.
  */
 export class ResponseHeaderEncoder {
   /**
@@ -91,8 +92,9 @@ export class ResponseHeaderEncoder {
   readonly #grpcStatus = new TablePosition(grpcStatus);
   readonly #grpcMessage = new TablePosition(grpcMessage);
   /**
-   * The smallest HPACK dynamic table size that the client has ever advertised. Later increases are ignored,
-   * because the encoder stores only three small header fields in the table.
+   * Size limit of the client's HPACK dynamic table: the smallest size that the client has ever advertised,
+   * but at most 4,096 bytes. It is 0 if that size cannot hold the three header fields of a successful gRPC
+   * response.
    */
   #tableBytesMax = TABLE_BYTES_MAX;
   #isUpdateDue = false;
@@ -103,7 +105,10 @@ export class ResponseHeaderEncoder {
     return TABLE_SIZE_UPDATE_BYTES_MAX + boundOf(fields);
   }
 
-  /** Applies the client's new SETTINGS_HEADER_TABLE_SIZE. */
+  /**
+   * Applies the client's new SETTINGS_HEADER_TABLE_SIZE if it reduces the size of the HPACK dynamic table. An
+   * increase is ignored.
+   */
   setTableBytesMax(bytes: number): void {
     if (bytes >= this.#tableBytesMax) return;
     this.#isUpdateDue = true;

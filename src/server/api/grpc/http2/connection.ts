@@ -113,7 +113,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   #hasResponse = false;
   /** True while reading is paused until the client has drained the socket. */
   #isWaitingForDrain = false;
-  /** True while the frame reader waits to be resumed in a later event-loop iteration. */
+  /** True while frame parsing has yielded to other connections and waits for the scheduler to resume it. */
   #isResumeScheduled = false;
   #partialMessageBytes = 0;
   #tinyFrames = 0;
@@ -179,8 +179,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Whether the client has left so many response bytes unread that its requests should be paused. While the
-   * process-wide memory budget for unread responses is exhausted, one unread byte is enough.
+   * Whether so many response bytes are queued for the client that its requests should be paused. While the
+   * process-wide memory budget for unread responses is exhausted, the threshold drops to zero.
    */
   get hasBackpressure(): boolean {
     return this.#unreadBytes > (responseBudget.isFull ? 0 : limits.http2QueuedBytesMax);

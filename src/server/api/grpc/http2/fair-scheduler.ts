@@ -3,8 +3,8 @@ import { limits } from "../../../../lib/limits.ts";
 
 /**
  * Number of incoming frames that a connection processes before it reads the clock to see whether it must
- * yield to other connections. One or two small calls take fewer frames, so they never pay for reading the
- * clock.
+ * yield to other connections. Each full KiB of a frame counts as one more frame. One or two small calls take
+ * fewer frames, so they never pay for reading the clock.
  */
 const FRAMES_BETWEEN_CHECKS = 16;
 
@@ -49,7 +49,10 @@ export class FairScheduler {
     this.#spentMs += ms;
   }
 
-  /** Runs `resume` in a later event-loop iteration, after the connections that are already waiting. */
+  /**
+   * Queues `resume` behind the connections that are already waiting. It runs at the end of this event-loop
+   * iteration or of a later one.
+   */
   pause(resume: () => void): void {
     this.#paused.push(resume);
     this.#scheduleEnd();
@@ -106,8 +109,9 @@ export class ConnectionShare {
   }
 
   /**
-   * Records a processed frame and returns whether the connection must yield until a later event-loop
-   * iteration. It must if its own time limit, or the limit of all connections together, has been reached.
+   * Records a processed frame and returns whether the connection must yield to other connections. It must if
+   * its own time limit, or the limit of all connections together, has been reached. The limits are checked
+   * only after about 16 frames or 16 KiB.
    */
   isSpent(frameBytes: number): boolean {
     this.#frames += 1 + (frameBytes >>> 10);

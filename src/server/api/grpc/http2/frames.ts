@@ -118,6 +118,6 @@ export function paddingOf(flags: number, source: Buffer, start: number, end: num
   if ((flags & frameFlag.padded) === 0) return -1;
   const padding = source[start];
   if (start === end || padding === undefined || padding >= end - start)
-    failConnection(http2Error.protocolError, "padding is longer than the frame payload");
+    failConnection(http2Error.protocolError, "padding does not fit in the frame payload");
   return padding;
 }

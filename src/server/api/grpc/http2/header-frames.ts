@@ -26,8 +26,8 @@ const HEADER_BOMB_FACTOR = 16;
 
 export interface StreamFactory {
   /**
-   * Creates the HTTP/2 stream for a request. Returns undefined if too many requests of the same kind (gRPC or
-   * plain HTTP) are in progress; the client may retry.
+   * Creates the HTTP/2 stream for a request. Returns undefined if the request is not gRPC and the connection
+   * already has too many such requests in progress; the client may retry.
    */
   createStream(host: StreamHost, id: number, head: RequestHead): Http2Stream | undefined;
 }
@@ -158,14 +158,15 @@ export class HeaderFrames {
   }
 
   /**
-   * Returns the error code with which a new stream must be rejected regardless of its header fields, if any.
+   * Returns the error code with which a new stream must be rejected even before its header fields are
+   * validated, if any.
    */
   #rejectionCode(block: BlockStart, isTooLarge: boolean): Http2ErrorCode | undefined {
     if (this.#shutdown.isGoingAway) return http2Error.refusedStream;
     if (block.isSelfDependent) return http2Error.protocolError;
     if (isTooLarge) return http2Error.enhanceYourCalm;
-    // Reset calls count until their handlers finish, so a client gains no concurrency by resetting them
-    // (CVE-2023-44487).
+    // A unary call that the client has reset counts until its handler finishes, so resetting such calls gains
+    // the client no concurrency (CVE-2023-44487).
     if (this.#streams.size + this.#host.abandonedCalls >= this.#options.concurrentStreamsMax)
       return http2Error.refusedStream;
     return undefined;

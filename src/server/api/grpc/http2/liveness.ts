@@ -73,8 +73,8 @@ export class PeerLiveness {
 
   /**
    * Returns whether the client reads its responses too slowly. It does if it has read nothing for several
-   * periodic checks. If other responses are waiting for memory (`isContended`), it must also have read a
-   * tenth of its unread bytes since the previous check.
+   * periodic checks. While other responses are waiting for memory (`isContended`), it is also too slow if it
+   * has read less than a tenth of its unread bytes since the previous check.
    */
   isSlowReader(unreadBytes: number, drainedBytes: number, isContended: boolean): boolean {
     const before = this.#lastCheck;

@@ -6,9 +6,9 @@ const IDLE_PING_MIN_MS = 7_200_000;
  * Detects a client that sends too many PINGs, following grpc-go's keepalive enforcement policy.
  *
  * A PING that arrives less than `minTimeMs` after the previous one (two hours if no call is open) is a
- * strike. Sending headers or data resets the strikes, and the third strike closes the connection. Operators
- * with many clients set the interval with --grpc-keepalive-min-time. A gRPC client that is disconnected for
- * this reason doubles its ping interval.
+ * strike. The strikes are reset when the server sends headers or data, and the third strike closes the
+ * connection. Operators with many clients set the interval with --grpc-keepalive-min-time. A gRPC client that
+ * is disconnected for this reason doubles its ping interval.
  */
 export class PingPolicy {
   readonly #minTimeMs: number;

@@ -23,8 +23,8 @@ import type { WriteBuffer } from "./write-buffer.ts";
 /** Size of a gRPC message's prefix: a compressed flag and a 32-bit length. */
 export const MESSAGE_PREFIX_BYTES = 5;
 /**
- * A frame payload of up to this many bytes is copied into the write buffer. A larger one is passed to the
- * socket without copying.
+ * A piece of response data of up to this many bytes is copied into the write buffer. A larger piece is passed
+ * to the socket without copying.
  */
 const COPIED_BYTES_MAX = 4_096;
 const PING_BYTES = 8;

@@ -7,8 +7,8 @@ import type { StreamTable } from "./stream-table.ts";
 /** Time that a client gets to read the GOAWAY of a connection error before the socket is destroyed. */
 const LINGER_MS = 1_000;
 /**
- * Maximum number of bytes that are read and discarded after a connection error, while waiting for the client
- * to close its side.
+ * After a connection error, input is read and discarded while the server waits for the client to close its
+ * side. Reading stops once more than this many bytes have been discarded.
  */
 const LINGER_BYTES_MAX = 65_536;
 

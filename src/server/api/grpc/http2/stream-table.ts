@@ -16,14 +16,14 @@ const STREAM_HASH_SECRET = secretUint32();
 const REMEMBERED = 256;
 
 /**
- * How a stream was closed: by RST_STREAM from this server, by RST_STREAM from the client, or by END_STREAM in
- * both directions.
+ * How a stream was closed: aborted by this server, by RST_STREAM from the client, or by END_STREAM in both
+ * directions.
  */
 export type StreamEnd = "resetByUs" | "resetByPeer" | "ended";
 
 /**
- * Remembers how the most recent streams of a connection were closed, in order to handle frames that arrive
- * for them later (RFC 9113 section 5.1).
+ * Remembers how the most recent streams of a connection were closed, in order to handle DATA and HEADERS
+ * frames that arrive for them later (RFC 9113 section 5.1).
  * - If this server reset the stream, a late frame is ignored, because it may have been in flight.
  * - If the client reset the stream, a late frame is only a stream error, because real clients send such
  *   frames when they cancel a call.
@@ -40,7 +40,10 @@ export class ClosedStreams {
     this.#next = (this.#next + 1) % REMEMBERED;
   }
 
-  /** Returns how the stream was closed, or undefined if it was never open or is no longer remembered. */
+  /**
+   * Returns how the stream was closed, or undefined if it is not among the recently closed or rejected
+   * streams.
+   */
   find(streamId: number): StreamEnd | undefined {
     const at = this.#ids.indexOf(streamId);
     return at < 0 ? undefined : this.#ends[at];
@@ -78,7 +81,9 @@ export class StreamTable {
     return this.#open.values();
   }
 
-  /** Returns how a stream was closed, or undefined if it was never open or is no longer remembered. */
+  /**
+   * Returns how a stream was closed, or undefined if it is not among the recently closed or rejected streams.
+   */
   findClosed(streamId: number): StreamEnd | undefined {
     return this.#closed.find(streamId);
   }

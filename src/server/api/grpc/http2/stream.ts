@@ -10,7 +10,7 @@ import { type Sender, SendState } from "./sender.ts";
 /** The operations that a connection offers to its streams. */
 export interface StreamHost {
   readonly sender: Sender;
-  /** Address of the client, for logs. */
+  /** Network address and port of the client. */
   readonly peer: string;
   /** Common name of the client's verified TLS certificate, if any. */
   readonly commonName: string | undefined;
@@ -25,7 +25,7 @@ export interface StreamHost {
   abort(stream: Http2Stream, code: Http2ErrorCode): void;
   /** Tells the connection that the stream has written the last frame of its response (END_STREAM). */
   sendEnded(stream: Http2Stream): void;
-  /** Number of calls whose stream has closed while their handler is still running. */
+  /** Number of unary calls whose stream has closed while their handler is still running. */
   abandonedCalls: number;
   /** Number of open requests that are not gRPC. */
   plainRequests: number;
@@ -78,7 +78,10 @@ export abstract class Http2Stream extends SendState {
     return isEnd ? this.receivedBytes !== this.declaredBytes : this.receivedBytes > this.declaredBytes;
   }
 
-  /** Whether the last DATA frame ended in the middle of a gRPC message. */
+  /**
+   * Whether a gRPC message has been partly received, beyond its length prefix. False while the call is
+   * paused.
+   */
   get isInMessage(): boolean {
     return false;
   }
@@ -94,11 +97,14 @@ export abstract class Http2Stream extends SendState {
    * give the client flow-control credit.
    */
   abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;
-  /** Called after the last data, when the client's END_STREAM has arrived. */
+  /**
+   * Called after the last request data, when the client's END_STREAM has arrived. It is not called if the
+   * response has already ended.
+   */
   abstract onRemoteEnd(): void;
   /**
    * Called exactly once when the stream closes: after END_STREAM in both directions, a reset by either side,
-   * or the loss of the connection.
+   * or the shutdown or loss of the connection.
    */
   abstract onClose(): void;
 }

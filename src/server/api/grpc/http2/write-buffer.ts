@@ -83,7 +83,10 @@ export class WriteBuffer {
     return this.#heldBytes;
   }
 
-  /** Total number of bytes that were written to the socket and have left its write queue. */
+  /**
+   * Estimated total of the bytes that have left the socket's write queue: all bytes written to the socket,
+   * minus the last measured size of that queue.
+   */
   get drainedBytes(): number {
     return this.#flushedBytes - this.#heldBytes;
   }
@@ -120,7 +123,8 @@ export class WriteBuffer {
 
   /**
    * Measures the socket's write queue and charges its size to the process-wide memory budget for unread
-   * responses. Must also be called when the socket drains or closes.
+   * responses. A queue below the socket's high-water mark counts as empty. Must also be called when the
+   * socket drains or closes.
    */
   countHeld(): void {
     const { writableLength, writableHighWaterMark, closed } = this.#socket;
