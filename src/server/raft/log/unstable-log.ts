@@ -79,7 +79,10 @@ export class UnstableLog {
       return;
     }
     if (index < this.offset) {
-      this.#logger.detail(() => `entry at index ${index} matched unstable snapshot; ignoring`);
+      this.#logger.detail(
+        () =>
+          `ignoring the write confirmation for entry ${index}: a pending snapshot has replaced that entry`,
+      );
       return;
     }
     if (found !== term) {

@@ -32,7 +32,7 @@ export function stepFollower(raft: RaftState, message: Message): boolean {
       forward(raft, message, "leader transfer msg");
       return true;
     case messageType.readIndex:
-      forward(raft, message, "index reading msg");
+      forward(raft, message, "read index request");
       return true;
     case messageType.forgetLeader:
       forgetLeader(raft);
@@ -102,7 +102,8 @@ function forwardProposal(raft: RaftState, message: Message): boolean {
   }
   if (raft.settings.disableProposalForwarding) {
     logger.info(
-      () => `${hex(raft.id)} not forwarding to leader ${hex(leader)} at term ${raft.term}; dropping proposal`,
+      () =>
+        `${hex(raft.id)} dropped a proposal at term ${raft.term} because forwarding to the leader (${hex(leader)}) is disabled`,
     );
     return false;
   }
@@ -156,7 +157,7 @@ function handleReadIndexResponse(raft: RaftState, message: Message): void {
   if (entry === undefined || message.entries.length !== 1) {
     raft.logger.error(
       () =>
-        `${hex(raft.id)} invalid format of ${describeMessageType(message.type)} from ${hex(message.from)}, entries count: ${message.entries.length}`,
+        `${hex(raft.id)} ignored a ${describeMessageType(message.type)} from ${hex(message.from)}: it has ${message.entries.length} entries instead of one`,
     );
     return;
   }

@@ -115,7 +115,10 @@ describe("Raft: incoming messages", () => {
     }
     assert.equal(raw.lastIndex, last);
     assert.match(lines.at(-1)!, /dropping proposal/);
-    assert.throws(() => receive({ type: messageType.prop, term: 0, entries: [] }), /empty MsgProp/);
+    assert.throws(
+      () => receive({ type: messageType.prop, term: 0, entries: [] }),
+      /proposal without entries/,
+    );
   });
 
   it("appends every entry of a batched proposal, replacing a premature configuration change with an empty entry", () => {
@@ -141,7 +144,7 @@ describe("Raft: incoming messages", () => {
     const { receive } = setUp();
     assert.throws(
       () => receive({ type: messageType.heartbeat, term: 1, commit: 11 }),
-      /corrupted, truncated, or lost/,
+      /may be corrupt or truncated/,
     );
   });
 
@@ -150,7 +153,7 @@ describe("Raft: incoming messages", () => {
     receive({ type: messageType.snap, term: 1 });
     assert.equal(raw.committed, 10);
     receive({ type: messageType.readIndexResp, index: 10 });
-    assert.match(lines.at(-1)!, /invalid format of MsgReadIndexResp from 2, entries count: 0/);
+    assert.match(lines.at(-1)!, /ignored a MsgReadIndexResp from 2: it has 0 entries/);
     assert.equal(raw.ready().readStates.length, 0);
   });
 
@@ -348,7 +351,7 @@ describe("Raft: synchronous storage writes", () => {
     assert.throws(() => raw.ready(), /before advance\(\)/);
     raw.advance();
     raw.advance();
-    assert.throws(() => setUp().raw.advance(), /AsyncStorageWrites/);
+    assert.throws(() => setUp().raw.advance(), /storage writes are asynchronous/);
   });
 });
 

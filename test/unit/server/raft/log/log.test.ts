@@ -114,7 +114,7 @@ describe("RaftLog", () => {
     log.commitTo(3);
     log.commitTo(1);
     assert.equal(log.committed, 3);
-    assert.throws(() => log.commitTo(5), /corrupted, truncated, or lost/);
+    assert.throws(() => log.commitTo(5), /may be corrupt or truncated/);
   });
 
   it("advances the commit index in maybeCommit only to an entry of the leader's term", () => {

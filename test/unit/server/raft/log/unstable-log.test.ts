@@ -79,7 +79,7 @@ describe("UnstableLog", () => {
     log.acceptInProgress();
     assert.equal(log.nextSnapshot(), undefined);
     log.stableTo(3, 20);
-    assert.match(lines.at(-1)!, /index 20 matched unstable snapshot/);
+    assert.match(lines.at(-1)!, /entry 20: a pending snapshot has replaced/);
     log.stableSnapshotTo(19);
     assert.equal(log.snapshot?.metadata.index, 20);
     log.stableSnapshotTo(20);

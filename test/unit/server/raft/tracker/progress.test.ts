@@ -46,7 +46,7 @@ describe("Progress (the leader's replication state for one follower)", () => {
     peer.sentEntries(1, 10);
     assert.deepEqual([peer.isPaused, peer.next], [true, 6]);
     peer.becomeSnapshot(10);
-    assert.throws(() => peer.sentEntries(1, 10), /StateSnapshot/);
+    assert.throws(() => peer.sentEntries(1, 10), /while a snapshot is being sent/);
   });
 
   it("advances the match index on an acknowledgement, and never lowers it", () => {
