@@ -297,7 +297,10 @@ export class Operations {
     return await this.asRoot(call, () => this.node.memberRemove(id, call));
   }
 
-  /** Validates a member's new peer URLs and changes them. */
+  /**
+   * Changes a member's peer URLs. They are validated here, whereas etcd accepts any text and then cannot
+   * reach the member.
+   */
   async memberUpdate({ id, peerUrls }: MemberUpdateRequest, call: CallContext): Promise<Member[]> {
     call.audit?.setRequest({ id, peerUrls });
     this.guard.checkPreconditions(call, false);
