@@ -19,7 +19,7 @@ const alive = (atMs: number) => ({ kind: "alive" as const, atMs });
 const violated = (history: LeaseHistory, changed: Partial<typeof options> = {}): string[] =>
   checkLeases([history], { ...options, ...changed }).map(({ guarantee }) => guarantee.replace("lease: ", ""));
 
-describe("checkLeases (the checker of recorded lease histories)", () => {
+describe("The checker of recorded lease histories", () => {
   it("accepts a lease that lasts for its TTL and then expires", () => {
     const observations = [alive(9_000), gone(10_500)];
     assert.deepEqual(violated(lease({ observations }), { quietFromMs: 0 }), []);

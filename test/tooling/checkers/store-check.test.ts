@@ -53,7 +53,7 @@ const history = (...rows: Row[]): Operation[] =>
 const kindOf = (operations: readonly Operation[], rest: Partial<StoreHistory> = {}): string =>
   checkStoreHistory({ operations, ...rest }).kind;
 
-describe("checkStoreHistory (the linearizability checker for key-value histories)", () => {
+describe("The linearizability checker for key-value histories", () => {
   it("accepts sequential writes and reads", () => {
     const operations = history(
       [0, 1, put("a", "x"), wrote(2)],

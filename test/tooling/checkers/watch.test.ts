@@ -54,7 +54,7 @@ const violated = (history: WatchHistory): string[] => [
   ...new Set(checkWatches([history], replay).map(({ guarantee }) => guarantee.replace("watch: ", ""))),
 ];
 
-describe("checkWatches (the checker of recorded watch responses)", () => {
+describe("The checker of recorded watch responses", () => {
   const whole = [created, events(at(2), at(3)), events(at(4)), events(at(5), at(6), at(7))];
 
   it("accepts a watch that receives every event once and in order", () => {

@@ -23,7 +23,7 @@ const a = put("a", "1", 2);
 const b = put("b", "2", 3);
 const c = put("c", "3", 4);
 
-describe("Ledger (the crash test's checker of writes after each restart)", () => {
+describe("The crash test's check of the data after a restart", () => {
   it("accepts a server that did not apply a write with an unknown outcome", () => {
     const ledger = written();
     ledger.check(3, [a, b], present(a, b));

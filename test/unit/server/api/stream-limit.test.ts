@@ -8,7 +8,7 @@ import { StreamLimit, streamsMaxOf, streamWeightOf } from "../../../../src/serve
 import { startServer } from "../../../../src/server/server.ts";
 import { ServerFixture } from "../server-fixture.ts";
 
-describe("StreamLimit (the limit on open streams across all connections)", () => {
+describe("The limit on open streams across all connections", () => {
   let limit: StreamLimit;
   let evicted: string[];
   beforeEach(() => {

@@ -80,7 +80,7 @@ describe("HTTP/2 StreamTable", () => {
   });
 });
 
-describe("ClosedStreams (the record of recently closed HTTP/2 streams)", () => {
+describe("The record of recently closed HTTP/2 streams", () => {
   it("returns how a stream was closed", () => {
     const closed = new ClosedStreams();
     closed.add(1, "ended");
