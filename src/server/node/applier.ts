@@ -76,8 +76,8 @@ export interface ApplierSink {
   leaseGranted(ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
   /**
-   * Called when the log contains commands from a later incarnation (process lifetime) of this member, so that
-   * the state machine skips the commands of the current one.
+   * Called when the state machine skips a command of this process as outdated. Either the log has commands of
+   * this member with a higher incarnation id (the id of a process), or this member was removed.
    */
   outdated(): void;
   /**
@@ -88,7 +88,7 @@ export interface ApplierSink {
 }
 
 /**
- * Applies each committed entry exactly once, in log order.
+ * Applies committed entries in log order.
  *
  * If the state machine rejects a command, the rejection is that command's result. Any other exception is
  * fatal to the member, because continuing could make the members diverge.
@@ -287,9 +287,9 @@ export class Applier {
   }
 
   /**
-   * Handles a log command that is skipped, either as a duplicate or because its proposer has restarted since.
-   * If a local caller still waits for a duplicate, the caller gets a timeout error. The original then arrived
-   * inside a snapshot, so its result is unknown.
+   * Handles a log command that is skipped, because it is a duplicate or its proposer has since restarted or
+   * been removed. A local caller that still waits for a duplicate gets a timeout error, because the
+   * original's result is unknown. For example, the original may have arrived inside a snapshot.
    */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;

@@ -34,7 +34,7 @@ export class DurableState {
 
   /**
    * Loads the leases, users, members and log position that the disk engine has stored into the state machine.
-   * Call this before applying any entry.
+   * Call this before applying any entry. Throws if this build does not support the stored cluster version.
    * @throws StorageFailure if the stored state is corrupt.
    */
   recover(): void {

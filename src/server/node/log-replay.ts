@@ -1,5 +1,6 @@
 /**
- * Replays a log into a state machine offline, for `--force-new-cluster` and for backups of a stopped member.
+ * Replays a log into a state machine offline, for example for `--force-new-cluster` or to back up a stopped
+ * member.
  */
 
 import type { Clock } from "../../lib/clock.ts";

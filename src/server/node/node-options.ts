@@ -16,7 +16,10 @@ export interface NodeOptions {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly name: string;
-  /** The first entries of a new cluster's log, identical on all its members. Undefined on a restart or a join. */
+  /**
+   * The first entries of a new cluster's log, identical on all its members. Undefined when joining a cluster,
+   * and ignored if the member already has a log entry or a snapshot.
+   */
   readonly bootstrap: readonly ConfChange[] | undefined;
   /** The transport to the other members. A member without peers may omit it. */
   readonly network?: PeerNetwork;
@@ -34,7 +37,10 @@ export interface NodeOptions {
    * Whether a starting member skips most of its first election timeout, so that a leader is elected sooner.
    */
   readonly isElectionTickAdvanced: boolean;
-  /** Number of applied entries kept for followers that lag slightly (`--snapshot-catchup-entries`). */
+  /**
+   * Number of applied entries to keep for followers that lag slightly (`--snapshot-catchup-entries`). Fewer
+   * are kept if they are large, and a single-member cluster does not use this setting.
+   */
   readonly catchUpEntries: number;
   readonly clock: Clock;
   readonly log: Logger;
@@ -63,23 +69,32 @@ export interface NodeOptions {
   readonly electionMs: number;
   readonly requestSizeBytesMax: number;
   readonly quotaBytes: number;
-  /** Minimum number of log entries between snapshots (`--snapshot-count`). */
+  /**
+   * Number of log entries that must normally be applied between snapshots (`--snapshot-count`). Fewer are
+   * enough if they add up to `appliedLogBytesMax` bytes.
+   */
   readonly snapshotEntriesMin: number;
   /** Number of bytes by which the Raft log must normally grow before the next snapshot. The minimum does not
    * apply at startup, or once the log has reached its maximum size. */
   readonly snapshotLogBytesMin: number;
   /** Maximum size of the entries in one Raft append message, in bytes. The default is 1 MiB. A single larger entry is still sent. */
   readonly appendBytesMax?: number;
-  /** Maximum size of the applied entries kept in memory. The default is `limits.appliedLogBytesMax`. */
+  /**
+   * Size in bytes above which applied entries are dropped from the in-memory log, unless a follower needs
+   * them after a snapshot. The default is `limits.appliedLogBytesMax`.
+   */
   readonly appliedLogBytesMax?: number;
-  /** The limits that follow from the available memory (`config/memory-budget.ts`). Memory is unlimited if omitted. */
+  /**
+   * The limits that follow from the available memory (`config/memory-budget.ts`). If omitted, only the fixed
+   * limits apply.
+   */
   readonly memory?: StoreCapacity & { readonly catchUpLogBytes: number; readonly proposalBytes: number };
   /** Called once after a fatal error, such as a bug or a failed disk write. The process must then exit. */
   readonly onFatal: (error: Error) => void;
   /** A command that takes longer than this to apply is counted and logged (`--warning-apply-duration`). */
   readonly slowApplyMs: number;
   readonly observer?: NodeObserver;
-  // Failpoints (see `failpoints/`). Each can delay or fail the step that follows it.
+  // Failpoints (see `failpoints/`). Each can delay the step that follows it.
   readonly beforeApply?: (entries: readonly Entry[]) => Promise<void> | undefined;
   readonly beforeReady?: () => Promise<void> | undefined;
   readonly beforeDefragment?: () => Promise<void>;

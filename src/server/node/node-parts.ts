@@ -54,7 +54,7 @@ export interface NodeHost extends Pick<ServerNode, "propose" | "readBarrier"> {
 /**
  * Creates the components of a member and connects them to each other.
  *
- * The components refer to each other only through callbacks, and this file defines all of them. To follow a call such as
+ * The components mostly call each other through callbacks that this file defines. To follow a call such as
  * `sink.applyCommitted` or `sink.resolve` to its target, search for its name here.
  */
 export class NodeParts {
@@ -269,7 +269,10 @@ export class NodeParts {
     return this.#options.appliedLogBytesMax ?? limits.appliedLogBytesMax;
   }
 
-  /** Creates the snapshotter. With the disk engine, a snapshot only syncs the engine and adds a record to the WAL. */
+  /**
+   * Creates the snapshotter. With the disk engine, a snapshot syncs the engine instead of writing a snapshot
+   * file.
+   */
   #newSnapshotter(): Snapshotter {
     const { durable, snapshots, wal, snapshotEntriesMin, snapshotLogBytesMin, observer, memory } =
       this.#options;
@@ -350,8 +353,8 @@ export class NodeParts {
   }
 
   /**
-   * Asks the disk engine to persist the log entries that were just applied, and completes the linearizable
-   * reads that waited for them.
+   * Asks the disk engine to persist the changes that were just applied, and completes the linearizable reads
+   * that waited for them.
    */
   #batchApplied(): void {
     this.#options.durable?.applied();

@@ -132,8 +132,9 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * The bytes that count against the quota. Tombstones at the compaction revision are excluded, because only
-   * a later write makes them removable. Counting them could block that write forever.
+   * The bytes that count against the quota. Once the history is compacted up to the current revision, the
+   * remaining tombstones are excluded, because only a later write makes them removable. Counting them could
+   * block that write forever.
    */
   get #chargedBytes(): number {
     const { store } = this.#state;
@@ -226,7 +227,10 @@ export class MemberNode implements ServerNode {
     await yieldToEventLoop(this.#clock);
   }
 
-  /** Rejects all pending and future requests with `stopped`. The caller must close the WAL afterwards. */
+  /**
+   * Stops the member. Pending and future proposals and linearizable reads are rejected with `stopped`. The
+   * caller must close the WAL afterwards.
+   */
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
@@ -382,7 +386,10 @@ export class MemberNode implements ServerNode {
     };
   }
 
-  /** Stops the member after a fatal error. Rejects all pending requests and calls `onFatal` once. */
+  /**
+   * Stops the member after a fatal error. Rejects the pending proposals and linearizable reads, and calls
+   * `onFatal` once.
+   */
   fail(error: Error): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
@@ -454,7 +461,8 @@ export class MemberNode implements ServerNode {
 
   /**
    * Reacts when the empty entry that starts the current term is applied. A new leader then takes over lease
-   * expiry, and every member proposes again what it had sent to earlier leaders and is still waiting for.
+   * expiry. Every member repeats the pending proposals that it had sent to earlier leaders, if they are safe
+   * to repeat.
    */
   #emptyEntryApplied(entry: Entry): void {
     if (entry.term !== this.#raw.term) return;

@@ -15,8 +15,8 @@ export interface Peer {
 }
 
 /**
- * The transport to the other members. No method blocks or throws. Messages that cannot be delivered are
- * dropped and reported, which Raft tolerates.
+ * The transport to the other members. Its methods do not block, and they throw only if they are misused.
+ * Messages that cannot be delivered are dropped, which Raft tolerates.
  */
 export interface PeerNetwork {
   /** Starts delivering incoming messages to `handler`. */
@@ -24,22 +24,24 @@ export interface PeerNetwork {
   /** Sets the other members. Connections to a member that is no longer listed close only if it was removed. */
   setPeers(peers: readonly Peer[]): void;
   /**
-   * Queues each message for the peer in its `to` field, preserving the order per peer. If there is no
-   * connection or the queue is full, the message is dropped and `PeerHandler.unreachable` is called.
+   * Queues each message for the peer in its `to` field. Messages may be reordered, because a peer has several
+   * connections. If there is no connection or the queue is full, the message is dropped and
+   * `PeerHandler.unreachable` is called.
    */
   send(messages: readonly Message[]): void;
   /**
    * Sends a snapshot message and its state on a separate connection, as fast as the peer reads it.
    *
-   * Calls `state.close()` and `PeerHandler.snapshotSent` exactly once each. The latter is delayed if an
-   * immediate retry would fail too.
+   * Calls `state.close()` and `PeerHandler.snapshotSent` exactly once each. The report of a failure may be
+   * delayed, to slow down retries.
    * @param contentBytes - Approximate lower bound for the size of the state, if known.
    */
   sendSnapshot(message: Message, state: StateSnapshot, contentBytes?: number): void;
   /**
    * Makes a request-response call to a peer (see `leader/peer-rpc.ts`). Rejects with the RequestError that
    * the peer returned, with `timeout` if the outcome is unknown, or with `timeoutConnectionLost` if the peer
-   * certainly did not execute the call.
+   * certainly did not execute the call. Also rejects with `requestTooLarge` if the body is too large, and
+   * with `stopped` during shutdown.
    */
   call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
   /**
@@ -57,14 +59,17 @@ export interface PeerNetwork {
 
 /** The member's callbacks for network events. They are synchronous unless they return a promise. */
 export interface PeerHandler {
-  /** Delivers one peer's messages in the order in which they were sent. Some messages may be missing. */
+  /**
+   * Delivers a batch of one peer's messages. Messages may be lost, and they are in order only within one
+   * connection.
+   */
   receive(messages: readonly Message[]): void;
   /**
    * Delivers a snapshot message and its state. Resolves once the snapshot is stored or found to be
    * unnecessary, and rejects if it cannot be stored.
    * @param chunks - Encoded StateChunk messages, in order. Iteration throws if the stream breaks or its
    *   digest is wrong, and the chunks read so far must then be discarded.
-   * @param contentBytes - Lower bound for the size of the state, if known.
+   * @param contentBytes - Approximate lower bound for the size of the state, if known.
    */
   receiveSnapshot(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes?: number): Promise<void>;
   /** Reports that messages to this peer are being dropped. */
@@ -74,7 +79,7 @@ export interface PeerHandler {
    * refuse new ones. Not called for a peer that is only silent.
    */
   gone(peer: bigint): void;
-  /** Reports whether the peer has received the whole snapshot that was sent to it. */
+  /** Reports whether the transfer of a snapshot to the peer has succeeded. */
   snapshotSent(peer: bigint, succeeded: boolean): void;
   /**
    * Handles a peer's `PeerNetwork.call` and returns the response. A rejection with RequestError is sent back
@@ -82,12 +87,16 @@ export interface PeerHandler {
    */
   handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
   /**
-   * Reports that a handshake with a peer has shown that this member must stop. It may be called repeatedly.
+   * Reports that a handshake with a peer has given this member a reason to exit or to suspend service. It may
+   * be called repeatedly.
    */
   mustStop(reason: StopReason): void;
 }
 
-/** The reason why a handshake with a peer forces this member to stop. The rules are in `peer/DESIGN.md`. */
+/**
+ * The reason why a handshake with a peer makes this member exit or suspend service. The rules are in
+ * `peer/DESIGN.md`.
+ */
 export type StopReason =
   /** A peer reports that this member was removed. */
   | { readonly kind: "removed" }
@@ -97,13 +106,13 @@ export type StopReason =
   | { readonly kind: "dataLost" }
   /**
    * This member's data directory is outdated: it lists this member as the only voter, but a peer has shown
-   * that the cluster has more members. A marker file has been written so that the directory cannot be used
-   * again.
+   * that the cluster has more members. A marker file has been written, which prevents a restart without
+   * `--force-new-cluster`.
    */
   | { readonly kind: "superseded" }
   /**
-   * An unverified sender reports that the cluster has members that this member's log lacks. This member stops
-   * serving for the given time, and does not exit.
+   * An unverified sender reports that the cluster has members that this member's log lacks. This member
+   * rejects writes and linearizable reads for the given time, and does not exit.
    */
   | { readonly kind: "suspended"; readonly durationMs: number }
   /**

@@ -24,9 +24,9 @@ import {
 import { LogRetention } from "./snapshots/log-retention.ts";
 
 /**
- * The part of the write-ahead log that the loop uses. `done` is called once the batch is durable, in the
- * order of the appends. A batch that changes only the commit index is made durable only if `isCommitAwaited`
- * is set.
+ * The part of the write-ahead log that the Raft loop uses. `done` is called once the batch is durable, in the
+ * order of the appends. For a batch that changes only the commit index, `done` waits for the disk only if
+ * `isCommitAwaited` is set.
  */
 export interface LogWriter {
   append(
@@ -45,7 +45,7 @@ export interface LogWriter {
  */
 export interface RaftLoopSink {
   /**
-   * Applies committed entries, in log order and exactly once each. If it returns a promise, it is not called
+   * Applies committed entries, in log order and at most once each. If it returns a promise, it is not called
    * again until that settles.
    */
   applyCommitted(entries: readonly Entry[]): MaybePromise<void>;
@@ -70,8 +70,9 @@ export interface RaftLoopSink {
 const CYCLE_BUDGET_MS = 8;
 
 /**
- * Processes Raft's Ready values in cycles. Inputs only schedule a cycle, which runs after the pending I/O.
- * Everything that arrived together therefore shares one WAL write and one message per peer.
+ * Processes Raft's Ready values in cycles. Incoming messages and proposals only schedule a cycle, which runs
+ * after the pending I/O. Everything that arrived together can therefore share one WAL write and one message
+ * per peer.
  */
 export class RaftLoop {
   readonly #raw: RawNode;
@@ -108,7 +109,7 @@ export class RaftLoop {
   #lastHardState: HardState | undefined;
   /** The highest commit index that is known to be durable. */
   #durableCommit: number;
-  /** Index of the last membership change in the log. */
+  /** The highest log index at which a membership change has been appended, or 0. */
   #changeIndex: number;
   /** Whether a write is in flight that makes the commit index of a membership change durable. */
   #isCommitAwaited = false;
@@ -138,13 +139,16 @@ export class RaftLoop {
     readonly changeIndex: number;
     /** Returns the number of applied entries to keep in memory for followers that lag slightly. */
     readonly entriesKept: () => number;
-    /** Maximum size of the applied entries that stay in the in-memory log, in bytes. */
+    /**
+     * Size of the in-memory log, in bytes, above which applied entries are dropped, unless a follower needs
+     * them after a snapshot.
+     */
     readonly appliedLogBytesMax: number;
     /** Maximum size of the log that is retained for followers that catch up from a snapshot. Unlimited by default. */
     readonly catchUpLogBytesMax?: number | undefined;
     /**
-     * Called if processing a Ready throws. The loop has stopped, and the member's state can no longer be
-     * trusted.
+     * Called if the Raft loop fails, for example while it processes a message or applies entries. The loop
+     * has stopped, and the member's state can no longer be trusted.
      */
     readonly onFailure: (error: Error) => void;
   }) {
@@ -251,9 +255,10 @@ export class RaftLoop {
   /**
    * Sends, persists and applies the messages of one Ready.
    *
-   * Messages to peers are sent before the local WAL write starts, so that all disks work in parallel (Raft
-   * dissertation, section 10.2.1). Vote requests are the exception. They wait until the candidate's own vote
-   * is durable, because a candidate that lost that vote in a crash could lead the same term twice.
+   * Most messages to peers are sent before the local WAL write starts, so that all disks work in parallel
+   * (Raft dissertation, section 10.2.1). Vote requests wait until the candidate's own vote is durable,
+   * because a candidate that lost that vote in a crash could lead the same term twice. Messages that announce
+   * a committed membership change wait until that commit index is durable.
    */
   #handleReadyMessages(messages: readonly Message[]): void {
     for (const message of messages) if (message.to === LOCAL_APPEND) this.#trackAppend(message);

@@ -82,7 +82,10 @@ export class Startup {
     );
   }
 
-  /** Retries `work` while it fails because there is no leader or the request was lost. */
+  /**
+   * Retries `work` while it fails with a temporary error, such as a timeout or a missing leader, until the
+   * member stops.
+   */
   async #retryWhileUnavailable(work: () => Promise<void>): Promise<void> {
     for (;;) {
       try {

@@ -11,7 +11,7 @@ import { costOf } from "../storage/index.ts";
 
 /** The memory limits of a member, in bytes as the storage quota counts them (see `config/memory-budget.ts`). */
 export interface StoreCapacity {
-  /** Size of the data in memory at which the member raises the NOSPACE alarm. */
+  /** The memory budget for stored data. With the memory engine, the storage quota cannot be larger. */
   readonly storeBytes: number;
   /**
    * The largest amount of stored data, in bytes, that the member can load into memory, leaving no room for
@@ -25,7 +25,7 @@ export interface StoreCapacity {
 /**
  * Maximum size of a received snapshot, as a multiple of the member's memory budget for stored data. A
  * snapshot of this size still fits in memory while the old data is there too. A peer with the same budget
- * never sends a larger one.
+ * does not normally send a larger one.
  */
 const RECEIVED_SNAPSHOT_FACTOR = 1.5;
 /**
@@ -71,8 +71,8 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
 }
 
 /**
- * Resolves when the memory engine has capacity for more log entries. Throws UsageError if the live keys alone
- * do not fit.
+ * Waits for a running compaction if the memory engine is far over its memory budget. Throws UsageError if the
+ * live keys alone do not fit in memory.
  *
  * During log replay, writes are applied much faster than compactions free memory. Without this wait, a member
  * could run out of memory on a log that it has applied successfully before.

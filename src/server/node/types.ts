@@ -49,7 +49,7 @@ export interface MemberAdded {
   readonly members: Member[];
 }
 
-/** The member as the API services see it. Its promises reject only with RequestError. */
+/** The member as the API services see it. Its methods report expected failures as RequestError. */
 export interface ServerNode {
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -109,11 +109,12 @@ export interface ServerNode {
   alarms(): AlarmMember[];
   members(): Member[];
   /**
-   * Adds a member, and resolves with the member list once the change is applied on this member.
+   * Adds a member, and resolves with the member list once the leader has applied the change.
    *
-   * All four methods that change the membership can reject with `memberNotFound`, `memberExists`,
-   * `peerUrlExists`, `learnerTooMany`, `learnerNotReady`, `memberNotLearner`, `memberNotEnoughStarted`,
-   * `memberChangeUnderWay` or `unhealthy` (see `lib/errors.ts`), or with an error of `propose`.
+   * Depending on the change, the four methods that change the membership reject with `memberNotFound`,
+   * `memberExists`, `peerUrlExists`, `learnerTooMany`, `learnerNotReady`, `memberNotLearner`,
+   * `memberNotEnoughStarted`, `memberChangeUnderWay` or `unhealthy` (see `lib/errors.ts`), or with an error
+   * of `propose`. Removing the leader can also fail with `leaderTransferTimeout`.
    */
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded>;
   memberRemove(id: bigint, call?: ClientCall): Promise<Member[]>;
@@ -139,8 +140,8 @@ export interface ServerNode {
   /** Resolves once this member has removed all records up to the current compaction revision. */
   compactionFinished(): Promise<void>;
   /**
-   * Opens a consistent view of the applied state, for a backup. Compaction removes no records until the view
-   * is closed.
+   * Opens a consistent view of the applied state, for a backup. Compaction removes none of the view's records
+   * until the view is closed.
    */
   openView(): { readonly metadata: SnapshotMetadata; readonly state: StateView };
   /** Reclaims unused space. With the memory engine it only waits for a running compaction. */
@@ -149,12 +150,17 @@ export interface ServerNode {
 
 /** Receives a member's events for metrics. Durations are in milliseconds. */
 export interface NodeObserver {
-  /** Called after each command. `succeeded` is false if the state machine rejected it. */
+  /**
+   * Called after each command that is not skipped as a duplicate or as outdated. `succeeded` is false if the
+   * state machine rejected it.
+   */
   applied(kind: Command["kind"], succeeded: boolean, durationMs: number): void;
   /** Called after the disk engine has prefetched the keys for a batch of commands. */
   loaded(durationMs: number): void;
   leaseGranted(ttlSeconds: number): void;
-  /** Called once a snapshot is durable and the files that it replaces are removed. */
+  /**
+   * Called once a snapshot that this member has taken is durable and the files that it replaces are removed.
+   */
   snapshotSaved(durationMs: number): void;
   defragmented(durationMs: number): void;
 }

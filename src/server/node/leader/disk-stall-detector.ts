@@ -11,8 +11,8 @@ const FAST_COMMIT_DIVISOR = 3;
  */
 const TIMEOUTS_LED_MIN = 5;
 /**
- * If the leader's disk completes no write for this many election timeouts, it counts as stalled even if the
- * followers are slow too.
+ * If writes are pending and the leader's disk completes none for this many election timeouts, the disk counts
+ * as stalled even if the followers are slow too.
  */
 const TIMEOUTS_HUNG = 5;
 
@@ -34,8 +34,8 @@ export class DiskStallDetector {
   #lateTicks = 0;
   #ledTicks = 0;
   /**
-   * Number of Raft ticks for which the leader's disk has completed no write although the followers kept
-   * committing entries promptly.
+   * Number of Raft ticks for which the leader's disk has completed no pending write although the followers
+   * kept committing entries promptly. After a very long stall, the followers' speed no longer matters.
    */
   #stalledTicks = 0;
 

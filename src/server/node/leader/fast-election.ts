@@ -14,7 +14,7 @@ export interface FastElectionOptions {
   readonly wake: () => void;
   /**
    * Delay between the early campaigns of two consecutive voters. It is one heartbeat interval, which is
-   * enough for an election.
+   * normally enough for an election.
    */
   readonly slotMs: number;
 }
@@ -37,8 +37,8 @@ export class FastElection {
   }
 
   /**
-   * Handles the report that a peer's process has exited. If the peer is this member's leader, forgets the
-   * leader and schedules a campaign.
+   * Handles the report that a peer's process has exited. If the peer is this member's leader, this member
+   * forgets the leader and, if it is a voter, schedules a campaign.
    */
   onPeerGone(peer: bigint): void {
     const { raw, clock, wake, memberId, slotMs } = this.#options;

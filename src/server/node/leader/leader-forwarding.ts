@@ -81,8 +81,8 @@ export class LeaderForwarding {
   }
 
   /**
-   * Runs a non-idempotent operation on the leader, locally or by a call to it. If the leader stops while
-   * handling the call, this rejects with `timeoutLeaderFailed` and does not retry.
+   * Runs a non-idempotent operation on the leader, locally or by a call to it. If the call fails with
+   * `stopped`, its outcome is unknown, so this rejects with `timeoutLeaderFailed` and does not retry.
    */
   runAtMostOnce<T>(
     runLocally: () => Promise<T>,

@@ -46,7 +46,7 @@ export interface LeaderOperationsOptions {
 
 /**
  * Entry point for the operations that only the leader can perform: lease renewal, membership changes and
- * leadership transfer. A follower forwards them to the leader.
+ * leadership transfer. A follower forwards renewals and membership changes to the leader.
  */
 export class LeaderOperations {
   readonly leases: LeaseManager;

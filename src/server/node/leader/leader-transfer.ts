@@ -5,7 +5,7 @@ import type { Membership } from "../../state/index.ts";
 
 /**
  * Transfers leadership to another member and waits for the outcome (Raft dissertation, section 3.10). Used
- * for MoveLeader requests and before the leader stops or is removed.
+ * for MoveLeader requests, when the leader's disk stalls, and before the leader stops or is removed.
  */
 export class LeaderTransfer {
   readonly #memberId: bigint;

@@ -227,9 +227,9 @@ export class LeaseManager {
    * Renews a lease and returns its TTL in seconds, or 0 if the lease does not exist. If the lease has just
    * expired, waits for its revocation and returns 0.
    *
-   * The result is returned only after a quorum has confirmed this member's leadership, because a newer leader
+   * A renewal succeeds only after a quorum has confirmed this member's leadership, because a newer leader
    * would not know about the renewal.
-   * @throws RequestError `notPrimaryLessor`, `leaderChanged` or `timeout`.
+   * @throws RequestError, for example `notPrimaryLessor`, `leaderChanged` or `timeout`.
    */
   async renew(id: bigint): Promise<number> {
     for (;;) {
@@ -239,8 +239,8 @@ export class LeaseManager {
         case "renewed":
           if (this.#beforeRenewal !== undefined) await this.#beforeRenewal();
           await this.#confirmLeadership();
-          // Every write that any member has acknowledged is now applied here, and one of them may have
-          // revoked the lease.
+          // Every write that was acknowledged before the leadership check is now applied here, and one of
+          // them may have revoked the lease.
           if (!this.#lessor.has(id)) return 0;
           this.#lessor.confirmed(id, nowMs);
           if (!(await this.#renewAgain(id))) break;
@@ -277,7 +277,7 @@ export class LeaseManager {
   /**
    * Returns the remaining time of a lease on the current leader. The result reflects every write that was
    * acknowledged before the call.
-   * @throws RequestError `notPrimaryLessor`, `leaderChanged` or `timeout`.
+   * @throws RequestError `notPrimaryLessor`, `leaderChanged`, `noLeader`, `stopped` or `timeout`.
    */
   async timeToLive(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
     await this.#confirmLeadership();
@@ -343,8 +343,8 @@ export class LeaseManager {
   }
 
   /**
-   * Returns a positive lease id that is not in use. The counter starts from the wall clock, so it continues
-   * with higher values after a restart.
+   * Returns a positive lease id that is not in use. The counter starts from the wall clock, so it normally
+   * continues with higher values after a restart.
    */
   #nextId(): bigint {
     for (;;) {

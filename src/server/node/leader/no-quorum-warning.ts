@@ -18,9 +18,9 @@ export interface NoQuorumWarningOptions {
 }
 
 /**
- * Logs a warning every ten seconds while this member cannot reach a quorum. The warning lists the unreachable
- * members and the recovery options, because the operator otherwise only sees a process that runs but does not
- * respond.
+ * Logs a warning every ten seconds while this member has no leader and cannot reach a quorum. The warning
+ * lists the unreachable voters and the recovery options, because the operator otherwise only sees a process
+ * that runs but does not respond.
  */
 export class NoQuorumWarning {
   readonly #options: NoQuorumWarningOptions;

@@ -56,7 +56,10 @@ const methods = {
   hashKv: "hash-kv",
 } as const;
 
-/** Client for the leader-only calls. Its methods reject with the RequestError that the leader returned. */
+/**
+ * Client for the calls that only the leader can serve. Its methods reject with the leader's RequestError, or
+ * with an error of `PeerNetwork.call` such as a timeout.
+ */
 export class RemoteLeader {
   readonly #network: PeerNetwork;
   readonly #timeoutMs: number;
@@ -96,8 +99,8 @@ export class RemoteLeader {
 }
 
 /**
- * Fetches the HashKV result of another member. Rejects with that member's error, also if it does not support
- * the call.
+ * Fetches the HashKV result of another member. Rejects if that member returns an error, does not support the
+ * call or does not respond in time.
  */
 export async function hashOf(
   network: PeerNetwork,
@@ -111,7 +114,7 @@ export async function hashOf(
 
 /**
  * Decodes a peer's call, runs its handler and returns the encoded response.
- * @throws DecodeError if the method is unknown.
+ * @throws DecodeError if the method is unknown or the body is malformed, or the handler's own error.
  */
 export async function handlePeerCall(
   handlers: PeerRpcHandlers,

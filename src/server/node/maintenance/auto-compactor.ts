@@ -34,8 +34,8 @@ type CompactedNode = Pick<ServerNode, "memberId" | "leaderId" | "propose"> & {
  * Compacts the key history automatically. Only the leader proposes compactions.
  *
  * - In periodic mode it compacts to the revision that was current one retention period ago. It does so five
- *   times per period, or per hour if the period is longer. etcd compacts once per period, and so keeps up to
- *   two periods of history.
+ *   times per period, or per hour if the period is longer. etcd compacts only once per period or hour, and so
+ *   keeps more surplus history.
  * - In revision mode it keeps the newest `retentionRevisions`. Like etcd, it compacts every five minutes. It
  *   also compacts earlier if history grows well beyond the retention, because a busy store gains millions of
  *   revisions in that time.

@@ -35,9 +35,9 @@ interface Compared {
  * Detects diverged members by comparing the hashes of their key-value data. The periodic checks run on the
  * leader.
  *
- * A member whose hash differs from the majority's gets a CORRUPT alarm, which blocks all writes until an
- * operator disarms it. If no hash has a majority, the alarm is raised for the whole cluster (member id 0), as
- * in etcd.
+ * A member whose hash differs from the majority's gets a CORRUPT alarm, which blocks key writes, lease grants
+ * and revocations until an operator disarms it. If the hashes differ and none has a majority, the alarm is
+ * raised for the whole cluster (member id 0), as in etcd.
  */
 export class CorruptionCheck {
   readonly #node: ComparedNode;
@@ -78,7 +78,8 @@ export class CorruptionCheck {
     try {
       await check();
     } catch (error) {
-      // There was no quorum, or a later compaction removed the revision. The next periodic check tries again.
+      // The check can fail if there is no quorum or a later compaction removed the revision, for example. The
+      // next periodic check tries again.
       this.#log.warn("corruption check failed to compare the members", { error });
     } finally {
       this.#isComparing = false;
@@ -92,7 +93,10 @@ export class CorruptionCheck {
     this.#log.info("finished peer corruption check");
   }
 
-  /** Compares the members' data at the last compaction revision, once per compaction. */
+  /**
+   * Compares the members' data at the last compaction revision, unless an earlier comparison at that revision
+   * was conclusive.
+   */
   async compareCompaction(): Promise<void> {
     const { compactRevision } = this.#node.kv;
     if (compactRevision <= this.#checkedCompaction) return;
@@ -166,7 +170,7 @@ export class CorruptionCheck {
   }
 
   /**
-   * Returns a peer's hash, or undefined if the peer does not respond or has a different compaction revision.
+   * Returns a peer's hash, or undefined if the call fails or the peer has a different compaction revision.
    */
   async #hashOf(member: bigint, own: ContentHash, timeoutMs: number): Promise<Compared | undefined> {
     try {

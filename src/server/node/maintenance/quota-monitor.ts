@@ -6,7 +6,7 @@ import type { ServerNode } from "../types.ts";
 
 const CHECK_MS = 1_000;
 /**
- * Number of consecutive quota checks that must find free space before the NOSPACE alarm is cleared
+ * Number of consecutive quota checks that must find enough free space before the NOSPACE alarm is cleared
  * automatically. Without this delay, operators might never see the alarm.
  */
 const CHECKS_BEFORE_CLEAR = 5;
@@ -32,7 +32,7 @@ type MonitoredNode = Pick<
   | "propose"
 > & { onQuotaRejected: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
-/** A flag that survives restarts and records whether the storage quota was full. */
+/** A flag that survives restarts and records whether the storage quota was full or nearly full. */
 export interface QuotaMemory {
   readonly wasSet: boolean;
   set(isFull: boolean): void;
@@ -41,9 +41,10 @@ export interface QuotaMemory {
 /**
  * Monitors this member's storage quota, and raises and clears its NOSPACE alarm.
  *
- * It logs one warning when most of the quota is used. It clears the alarm once there is free space again,
- * including after a restart with a larger quota. The leader also clears the alarms of removed members. An
- * alarm that an operator raised while there was free space is never cleared automatically.
+ * It logs a warning when usage reaches 80% of the quota. With `--quota-auto-clear`, it clears the alarm once
+ * usage is below 90% again, including after a restart with a larger quota. The leader then also clears the
+ * alarms of removed members. This member's alarm is cleared only if its quota was full or nearly full, so an
+ * alarm that an operator raised for another reason stays.
  */
 export class QuotaMonitor {
   readonly #node: MonitoredNode;
@@ -179,7 +180,8 @@ export class QuotaMonitor {
     const request = { action: alarmAction.deactivate, memberId, alarm: alarmType.noSpace };
     try {
       await this.#node.propose({ kind: "alarm", request }, memberItself);
-      // A write that was rejected in the meantime has raised the alarm again, so the flag must stay set.
+      // A write that was rejected in the meantime may have raised the alarm again, so the flag must then stay
+      // set.
       const isOwn = memberId === this.#node.memberId;
       if (isOwn && this.#node.quotaRejections === this.#rejectionsSeen) this.#persistFull(false);
       this.#log.info(

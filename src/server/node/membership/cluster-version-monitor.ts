@@ -23,7 +23,10 @@ export class ClusterVersionMonitor {
   readonly #options: ClusterVersionMonitorOptions;
   #timer: Timer | undefined;
   #recordedVersion = 0;
-  /** Resolves when the most recent cluster version has been written to the data directory. Never rejects. */
+  /**
+   * Resolves when the attempt to write the most recent cluster version to the data directory has ended. Never
+   * rejects.
+   */
   #recorded: Promise<void> = Promise.resolve();
 
   constructor(node: MonitoredNode, options: ClusterVersionMonitorOptions) {
@@ -40,7 +43,10 @@ export class ClusterVersionMonitor {
     this.#timer = this.#options.clock.every(POLL_INTERVAL_MS, () => this.#poll());
   }
 
-  /** Resolves once the current cluster version is recorded in the data directory. */
+  /**
+   * Records the current cluster version in the data directory and waits for the write. A failure is only
+   * logged.
+   */
   async recordCurrent(): Promise<void> {
     this.#recordIfChanged();
     await this.#recorded;

@@ -1,6 +1,6 @@
 /**
  * The errors with which a member exits when it must no longer take part in its cluster. Each one explains the
- * cause and gives the operator the commands to recover.
+ * cause and tells the operator how to recover.
  */
 
 import type { Member } from "../../../codec/index.ts";

@@ -24,8 +24,8 @@ export interface MemberChangesOptions {
   readonly connectedForMs: (member: bigint) => number | undefined;
   readonly raftStatus: () => RaftStatus;
   /**
-   * Proposes a membership change and resolves with the member list once it is applied here. Rejects if the
-   * state machine rejects the change.
+   * Proposes a membership change and resolves with the member list once the leader has applied it. Rejects if
+   * the state machine rejects the change.
    */
   readonly propose: (
     type: ConfChangeType,
@@ -38,9 +38,9 @@ export interface MemberChangesOptions {
 /**
  * Adds, removes, updates and promotes members, one at a time (Raft dissertation, section 4.1).
  *
- * This class runs etcd's quorum and health checks before a change is proposed. `Membership.check` validates
- * the change again when it is applied. Each change is one log entry, and Raft accepts the next change only
- * after that entry is applied.
+ * With `--strict-reconfig-check`, this class runs quorum and health checks like etcd's before a change is
+ * proposed. `Membership.check` validates the change again when it is applied. Each change is one log entry,
+ * and Raft accepts the next change only after that entry is applied.
  */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
@@ -96,7 +96,10 @@ export class MemberChanges {
     };
   }
 
-  /** Throws RequestError if the member is unknown, or if removing it could cost the cluster its quorum. */
+  /**
+   * Throws RequestError if the member is unknown or is the last voter. With `--strict-reconfig-check`, also
+   * throws if removing the member could cost the cluster its quorum.
+   */
   assertRemovable(id: bigint): void {
     const { membership, isStrict } = this.#options;
     const member = membership.get(id);

@@ -23,15 +23,16 @@ const LOG_INTERVAL_MS = 10_000;
  */
 const DECODED_MAX = 4_096;
 /**
- * Size limit of the leader's cache of decoded commands that followers have forwarded, in bytes of their log
- * entries.
+ * The leader's cache of decoded commands that followers have forwarded is cleared once their log entries
+ * exceed this many bytes.
  */
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
- * Maximum time by which a peer's incarnation id (the start time of its process) may be ahead of this member's
- * clock. It is generous because this host's clock may have been reset to 1970. A limit is needed so that a
- * forged id leaves room for higher ids after it.
+ * Time by which a peer's incarnation id (the start time of its process) may be ahead of this member's clock.
+ * A higher id is accepted only if it is close to or below the peer's last applied id. The limit is generous
+ * because this host's clock may have been reset to 1970. It is needed so that a forged id leaves room for
+ * higher ids after it.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /**

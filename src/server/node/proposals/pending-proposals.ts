@@ -48,8 +48,8 @@ export interface RegisterOptions {
    */
   readonly retryData?: Uint8Array | undefined;
   /**
-   * The client call that caused the proposal, or undefined for a command that the member proposes on its own
-   * behalf.
+   * The client call that caused the proposal, if the proposal should be dropped when that client gives up
+   * before it is sent.
    */
   readonly call?: ClientCall | undefined;
   /**
@@ -75,7 +75,7 @@ export class PendingProposals {
   readonly #clock: Clock;
   readonly #limits: ProposalLimits;
   readonly #bySequence = new IntMap<PendingProposal>();
-  /** Proposals that have not been passed to Raft yet, in order. */
+  /** Proposals that wait to be passed to Raft, for the first time or again, in order. */
   #queued: { readonly sequence: number; readonly data: Uint8Array }[] = [];
   #sequenceLast = 0;
   #sizeBytes = 0;
@@ -86,13 +86,15 @@ export class PendingProposals {
    */
   #completedSendOrder = 0;
   /**
-   * The last proposal that was sent to the leader a second time as a test. If it completes while earlier
-   * proposals do not, the leader has lost those.
+   * The last proposal that was sent to the leader again as a test. If it completes while earlier proposals do
+   * not, the leader has probably lost those.
    */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
   /** Resolves when no proposal is pending. Exists only while `drain` waits. */
   #idle: Deferred<void> | undefined;
-  /** Number of failed proposals, for metrics. */
+  /**
+   * Number of proposals that timed out while pending or were rejected with `tooManyRequests`, for metrics.
+   */
   failedTotal = 0;
 
   constructor(clock: Clock, limits: ProposalLimits) {
@@ -116,7 +118,10 @@ export class PendingProposals {
     return this.#sequenceLast + 1;
   }
 
-  /** Throws `tooManyRequests` if a proposal of this size would exceed the limits on pending proposals. */
+  /**
+   * Throws `tooManyRequests` if a proposal of this size would exceed the limits on pending proposals. The
+   * size limit does not apply while no proposal is pending.
+   */
   assertCapacity(sizeBytes: number): void {
     if (
       this.#bySequence.size >= this.#limits.countMax ||
@@ -191,9 +196,9 @@ export class PendingProposals {
   }
 
   /**
-   * Queues the pending proposals that were sent to leaders of earlier terms, to be proposed again. Call this
-   * once the first entry of `term` is applied. Any such proposal that is still pending then is missing from
-   * the new leader's log.
+   * Queues the pending proposals that were sent to leaders of earlier terms to be proposed again, if they are
+   * safe to repeat. Call this once the first entry of `term` is applied. A proposal that is still pending
+   * then is missing from the new leader's log, unless it arrived inside a snapshot.
    */
   requeueFromEarlierTerms(term: number): void {
     const lost = this.#bySequence
@@ -223,7 +228,8 @@ export class PendingProposals {
 
   /**
    * Queues overdue proposals to be sent again if a later proposal has already been applied. The leader
-   * receives proposals in order, so the earlier ones must have been lost. Returns whether any were queued.
+   * normally receives proposals in order, so the earlier ones were probably lost. Returns whether any were
+   * queued.
    */
   #requeueOvertaken(term: number): boolean {
     const lost = this.#overdue(term).filter(([, { sendOrder }]) => sendOrder < this.#completedSendOrder);

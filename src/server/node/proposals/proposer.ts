@@ -70,8 +70,9 @@ export class Proposer {
   }
 
   /**
-   * Proposes a command and returns its pending result: the apply result, the state machine's rejection, or a
-   * timeout if the outcome is unknown. If there is no leader, the command is queued until there is one.
+   * Proposes a command and returns its pending result. That is the apply result or an error, such as the
+   * state machine's rejection or a timeout if the outcome is unknown. If there is no leader, a command that
+   * may be forwarded is queued until there is one.
    * @param isForLeaderOnly - Whether the command must not be forwarded to another member.
    * @throws RequestError `stopped`, `noLeader`, `requestTooLarge`, `notLeader` or `tooManyRequests`, or
    *   `timeout` if `call` is already abandoned.
@@ -105,7 +106,8 @@ export class Proposer {
         proposals.failedTotal++;
         throw new RequestError("tooManyRequests");
       }
-      // This leader is transferring leadership and accepts no new commands.
+      // A command that only the leader may propose is not queued, because another member may lead by the time
+      // it is sent.
       if (isForLeaderOnly) throw new RequestError("notLeader");
       proposals.queueUntilLeader(sequence, data);
       term = 0;
@@ -131,7 +133,7 @@ export class Proposer {
 
   /**
    * Proposes a membership change and resolves with the member list after the change. Rejects with `stopped`,
-   * `noLeader`, `memberChangeUnderWay`, a timeout, or the state machine's rejection.
+   * `noLeader`, `leaderChanged`, `memberChangeUnderWay`, a timeout, or the state machine's rejection.
    */
   proposeChange(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
     const { raw, proposals, wake, isEnded } = this.#options;
@@ -181,8 +183,8 @@ export class Proposer {
   }
 
   /**
-   * Returns whether commands should wait for the next leader, because none is known or leadership is being
-   * transferred.
+   * Returns whether new commands should be queued: no leader is known, leadership is being transferred, or
+   * earlier commands are still queued.
    */
   #isLeaderAwaited(): boolean {
     const { raw, proposals } = this.#options;
@@ -207,8 +209,8 @@ function retryDataOf(
 }
 
 /**
- * Returns whether the command is a client's write. Its decoded request is never modified, so it is safe to
- * cache.
+ * Returns whether the command is a put, a delete or a transaction. Its decoded request is never modified, so
+ * it is safe to cache.
  */
 function isClientWrite({ kind }: Command): boolean {
   return kind === "put" || kind === "deleteRange" || kind === "txn";

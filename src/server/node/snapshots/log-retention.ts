@@ -2,7 +2,7 @@ import type { Clock } from "../../../lib/clock.ts";
 
 /** Maximum time for which the leader retains log entries for a follower that catches up from a snapshot. */
 export const LOG_RETENTION_MS_MAX = 600_000;
-/** Memory that a log entry takes in addition to its data, in bytes. */
+/** Estimated memory that a log entry takes in addition to its data, in bytes. */
 const ENTRY_OVERHEAD_BYTES = 256;
 
 interface RetainedSnapshot {
@@ -24,9 +24,9 @@ export interface LogRetentionOptions {
 }
 
 /**
- * Keeps the log entries that follow a snapshot sent to a follower, until that follower has caught up.
- * Otherwise the leader could drop them during a slow transfer, and the follower would need one snapshot after
- * another.
+ * Keeps the log entries that follow a snapshot sent to a follower, until that follower has caught up or a
+ * time or memory limit is reached. Otherwise the leader could drop them during a slow transfer, and the
+ * follower would need one snapshot after another.
  */
 export class LogRetention {
   readonly #options: LogRetentionOptions;

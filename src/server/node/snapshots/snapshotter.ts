@@ -55,9 +55,9 @@ interface SavedState {
  */
 const ENTRY_OVERHEAD_BYTES = 512;
 /**
- * The next snapshot is due when the log has grown to this multiple of the last snapshot's size. A higher
- * value slows down restarts. A lower value slows down writes: at 16,000 puts per second on 100,000 keys, a
- * snapshot was always in progress.
+ * The log must normally grow to this multiple of the last snapshot's size before the next snapshot is taken.
+ * A higher value slows down restarts. A lower value slows down writes: at 16,000 puts per second on 100,000
+ * keys, a snapshot was always in progress.
  */
 const LOG_PER_SNAPSHOT = 2;
 /**
@@ -66,8 +66,8 @@ const LOG_PER_SNAPSHOT = 2;
  */
 const CHUNK_PAUSE_FACTOR = 3;
 /**
- * Maximum pause after a chunk of a local snapshot. A chunk that took very long was waiting for the disk and
- * did not delay requests.
+ * Maximum pause after a chunk of a local snapshot. A chunk that took very long was probably waiting for the
+ * disk, which does not delay requests.
  */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
@@ -106,7 +106,10 @@ export class Snapshotter {
   #lastSizeBytes = 0;
   /** Earliest time for the next attempt after a snapshot ran out of disk space. */
   #retryAtMs = 0;
-  /** The last snapshot that this process has taken. */
+  /**
+   * The last snapshot file that this process has written, from which the next snapshot may copy. It is reset
+   * when a snapshot from the leader is installed.
+   */
   #last: SavedState | undefined;
   #running: Promise<void> | undefined;
   #isPaused = false;
@@ -298,8 +301,8 @@ export class Snapshotter {
   }
 
   /**
-   * Writes a snapshot file. If the previous snapshot, `last`, is readable, its key-value records are copied
-   * instead of being encoded again.
+   * Writes a snapshot file. If the previous snapshot, `last`, is readable and there has been no compaction
+   * since, its key-value records are copied instead of being encoded again.
    */
   async #write(last: SavedState | undefined): Promise<SnapshotMetadata> {
     const { metadata, state } = this.#open(last?.extent);

@@ -7,8 +7,8 @@ import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta 
  *
  * Anything that would make `beginRestore()` fail must be caught here. By the time the restore runs, the WAL
  * already records the snapshot, so the member can no longer fall back to its previous state.
- * @throws DecodeError if the metadata is missing, repeated or inconsistent, if records are out of order or
- *   newer than the snapshot, or if a key refers to a lease that the snapshot does not contain.
+ * @throws DecodeError if the snapshot is invalid, for example if its metadata is missing, its cluster version
+ *   is unsupported, its records are out of order, or a key refers to a lease that it does not contain.
  */
 export async function* validateChunks(
   chunks: AsyncIterable<Uint8Array>,
