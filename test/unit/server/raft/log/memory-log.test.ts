@@ -37,9 +37,9 @@ describe("MemoryLog", () => {
     assert.deepEqual([log.firstIndex(), log.term(4), log.term(3), log.lastIndex()], [5, 3, undefined, 5]);
     log.compact(2);
     assert.equal(log.firstIndex(), 5);
-    assert.throws(() => log.compact(9), /ends at 5/);
+    assert.throws(() => log.compact(9), /ends at index 5/);
     assert.throws(() => log.entries(4, 5, 10), /compacted/);
-    assert.throws(() => log.entries(5, 7, 10), /ends at 5/);
+    assert.throws(() => log.entries(5, 7, 10), /ends at index 5/);
   });
 
   it("ignores entries that the snapshot covers, and rejects a gap", () => {
