@@ -60,7 +60,7 @@ export class AuthStore {
     return this.#revision;
   }
 
-  /** The key for signing tokens, or empty if there is none. */
+  /** The key for signing simple (non-JWT) tokens, or empty if there is none. */
   get tokenKey(): ByteString {
     return this.#tokenKey;
   }
@@ -121,8 +121,8 @@ export class AuthStore {
   }
 
   /**
-   * Returns the keys that the caller may write, or undefined if it may write all keys. Throws the same errors
-   * as `assertKnown`.
+   * Returns the keys that the caller may write, or undefined if the caller has the root role and may write
+   * all keys. Throws the same errors as `assertKnown`.
    */
   writable(caller: Caller | undefined): KeyRanges | undefined {
     const { isRoot, write } = this.#grantsOf(this.#authenticatedUser(caller));
@@ -373,7 +373,7 @@ export class AuthStore {
   }
 }
 
-/** Returns whether the permission covers at least one key. */
+/** Returns whether the permission has a non-empty start key and covers at least one key. */
 function isGrantable({ key, rangeEnd }: Permission): boolean {
   return key !== EMPTY && (rangeEnd === EMPTY || rangeEnd === OPEN_END || key < rangeEnd);
 }

@@ -3,8 +3,8 @@
 import { type ByteString, compare, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 
 /**
- * A key range in etcd's notation: from `key` up to but excluding `rangeEnd`, or only `key` if `rangeEnd` is
- * empty.
+ * A key range in etcd's notation: from `key` up to but excluding `rangeEnd`. An empty `rangeEnd` means only
+ * `key`. A `rangeEnd` of a single zero byte means that the range has no upper bound.
  */
 export interface KeyRange {
   readonly key: ByteString;

@@ -30,6 +30,8 @@ export interface Role {
 
 /**
  * The user that makes a request, and the auth revision (`checkedAt`) at which its credentials were verified.
+ * For a client certificate, `checkedAt` is the largest safe integer, because a password change does not
+ * invalidate a certificate.
  */
 export interface Caller {
   readonly user: string;

@@ -42,7 +42,8 @@ export interface HttpAppOptions {
   readonly corsOrigins: readonly string[];
   /**
    * Host names that are allowed in the Host header (`--host-whitelist`), or "*" for any. Requests over TLS
-   * are exempt. The port of the HTTP key API also accepts IP addresses.
+   * are exempt. On the port of the HTTP key API, the list includes the member's own host names, and IP
+   * addresses are also accepted.
    */
   readonly hostWhitelist: readonly string[];
   /**

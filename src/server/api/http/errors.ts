@@ -1,6 +1,6 @@
 /**
- * Maps errors to HTTP responses and provides the helpers that send response bodies. Every error of the HTTP
- * key API has a message and a hint, and is sent as plain text or JSON.
+ * Maps errors to HTTP responses and provides the helpers that send response bodies. A failed operation of the
+ * HTTP key API is reported with a message and a hint, as plain text or JSON.
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
@@ -89,17 +89,18 @@ const hints: Partial<Record<RequestError["code"], string>> = {
   stopped: "the server is shutting down; use another member, or retry after it has restarted",
   memberNotFound: 'list the members with "metastore member list", or with GET /members on a peer URL',
   peerUrlExists: 'another member already uses this peer URL; check with "metastore member list"',
-  memberUrlsInvalid: "a peer URL must have the form http://HOST:PORT or https://HOST:PORT, without a path",
+  memberUrlsInvalid:
+    "list each peer URL only once, in a form such as http://HOST:PORT or https://HOST:PORT, without a path",
   learnerTooMany: "promote or remove an existing learner first",
   memberNotEnoughStarted:
-    'the change would leave too few started members; first start or remove those that "metastore member list" shows as "unstarted"',
+    'the change would leave too few started voting members; first start or remove any that "metastore member list" shows as "unstarted"',
   unhealthy:
-    "start or remove the member that is down; a member counts as healthy once it has been connected for 5 seconds",
+    "start or remove any member that is down, or retry shortly; a member counts as healthy once it has been connected for 5 seconds",
   learner: "this member is a learner and cannot serve the request; send it to a voting member",
   userEmpty: "authentication is enabled; send credentials, for example with curl --user NAME:PASSWORD",
   authFailed: "check the user name and password; with curl, pass them as --user NAME:PASSWORD",
   permissionDenied:
-    'grant the permission to a role with "metastore role grant", then give the user that role with "metastore user grant"',
+    'grant the permission to a role with "metastore role grant", then give the user that role with "metastore user grant"; adding or removing a member requires the root role',
   corrupt: "a member's data is corrupt; see GET /readyz?verbose and the server log",
 };
 

@@ -114,8 +114,8 @@ export class HttpServer {
   }
 
   /**
-   * Starts listening and resolves with the port, or 0 for a Unix socket. Rejects with Node's error, such as
-   * EADDRINUSE.
+   * Starts listening and resolves with the port, or with 0 if the server has a Unix socket or no address.
+   * Rejects with Node's error, such as EADDRINUSE.
    */
   async listen(): Promise<number> {
     const address = this.#address;
@@ -138,8 +138,9 @@ export class HttpServer {
   }
 
   /**
-   * Shuts down gracefully. Running requests get `graceMs` to finish and their responses are flushed; then all
-   * connections are closed.
+   * Shuts down gracefully. Running requests get `graceMs` to finish, plus the time until pending writes have
+   * a result. Complete responses then get a limited time to reach their clients. If `graceMs` is 0, all
+   * connections are closed at once.
    */
   async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     // Only stop accepting connections. `http.Server.close()` would cut off responses that are still being
@@ -160,7 +161,9 @@ export class HttpServer {
       return;
     }
     const status = statusByClientError.get(error.code ?? "") ?? "400 Bad Request";
-    this.#log.debug("rejected a malformed HTTP request", { error });
+    this.#log.debug("rejected an HTTP request that was malformed, too large or too slow to arrive", {
+      error,
+    });
     socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
     // Do not wait for a client that keeps its side of the connection open.
     socket.once("finish", () => socket.destroy());

@@ -18,16 +18,16 @@ const STRING_OVERHEAD_BYTES = 16;
 
 /**
  * Records that the client on this socket has authenticated. When too many requests are open, anonymous
- * connections are closed before authenticated ones. For a request proxied from HTTP/2, this also marks the
- * HTTP/2 connection.
+ * connections are closed first, unless they hold only a small share of the requests. For a request proxied
+ * from HTTP/2, this also marks the HTTP/2 connection.
  */
 export function markAuthenticated(socket: Socket): void {
   socket.emit("authenticated");
 }
 
 /**
- * Counts each request toward the process-wide limit on streams until its response is closed. Responds with
- * 503 if the limit is reached.
+ * Counts each request toward the process-wide limit on streams until its response is closed. At the limit,
+ * either busier connections are closed to make room, or the request gets status 503.
  */
 export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {
   const accounts = new WeakMap<Socket, StreamAccount>();

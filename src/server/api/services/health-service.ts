@@ -20,8 +20,8 @@ const list = encodeHealthListResponse({
 
 /**
  * Creates the handlers of the Health service. They are only reachable while the member is serving, so the
- * status is always SERVING. Watch sends the status once and stays open until the client or the server ends
- * the call.
+ * status of the server as a whole is always SERVING. Watch sends the status once and stays open until the
+ * client or the server ends the call.
  */
 export function createHealthService(): Record<string, MethodHandler> {
   return {

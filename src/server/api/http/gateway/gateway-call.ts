@@ -18,7 +18,7 @@ import { markAuthenticated } from "../request-limit.ts";
 /**
  * For this long after an HTTP request starts, a client that half-closes its connection is assumed to be
  * waiting for the response, as `nc` does. After that, a half-close is taken to mean that the client has given
- * up.
+ * up. Streaming calls and calls that wait for a lock or election get no such grace period.
  */
 const HALF_CLOSE_GRACE_MS = 500;
 
@@ -131,13 +131,14 @@ export function jsonText(type: string, message: Buffer): string {
   const { httpGatewayResponseBytesMax: bytesMax, httpGatewayResponseMessagesMax: messagesMax } = limits;
   const json = message.length > bytesMax ? undefined : toJson(type, message, messagesMax);
   if (json !== undefined) return JSON.stringify(json);
-  const text = `the response exceeds the JSON gateway's limit of ${messagesMax} keys or ${bytesMax} bytes; request fewer keys at a time, or use gRPC`;
+  const text = `the response exceeds the JSON gateway's limit of ${messagesMax} entries (such as keys) or ${bytesMax} bytes; request fewer keys at a time, or use gRPC`;
   throw new StatusError(grpcCode.resourceExhausted, text);
 }
 
-/** Maps an error to the status that etcd's gateway would report. Rethrows AssertionError. */
+/** Maps an error to the gRPC status that the JSON gateway reports to the client. Rethrows AssertionError. */
 export function statusOf(error: unknown, log: Logger): CallStatus {
-  // Here a decoding error means that the client sent invalid JSON, so it is reported as an invalid argument.
+  // Here a decoding error means that the client's request body is malformed or too large, so it is reported
+  // as an invalid argument.
   if (error instanceof DecodeError) return { code: grpcCode.invalidArgument, text: error.message };
   if (error instanceof HttpError) {
     const isTooLarge = error.status === 413;

@@ -39,7 +39,7 @@ export class JsonSplitter {
   /**
    * Creates a splitter for one request body.
    *
-   * @param bytesMax - Maximum size of one JSON object, in bytes.
+   * @param bytesMax - Maximum number of bytes that are buffered for an incomplete JSON object.
    * @param onEvicted - Called if an incomplete object is evicted from the process-wide memory budget for
    *   request bodies.
    */
@@ -59,8 +59,8 @@ export class JsonSplitter {
   }
 
   /**
-   * Returns the next complete object, or undefined if the chunk is exhausted. Throws DecodeError if an object
-   * is malformed or too large.
+   * Returns the next complete JSON object, or undefined if the current chunk of the request body is
+   * exhausted. Throws DecodeError if an object is malformed, has too many values or is too large to buffer.
    */
   next(): unknown {
     const chunk = this.#chunk;

@@ -21,8 +21,8 @@ const lines = new WeakMap<Buffer, Buffer>();
 const largeLines = new WeakMap<Buffer, Promise<Buffer>>();
 
 /**
- * Returns the response line for a message. All watchers of a key receive the same Buffer, so the line is
- * cached per message.
+ * Converts a protobuf message to one `{"result":...}` line of JSON. Watchers of the same key often receive
+ * the same Buffer, so the line is cached per message.
  */
 export function lineOf(type: string, message: Buffer): Buffer {
   let line = lines.get(message);

@@ -52,7 +52,7 @@ export class BodyBudget {
 
   /**
    * Adds `bytes` to the memory used by HTTP bodies. While the limit is exceeded, drops the oldest body of at
-   * least average size. Small and recent bodies are thus spared. The last remaining body is never dropped.
+   * least average size. The last remaining body is never dropped.
    */
   charge(bytes: number): void {
     this.#heldBytes += bytes;

@@ -48,7 +48,7 @@ function tooLarge(bytesMax: number): HttpError {
     status: 413,
     code: "INVALID_ARGUMENT",
     message: `the request body is larger than the limit of ${bytesMax} bytes`,
-    hint: "store a smaller value, or restart the server with a larger --max-request-bytes",
+    hint: "send a smaller body; to store larger values, restart the server with a larger --max-request-bytes",
   });
 }
 

@@ -3,8 +3,8 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { responseYieldQueue } from "./yield-queue.ts";
 
 /**
- * Number of JSON characters generated per event-loop iteration. With keys of a few bytes, this takes a few
- * milliseconds.
+ * Approximate number of JSON characters generated before yielding to the event loop. With keys of a few
+ * bytes, this takes a few milliseconds.
  */
 const BATCH_LENGTH = 1 << 15;
 

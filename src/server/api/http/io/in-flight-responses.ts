@@ -72,7 +72,7 @@ export class InFlightResponses {
   /**
    * Closes all HTTP connections once their responses have been sent. Running requests get `graceMs` to
    * finish, plus the time until pending writes have a result. After that, only complete responses get a
-   * limited time to reach the client.
+   * limited time to reach the client. If `graceMs` is 0, all connections are closed at once.
    */
   async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     this.#isClosing = true;

@@ -12,8 +12,8 @@ interface Connection {
  * Wraps a listener so that the requests of one connection run one at a time.
  *
  * Node dispatches pipelined requests concurrently and only orders the responses, so a read could miss the
- * write sent before it (RFC 9112, section 9.3.2). A connection that pipelines more than
- * `limits.httpPipelinedRequestsMax` requests is closed.
+ * write sent before it (RFC 9112, section 9.3.2). A connection with more than
+ * `limits.httpPipelinedRequestsMax` unfinished requests is closed.
  */
 export function inRequestOrder(listener: RequestListener): RequestListener {
   const connections = new WeakMap<Socket, Connection>();

@@ -17,7 +17,7 @@ const CHECK_INTERVAL_MS = 10_000;
  * Tracks the data that has been written to a streaming response but not yet read by the client.
  *
  * The backlog counts toward the budget for unread responses that is shared with gRPC. While that budget is
- * exhausted, no large messages are built, and clients that read little or nothing are disconnected.
+ * exhausted, clients that read little or nothing are disconnected.
  */
 export class StreamBackpressure {
   readonly #res: ServerResponse;

@@ -15,8 +15,8 @@ export class YieldQueue {
 }
 
 /**
- * Process-wide queue for parsing requests. It is separate from the response queue so that a flood of requests
- * cannot delay other clients' responses.
+ * Process-wide queue for parsing the request messages of streaming JSON gateway calls. It is separate from
+ * the response queue so that responses do not wait behind a flood of requests.
  */
 export const requestYieldQueue = new YieldQueue();
 /** Process-wide queue for converting large responses to JSON. */

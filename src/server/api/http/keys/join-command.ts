@@ -4,8 +4,9 @@ import { clientFlags } from "../../../../lib/client-flags.ts";
 /**
  * Returns the "metastore serve" command line that starts a newly added member.
  *
- * `--cluster` lists the peer URLs of all members, and `--id` normally is the new member's position in that
- * list. If the member's number differs from its position, the command also passes the member's own peer URL.
+ * `--cluster` lists the first peer URL of each member, and `--id` normally is the new member's position in
+ * that list. If the member's number differs from its position, the command also passes the member's own peer
+ * URL.
  */
 export function joinCommand(number: string, id: bigint, members: readonly Member[]): string {
   const ordered = members

@@ -64,7 +64,7 @@ export interface PageOrigins {
 /**
  * Creates the router of the HTTP key API. Keys and values are raw bytes.
  *
- *     PUT /my-key          204 with X-Metastore-Revision and ETag; the body is the value
+ *     PUT /my-key          stores the request body; 204 with X-Metastore-Revision and ETag
  *     GET /my-key          200 with the value, or 404
  *     GET /dir/?prefix     one JSON record per line, or {"kvs":[...]} with Accept: application/json
  *     DELETE /my-key       204, or 404 if the key does not exist

@@ -115,9 +115,9 @@ class Observer {
   }
 
   /**
-   * Sends every leader of the election to the observing client. Follows the store's history revision by
-   * revision, so even a leader that resigned at once is reported. Rejects when the call is cancelled or a
-   * read fails.
+   * Sends the leaders of the election to the observing client. Follows the store's history revision by
+   * revision, so even a leader that resigned at once is reported, unless that history has been compacted.
+   * Rejects when the call is cancelled or a read fails.
    */
   async run(name: ByteString): Promise<never> {
     const { node, guard, credentials } = this.#context;

@@ -82,10 +82,11 @@ export class WaitQueue {
 
   /**
    * Puts the client's key in the queue of a lock or election, and resolves when it is the oldest key there.
-   * If the call fails, the key is removed, so that it does not block the queue until its lease ends.
+   * If the call fails, it tries to remove the key so that the queue is not blocked. The key is kept if
+   * another call with the same lease may be using it.
    *
-   * The user is authenticated only once, so the wait may outlast the auth token. Permissions are checked
-   * again at every read.
+   * The user is not authenticated again while waiting, so the wait may outlast the auth token. Permissions
+   * are checked again at every read.
    */
   async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
     const { name, value } = request;

@@ -39,8 +39,8 @@ interface DiskRead<T> {
 interface DiskResponse<T> extends DiskRead<T> {
   encode(response: T): MaybePromise<Buffer>;
   /**
-   * Repeats a read whose result was too large, this time without a size limit. Such reads are queued and run
-   * one at a time.
+   * Repeats a read whose result was too large to load alongside other reads. Such reads are queued and run
+   * one at a time, and only the storage engine's own size limit applies to them.
    */
   readAlone(): Promise<Buffer>;
 }

@@ -9,8 +9,8 @@ import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
 
 /**
- * A range request for up to this many keys is read immediately. A request for more keys is queued, so that
- * large responses are built one at a time.
+ * Maximum number of keys that a range request reads on its first attempt. If the result has more keys, the
+ * read is repeated in a queue that builds large responses one at a time.
  */
 const IMMEDIATE_KEYS_MAX = 256;
 

@@ -18,11 +18,11 @@ import { RangeEncoder } from "./range-encoder.ts";
 import { createRangeStream } from "./range-stream.ts";
 
 /**
- * Creates the handlers of the `etcdserverpb.KV` gRPC service. Each handler decodes the request, calls the
- * matching operation in operations.ts and encodes the response. Large responses are encoded incrementally.
+ * Creates the handlers of the `etcdserverpb.KV` gRPC service. The handlers decode requests and encode
+ * responses, and leave most checks to operations.ts. Large responses are encoded incrementally.
  *
- * Compact with `physical` set waits until this member has removed the compacted revisions, even if the
- * request itself fails.
+ * Compact with `physical` set waits until this member has removed the compacted revisions, even if proposing
+ * or applying the compaction fails.
  */
 export function createKvService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations, txnOpsMax } = context;

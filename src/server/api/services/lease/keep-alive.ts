@@ -14,8 +14,8 @@ interface PendingRenewal {
 }
 
 /**
- * Serves one LeaseKeepAlive stream. Each request gets one response, in order. As in etcd, the response header
- * is taken before the renewal.
+ * Serves one LeaseKeepAlive stream. Each request gets one response, in order, unless an error ends the
+ * stream. As in etcd, the response header is taken before the renewal.
  *
  * The renewals of a stream run concurrently, because a client renews all its leases on one stream and a
  * renewal may have to wait for the Raft log. Reading pauses while too many renewals are pending or the client

@@ -7,19 +7,17 @@ import { writeFully } from "../../../../lib/fs/file-operations.ts";
 import type { FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
 
-/**
- * Maximum number of backup bytes that are buffered in memory before reading the store waits for the client.
- */
+/** Once this many bytes of a backup are buffered in memory, reading the store waits for the client. */
 const MEMORY_BYTES = 1 << 20;
 /**
- * Size of each durable write to the spill file, in bytes. Small writes keep the WAL from waiting behind the
- * flush of a whole backup.
+ * Number of backup bytes that are collected before each durable write to the temporary file. Small writes
+ * keep the WAL from waiting behind the flush of a whole backup.
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
 /**
  * Throttles writing a backup to its temporary file. After each write, the backup pauses for this multiple of
- * the time spent producing and writing that data.
+ * the time spent producing and writing that data, but for at most `PAUSE_MS_MAX`.
  */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;
@@ -27,9 +25,9 @@ const PAUSE_MS_MAX = 50;
 /**
  * Buffers a backup between the store and the client that downloads it.
  *
- * Compaction cannot free space while a backup reads the store, so a slow client must not prolong that read.
+ * Compaction cannot free space while a backup reads the store, so a slow client should not prolong that read.
  * After waiting for the client for `limits.backupHoldMsMax` in total, the buffer writes the rest of the
- * backup to a temporary file.
+ * backup to a temporary file. If no file can be opened, the buffer keeps waiting for the client.
  */
 export class BackupBuffer {
   readonly #openFile: () => Promise<FsFile | undefined>;

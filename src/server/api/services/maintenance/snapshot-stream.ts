@@ -2,9 +2,9 @@
  * Implements Maintenance.Snapshot, which streams a backup of this member's applied state as an etcd database
  * file, followed by its SHA-256 digest in a separate message.
  *
- * The state is read as fast as the client downloads it, or spilled to a file if the client is slow. Memory
- * use is therefore small, and writes and compaction continue. No leader is needed, so a member's data can be
- * saved after the cluster has lost quorum.
+ * The state is read as fast as the client downloads it, or written to a temporary file if the client is slow.
+ * Memory use is therefore small. Writes continue, but compaction frees no space until the state has been
+ * read. No leader is needed, so a member's data can be saved after the cluster has lost quorum.
  */
 
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";
@@ -112,8 +112,8 @@ function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext):
 }
 
 /**
- * Splits the backup data into message payloads of `limits.backupMessageBytes` each. The SHA-256 digest at the
- * end of the backup always gets a message of its own.
+ * Splits the backup data into message payloads of at most `limits.backupMessageBytes` each. The SHA-256
+ * digest at the end of the backup always gets a message of its own.
  */
 async function* blobs(
   pieces: AsyncIterable<Uint8Array>,

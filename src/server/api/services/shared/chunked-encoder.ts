@@ -25,13 +25,17 @@ import type { ByteString } from "../../../../lib/bytes.ts";
  * takes a few milliseconds.
  */
 export const BATCH_BYTES = 1 << 20;
-/** Number of bytes copied per event-loop iteration when the encoded parts of a response are joined. */
+/**
+ * Approximate number of bytes copied before yielding to the event loop when the encoded parts of a response
+ * are joined.
+ */
 const COPIED_BYTES = 16 << 20;
 /** Estimated size that each key-value pair adds to a response beyond the bytes of its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
 /**
- * A response of at least this many bytes counts as large, and is delayed while memory for unread responses is
- * exhausted. Smaller responses are cheap enough to leave unread on thousands of connections.
+ * A response of at least this many bytes counts as large. Large range, delete, transaction and watch
+ * responses are delayed while memory for unread responses is exhausted. Smaller responses are cheap enough to
+ * leave unread on thousands of connections.
  */
 export const LARGE_BYTES = 1 << 16;
 
@@ -101,16 +105,16 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Resp
 }
 
 /**
- * Returns whether the key-value pairs are too large (above about 1 MiB) to encode without yielding to the
- * event loop.
+ * Returns whether the key-value pairs are too large to encode without yielding to the event loop. That is the
+ * case if they take about 1 MiB or more, not counting the last pair.
  */
 export function isLong(kvs: readonly KeyValue[]): boolean {
   return batchEnd(kvs, 0, bytesOf) < kvs.length;
 }
 
 /**
- * Returns whether a list of keys is too large (above about 1 MiB) to encode without yielding to the event
- * loop.
+ * Returns whether a list of keys is too large to encode without yielding to the event loop. That is the case
+ * if the keys take about 1 MiB or more, not counting the last key.
  */
 export function areLongKeys(keys: readonly ByteString[]): boolean {
   return batchEnd(keys, 0, bytesOfKey) < keys.length;
@@ -141,8 +145,8 @@ export function isLargeTxn(response: TxnResponse): boolean {
 }
 
 /**
- * Returns the size of the key-value pairs in a transaction's results. Counting stops soon after `bytesMax` is
- * reached.
+ * Estimates the size of the key-value pairs in a transaction's results, in bytes. Counting stops soon after
+ * `bytesMax` is reached.
  */
 function bytesOfTxn({ responses }: TxnResponse, bytesMax: number): number {
   let bytes = 0;
@@ -185,8 +189,8 @@ function* inBatches<T>(
 }
 
 /**
- * Returns the end index (exclusive) of a run of items that starts at `from` and holds about 1 MiB. The run
- * contains at least one item.
+ * Returns the end index (exclusive) of a batch of items that starts at `from`. The batch ends with the item
+ * that brings its size to 1 MiB or more, or at the end of the list.
  */
 function batchEnd<T>(items: readonly T[], from: number, bytesOf: (item: T) => number): number {
   let bytes = 0;

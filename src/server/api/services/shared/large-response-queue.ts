@@ -24,7 +24,7 @@ export class LargeResponseQueue {
 
   /**
    * Queues the building of a large response and resolves with the encoded bytes. If the gRPC call is
-   * cancelled meanwhile, resolves with an empty buffer.
+   * cancelled meanwhile, may stop early and resolve with an empty buffer.
    */
   enqueue(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
     const response = this.#tail.then(() => this.#build(begin, call));

@@ -19,8 +19,8 @@ export interface ServiceContext {
   /** Maximum number of operations in each list of a transaction (`--max-txn-ops`). */
   readonly txnOpsMax: number;
   /**
-   * Temporary files for backups with slow clients. If undefined, a backup waits for its client however slow
-   * that is.
+   * Temporary files for backups with slow clients. If undefined, a backup reads the store only as fast as its
+   * client downloads it.
    */
   readonly spillFiles?: SpillFiles | undefined;
 }

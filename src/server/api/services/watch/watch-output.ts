@@ -119,9 +119,9 @@ export class WatchOutput {
   }
 
   /**
-   * Encodes a watch response synchronously, or returns undefined if the response must be queued. A very large
-   * response is always queued. One of 64 KiB or more is queued while memory for unread responses is
-   * exhausted.
+   * Encodes a watch response synchronously, or returns undefined if the response must be queued. A response
+   * with several events that exceeds about 4 MiB is always queued. Any response of 64 KiB or more is queued
+   * while memory for unread responses is exhausted.
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;

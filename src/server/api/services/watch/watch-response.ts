@@ -7,11 +7,14 @@ import { joinParts, type ResponseParts } from "../shared/chunked-encoder.ts";
 
 const noEvents: Event[] = [];
 /**
- * Maximum size of a watch response that is encoded synchronously, in bytes. Even with tiny events this takes
- * tens of milliseconds at most.
+ * Maximum estimated size of a watch response that is encoded synchronously, in bytes. A response with a
+ * single event is exempt. Even with tiny events, encoding this much takes tens of milliseconds at most.
  */
 const SYNC_BYTES_MAX = 4 << 20;
-/** Number of bytes encoded per batch of a watch response that is too large to encode synchronously. */
+/**
+ * Approximate maximum number of bytes encoded per batch of a watch response that is too large to encode
+ * synchronously. A larger event forms a batch of its own.
+ */
 const BATCH_BYTES = 1 << 20;
 /**
  * Estimated bytes that a watch event takes beyond its keys and values. This deliberately exceeds the protobuf
@@ -36,8 +39,8 @@ interface LastDelivery {
 }
 
 /**
- * Encodes watch responses, and splits large ones into fragments. Each event is encoded only once, however
- * many watchers receive it.
+ * Encodes watch responses, and splits large ones into fragments. Watchers that receive the same event object
+ * share its encoding.
  *
  * Consecutive watchers often receive the same events under the same watch id. The whole encoded message is
  * then reused.
@@ -48,8 +51,8 @@ export class WatchResponseEncoder {
   #last: LastDelivery | undefined;
 
   /**
-   * Creates the encoder. A response of at least `fragmentBytesMax` bytes is split if its watcher requested
-   * `fragment`.
+   * Creates the encoder. A response with several events and at least `fragmentBytesMax` bytes is split if its
+   * watcher requested `fragment`.
    */
   constructor(member: HeaderSource, fragmentBytesMax: number) {
     this.#member = member;

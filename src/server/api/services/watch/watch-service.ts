@@ -35,8 +35,9 @@ export function createWatchService(context: ServiceContext): Record<string, Meth
 /**
  * Serves one Watch call, processing requests and sending responses in order.
  *
- * Nothing is dropped if the client reads slowly. Instead, the call stops reading requests and event delivery
- * pauses. The undelivered events stay in the store's history.
+ * If the client reads slowly, the call stops reading requests and event delivery pauses. The undelivered
+ * events stay in the store's history. If they are compacted before delivery resumes, the watcher is
+ * cancelled.
  */
 class WatchCall implements WatchSink, PermittedCall {
   readonly #stream: DuplexStream;
@@ -233,7 +234,10 @@ function firstKey(key: ByteString): ByteString {
   return key === EMPTY ? ("\0" as ByteString) : key;
 }
 
-/** Formats an error like Go's gRPC library, because etcd's clients parse the status code out of this text. */
+/**
+ * Formats an error like Go's gRPC library, because etcd uses that format for the reason why a watch was
+ * cancelled.
+ */
 function reasonOf({ grpc, message }: RequestError): string {
   return `rpc error: code = ${codeNameOf(grpc)} desc = ${message}`;
 }
