@@ -5,11 +5,11 @@ import { RequestError, StorageFailure } from "../../lib/errors.ts";
 import type { Engine } from "../storage/index.ts";
 import { hashRecords } from "./hash.ts";
 
-/** Number of records that one batch of a compaction examines in the memory engine. */
+/** Default number of records that one batch of a compaction examines in the memory engine. */
 const BATCH_RECORDS = 500;
 /**
- * Number of records that one batch of a compaction removes in the disk engine. With 1,000, the p99 latency of
- * writes was 20 ms higher.
+ * Default number of records that one batch of a compaction removes in the disk engine. With 1,000, the p99
+ * latency of writes was 20 ms higher.
  */
 const DISK_BATCH_RECORDS = 200;
 const REMEMBERED_HASHES_MAX = 10;
@@ -40,7 +40,7 @@ export interface CompactionObserver {
    * measured duration.
    */
   compactionBatchStarted?(): void;
-  /** Called with the time for which a batch blocked the event loop. */
+  /** Called with the duration of the synchronous part of a compaction batch, which blocks the event loop. */
   compactionPaused(durationMs: number): void;
   /**
    * Called when the compaction at `revision` is complete. The duration includes hashing and the pauses
@@ -116,7 +116,7 @@ export class Compactor {
     if (!this.#isRunning) void this.#run();
   }
 
-  /** Resolves when all scheduled compactions have completed. */
+  /** Resolves when all scheduled compactions have completed, or have been cancelled by reset(). */
   finished(): Promise<void> {
     if (this.#finishedRevision === this.#scheduledRevision) return Promise.resolve();
     this.#finished ??= createDeferred<void>();
@@ -155,8 +155,8 @@ export class Compactor {
   }
 
   /**
-   * Returns the hash of the compaction at exactly `revision`, if it is one of the last ten. Large stores have
-   * no such hashes.
+   * Returns the hash that the compaction at exactly `revision` computed, or undefined if there is none. Not
+   * every compaction computes a hash, and only the last ten hashes are kept.
    */
   hashOf(revision: number): CompactionHash | undefined {
     return this.#hashes.find((remembered) => remembered.revision === revision);
@@ -182,8 +182,8 @@ export class Compactor {
   }
 
   /**
-   * Runs the scheduled compactions. An error that does not come from the engine is a bug, and is left
-   * unhandled to crash the process.
+   * Runs the scheduled compactions. Stops if the storage engine is closed or has reported a failure. Any
+   * other error is left unhandled to crash the process.
    */
   async #run(): Promise<void> {
     this.#isRunning = true;

@@ -1,6 +1,6 @@
 /**
  * Computes the hash of the key-value history for the HashKV RPC and for corruption checks. The result equals
- * etcd's (server/storage/mvcc/hash.go in etcd) for the same history.
+ * etcd's (server/storage/mvcc/hash.go in etcd) for the same history, once etcd has finished compacting.
  */
 
 import { crc32c } from "../../lib/hash/crc32c.ts";
@@ -63,8 +63,8 @@ class RecordHash {
 }
 
 /**
- * Computes the CRC-32C of the records in `scope`, encoded as etcd stores them. Yields about every
- * millisecond.
+ * Computes the CRC-32C of the records in `scope`, encoded as etcd stores them. Yields to the event loop after
+ * every 256 records or 256 KiB.
  *
  * The result does not depend on the progress of the compaction at `scope.compactRevision`. The caller must
  * prevent any later compaction from starting (see Compactor.pin).

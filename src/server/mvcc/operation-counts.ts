@@ -4,16 +4,16 @@ import type { ChosenTxn } from "./txn/txn.ts";
 /**
  * Counts the operations that a store has executed, for the metrics that mirror etcd's.
  *
- * Rejected requests are not counted, but a delete that finds no key is. Reading the previous value for a put
- * or delete counts as a range, and so does each evaluated compare. `txns` counts the requests that consisted
- * of more than one operation.
+ * Requests that are rejected before they start are not counted, but a delete that finds no key is. Reading
+ * the previous value for a put or delete counts as a range, and so does each evaluated compare. `txns` counts
+ * the requests that consisted of more than one operation.
  */
 export class OperationCounts {
   ranges = 0;
   puts = 0;
   deletes = 0;
   txns = 0;
-  /** Total size of the keys and values in all put requests, in bytes. */
+  /** Total size of the keys and values in all executed put requests, in bytes. */
   putBytes = 0;
 
   put(request: PutRequest): void {

@@ -35,8 +35,8 @@ export function prefetchAtRevision(key: ByteString, revision: number): PrefetchR
 }
 
 /**
- * Returns what the disk engine must prefetch before a DeleteRange starts: the first `keysMax` keys of the
- * range. The delete loads the remaining keys as it runs.
+ * Returns what the disk engine must prefetch before a DeleteRange starts: up to `keysMax` keys from the start
+ * of the range. The delete loads the remaining keys as it runs.
  */
 export function readSetOfDeleteRange(
   { key: start, rangeEnd: end }: Pick<DeleteRangeRequest, "key" | "rangeEnd">,
@@ -107,8 +107,8 @@ export function readSetOfTxn(request: TxnRequest, options: TxnReadSetOptions): P
 }
 
 /**
- * Returns whether a list of prefetch requests names only single keys at the current revision. Any number of
- * such lists can be loaded together.
+ * Returns whether a list of prefetch requests names only single keys at the current revision. Such lists can
+ * be combined into one prefetch.
  */
 export function hasOnlyCurrentKeys(readSet: readonly PrefetchRequest[]): boolean {
   return readSet.every((prefetch) => prefetch.kind === "key" && prefetch.revision === undefined);

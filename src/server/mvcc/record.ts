@@ -2,7 +2,7 @@ import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
 /**
- * Creates the record of a put. All code that creates or decodes records uses this field order, so that V8
+ * Creates the record of a put. Other code that creates records should use the same field order, so that V8
  * sees one object shape.
  */
 export function putRecord(fields: {

@@ -34,7 +34,7 @@ interface RunningHash {
 }
 
 /**
- * Serves HashKV requests. If a compaction has already computed the hash for the requested revision, that hash
+ * Serves HashKV requests. If the hash from a compaction at the requested revision is still cached, that hash
  * is returned. Otherwise the hash is computed from the history.
  */
 export class StoreHasher {

@@ -15,7 +15,7 @@ export interface StoreState {
   readonly currentRevision: number;
   readonly compactRevision: number;
   /**
-   * The revision of the last compaction that had completed when the snapshot was taken. At most
+   * The revision of the last compaction whose removed records are all absent from the snapshot. At most
    * `compactRevision`.
    */
   readonly finishedCompactRevision: number;
@@ -48,8 +48,9 @@ export interface StoreRestore {
 }
 
 /**
- * Opens a snapshot of the records after `afterRevision`. Compaction removes none of them until the snapshot
- * is closed. `check` is called for each page of records and may throw to abort the read.
+ * Opens a snapshot of the records after `afterRevision`, possibly without those that are already compacted.
+ * Compaction removes none of the snapshot's records until it is closed. `check` is called for each page of
+ * records and may throw to abort the read.
  */
 export function openStoreSnapshot(
   engine: Engine,

@@ -65,7 +65,11 @@ export interface StoreOptions {
   readonly leases: LeaseDirectory;
   /** Yields to the event loop. Called between the time slices of long-running work. */
   readonly yieldControl: () => Promise<void>;
-  /** Maximum number of keys deleted in one time slice. Default: 1,000, which takes a few milliseconds. */
+  /**
+   * Number of keys after which the deletion of a large range or lease yields to the event loop. It does not
+   * apply to a transaction whose data was all prefetched from disk. Default: 1,000, which takes a few
+   * milliseconds.
+   */
   readonly deletesPerSliceMax?: number;
   /**
    * Maximum number of keys that a transaction may examine. It must be the same on all members. Default:
@@ -77,8 +81,8 @@ export interface StoreOptions {
   /** Maximum number of records per compaction batch. It can only lower the default. */
   readonly compactionBatchRecordsMax?: number | undefined;
   /**
-   * The observer of long-running work and the clock that times it. The clock affects nothing but the length
-   * of pauses.
+   * The observer of long-running work and the clock that times it. The measured times also set the length of
+   * the pauses between compaction batches.
    */
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
@@ -95,7 +99,7 @@ export class Store implements KvReader, KvWriter {
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
-  /** Maximum number of keys deleted in one time slice. */
+  /** Number of keys per time slice of a large delete (see StoreOptions.deletesPerSliceMax). */
   readonly deletesPerSliceMax: number;
   readonly #txnKeysMax: number;
   readonly #compactor: Compactor;
@@ -113,8 +117,8 @@ export class Store implements KvReader, KvWriter {
   #epoch = 0;
   #recordsWritten = 0;
   /**
-   * Queue in which long reads wait for their next time slice. Without it, a hundred reads could each run a
-   * time slice in the same event-loop iteration and block the loop.
+   * Queue in which long reads of the memory engine wait for their next time slice. Without it, a hundred
+   * reads could each run a time slice in the same event-loop iteration and block the loop.
    */
   #readQueue: Promise<void> = Promise.resolve();
 
@@ -154,7 +158,7 @@ export class Store implements KvReader, KvWriter {
     return this.#compactRevision;
   }
 
-  /** Hashes of the last ten finished compactions, oldest first. */
+  /** The hashes of the last ten compactions that computed one, oldest first. */
   get compactionHashes(): readonly CompactionHash[] {
     return this.#compactor.hashes;
   }
@@ -173,7 +177,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Registers a listener that is called after each new revision. Listeners run in the order of registration.
+   * Registers a listener that is called after each write that creates a revision. Listeners run in the order
+   * of registration.
    */
   onCommit(listener: CommitListener): void {
     this.#commitListeners.push(listener);
@@ -275,7 +280,10 @@ export class Store implements KvReader, KvWriter {
     return this.#compactor.pin(this.#compactRevision);
   }
 
-  /** Resolves when all scheduled compactions have finished removing their records. */
+  /**
+   * Resolves when all scheduled compactions have finished removing their records, or when a restored snapshot
+   * cancels them.
+   */
   compactionFinished(): Promise<void> {
     return this.#compactor.finished();
   }
@@ -304,8 +312,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Starts replacing the store's contents with a snapshot. Pass all records to the returned object, restore
-   * the leases, then call finish().
+   * Starts replacing the store's contents with a snapshot. Pass all records to the returned object, await its
+   * prepare(), restore the leases, then call its finish().
    */
   restore(state: StoreState): StoreRestore {
     assert(
@@ -493,8 +501,8 @@ export class Store implements KvReader, KvWriter {
       writeOf()?.end();
       return result;
     } catch (error) {
-      // A RequestError is thrown before the first change. Any other error may have left the write partly
-      // applied.
+      // A RequestError is thrown either before the first change or after the commit. Any other error may have
+      // left the write partly applied.
       if (error instanceof RequestError) writeOf()?.end();
       else writeOf()?.fail(error as Error);
       throw error;

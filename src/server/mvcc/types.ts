@@ -17,7 +17,7 @@ import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import type { EngineStats, VersionedRecord } from "../storage/index.ts";
 
-/** A checksum over the history from `compactRevision` to `hashRevision`. */
+/** A checksum over the history up to `hashRevision` of a store that was compacted at `compactRevision`. */
 export interface ContentHash {
   readonly hash: number;
   readonly compactRevision: number;
@@ -48,8 +48,8 @@ export interface LastChange {
 }
 
 /**
- * The read side of the store, used by the API services. Each read sees the state at the time of the call,
- * even if it returns a promise. Methods throw or reject with RequestError.
+ * The read side of the store, used by the API services. Each read of keys sees the state at the time of the
+ * call, even if it returns a promise. Methods throw or reject with RequestError.
  */
 export interface KvReader {
   /** The current revision, which is 1 for an empty store. */
@@ -72,8 +72,8 @@ export interface KvReader {
    */
   readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse>;
   /**
-   * Throws txnKeysTooMany if the transaction is certain to examine too many keys. Call this before proposing
-   * it.
+   * Throws the RequestError txnKeysTooMany if a quick estimate shows that the transaction exceeds the limit
+   * on examined keys. Both branches count. Call this before proposing the transaction.
    */
   assertAffordable(request: TxnRequest): void;
   /**
@@ -89,8 +89,8 @@ export interface KvReader {
 }
 
 /**
- * The write side of the store. Only the state machine calls it, in log order. Writes are deterministic, and a
- * RequestError is the same on every member.
+ * The write side of the store. The state machine calls it in log order. Writes are deterministic: every
+ * member makes the same changes and rejects the same requests.
  *
  * A very large write runs in time slices and returns a promise. Until that resolves, readers see the previous
  * state and no other write may start.
@@ -132,13 +132,13 @@ export interface KvWriter {
  */
 export interface WatchSink {
   /**
-   * Sends one response for one watcher, or a progress notification for the whole stream (watchId -1). The
-   * sink fills in the header's cluster id, member id and term.
+   * Sends one watch response. Its watchId is -1 for a rejected create request and for a progress notification
+   * that covers the whole stream. The sink fills in the header's cluster id, member id and term.
    */
   send(delivery: WatchDelivery): boolean;
   /**
    * True if the sink belongs to the single watcher of a Lock or Election call. The limit on gRPC streams
-   * already bounds such watchers, so the watch hub never rejects one.
+   * already bounds such watchers, so they are not rejected when the memory for watchers is used up.
    */
   readonly isInternal?: boolean;
 }

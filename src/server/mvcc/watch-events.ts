@@ -60,7 +60,7 @@ export class RecordEvents {
 
   /**
    * Returns the event with prev_kv, the key's state just before this revision. prev_kv is omitted if the key
-   * did not exist or that revision is compacted.
+   * did not exist, that revision is compacted, or `source` returns no record because of a size limit.
    */
   withPrevious(source: PreviousSource): WatchEvent {
     if (this.#withPrevious === undefined) {

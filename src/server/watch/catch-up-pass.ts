@@ -47,8 +47,8 @@ export interface PassLimits {
    */
   readonly batchBytesMax: number;
   /**
-   * Hard limit on the memory of one response, in bytes. It applies if a single revision is larger than
-   * `batchBytesMax`.
+   * Hard limit on the estimated memory of one watch response that is built from history, in bytes. A watcher
+   * whose response would exceed it is cancelled.
    */
   readonly revisionBytesMax: number;
   /** Maximum total size of the previous key-value pairs (`prev_kv`) of one revision, in bytes. */
@@ -64,8 +64,7 @@ export interface PassLimits {
 }
 
 /**
- * A catch-up pass reads a stretch of history once on behalf of several lagging watchers. Watchers that see
- * the same events share one batch of them.
+ * A catch-up pass reads a stretch of history once on behalf of several lagging watchers. Watchers with the same key range and options can share one batch of events.
  *
  * The pass runs in time slices. Commits and compactions can happen between time slices and while history is
  * loading from disk.
@@ -131,8 +130,8 @@ export class CatchUpPass {
   #compactRevision: number;
 
   /**
-   * Prepares one read of the history for lagging `watchers`. There must be at least one, and none may need a
-   * compacted revision.
+   * Prepares one read of the history for lagging `watchers`. There must be at least one, and the history that
+   * they need must still be available.
    */
   constructor(
     source: WatchSource,
@@ -187,7 +186,7 @@ export class CatchUpPass {
 
   /**
    * Sends history to the lagging watchers until the work is finished, `isTimeUp` returns true, or a page must
-   * be loaded from disk. Returns true if the work is finished. Every call makes progress.
+   * be loaded from disk. Returns true if the work is finished.
    */
   run(isTimeUp: () => boolean): boolean {
     this.#dropCompacted();

@@ -19,7 +19,7 @@ export interface CatchUpLimits extends PassLimits {
    * watchers created together share one read of the history.
    */
   readonly intervalMs: number;
-  /** Maximum length of a time slice. Each slice is followed by a pause of about the same length. */
+  /** Target length of a time slice. Each slice is followed by a pause of about the same length. */
   readonly timeSliceMs: number;
   /** Maximum number of watchers in one catch-up pass. */
   readonly watchersMax: number;
@@ -197,7 +197,7 @@ export class CatchUp {
 
   /**
    * Chooses the watchers for the next read of the history, alternating between those that lag a little and
-   * those that lag a lot. Returns undefined if no watcher can proceed.
+   * those that lag a lot. Returns undefined if no watcher was chosen.
    */
   #begin(): CatchUpPass | undefined {
     this.#passAtMs = this.#clock.nowMs();

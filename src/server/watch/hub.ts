@@ -39,7 +39,10 @@ export interface WatchHubOptions {
    */
   readonly progressIntervalMs: number;
   readonly catchUp: CatchUpLimits;
-  /** Memory that the watchers of all streams may use together, in bytes. Default: unlimited. */
+  /**
+   * Memory that the watchers of all streams may use together, in bytes. Watchers of Lock and Election calls
+   * count toward this limit but may exceed it. Default: unlimited.
+   */
   readonly watcherBytesMax?: number;
 }
 
@@ -216,8 +219,8 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Sends one response to each watcher of the group. Watchers with the same options share one array of
-   * events.
+   * Sends a commit's events to the watchers of one key range, except those that cannot receive them now.
+   * Watchers with the same options share one array of events.
    */
   #dispatch(group: WatchGroup, revision: number): void {
     const matched = group.matched.splice(0);

@@ -32,9 +32,9 @@ export interface LargeCommitsOptions {
 }
 
 /**
- * Matches large commits in time slices. A watcher that matches reads the commit from history, and all others
- * stay synced. Until the matching is complete, later events are deferred, so that no watcher receives them
- * out of order.
+ * Matches large commits against the watchers in time slices. A watcher that matches reads the commit from
+ * history. Events of later commits are held back until the matching is complete, so that no watcher receives
+ * them out of order. Their watchers then read them from history too.
  */
 export class LargeCommits {
   readonly #options: LargeCommitsOptions;

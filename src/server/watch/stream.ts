@@ -35,7 +35,10 @@ export interface StreamHost {
   freeBytes: number;
   /** The newest revision of the store. */
   readonly currentRevision: number;
-  /** Every event up to this revision has been dispatched to the synced watchers. */
+  /**
+   * Every event up to this revision has been dispatched to the up-to-date watchers, unless
+   * `hasPendingLargeCommit` is true.
+   */
   readonly notifiedRevision: number;
   /**
    * True while a large commit is being matched incrementally. Synced watchers may then be missing events at
@@ -73,7 +76,7 @@ export class HubStream implements WatchStream, WatcherStream {
   readonly #watchers = new Map<WatchId, Watcher>();
   /**
    * Ids of watchers that the server has cancelled, for example after a compaction. As in etcd, an id stays
-   * reserved until the client cancels it too.
+   * reserved until the client cancels it too. If there are too many such ids, the oldest is dropped.
    */
   readonly #ended = new Set<WatchId>();
   readonly #behind = new Set<Watcher>();
@@ -81,7 +84,10 @@ export class HubStream implements WatchStream, WatcherStream {
   #isFull = false;
   #isClosed = false;
   #progressTimer: Timer | undefined;
-  /** Number of progress requests received in this event-loop iteration. */
+  /**
+   * Number of progress requests received in this event-loop iteration. They are counted only on streams with
+   * many watchers.
+   */
   #progressRequests = 0;
 
   constructor(host: StreamHost, sink: WatchSink) {
@@ -158,9 +164,9 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   /**
-   * Handles a client's progress request: sends a progress notification if all watchers of the stream are up
-   * to date. With many watchers that check is slow, so repeated requests in one event-loop iteration share a
-   * check.
+   * Handles a client's progress request: sends a progress notification if the stream has watchers, all are up
+   * to date, and there is no backpressure. With many watchers that check is slow, so repeated requests in one
+   * event-loop iteration share a check.
    */
   requestProgress(): void {
     if (this.#isFull || this.#watchers.size === 0) return;
@@ -261,8 +267,8 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   /**
-   * Returns whether the watcher has received all events so far, so that a progress notification would be
-   * correct.
+   * Returns whether a progress notification may be sent for the watcher: the store has reached its start
+   * revision, and it is known to have received all events so far.
    */
   #hasProgress(watcher: Watcher): boolean {
     if (this.#host.hasPendingLargeCommit) return false;

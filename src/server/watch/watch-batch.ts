@@ -4,10 +4,10 @@ import type { WatchEvent } from "../mvcc/index.ts";
 const EVENT_OVERHEAD_BYTES = 256;
 
 /**
- * Events from consecutive revisions that have been read from history but not yet sent.
+ * Events of one or more revisions that have been read from history but not yet sent.
  *
- * Watchers that see the same events from the same start share a batch. Otherwise a delete of very many keys
- * would be held in memory once per watcher.
+ * Watchers with the same key range, options and first event share a batch. Otherwise a delete of very many
+ * keys would be held in memory once per watcher.
  */
 export class WatchBatch<Watcher> {
   readonly firstRevision: number;

@@ -8,7 +8,7 @@ import type { KeyInterval } from "../storage/index.ts";
 import { IntervalTree } from "./interval-tree.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** All watchers of one key range. They see the same events, apart from filters and `prev_kv`. */
+/** All watchers of one key range. Their start revisions, filters and `prev_kv` options may differ. */
 export interface WatchGroup {
   readonly range: KeyInterval;
   readonly watchers: Set<Watcher>;

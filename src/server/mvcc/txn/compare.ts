@@ -10,6 +10,7 @@ type Comparable = Pick<VersionedRecord, keyof typeof missing>;
 
 /**
  * Returns whether the compare holds for every key in its range. `records` are the live records in that range.
+ * An empty range is compared like one missing key.
  */
 export function holds(condition: Compare, records: readonly VersionedRecord[]): boolean {
   if (records.length === 0) {

@@ -15,15 +15,15 @@ import { fetchLimit } from "../range/range-read.ts";
 const INTERVAL_KEYS = 10;
 
 /**
- * Returns the number of live keys in a range or, if `isHistorical` is set, the number of keys that a read of
- * the range at a past revision would visit.
+ * Returns the number of live keys in a range, or a lower bound on it. `isHistorical` is set for a read at a
+ * past revision, and the count may then include deleted keys.
  */
 export type KeyCount = (interval: KeyInterval, isHistorical: boolean) => number;
 
 /**
- * Returns whether a transaction examines at most `keysMax` keys. Both branches count, because the branch is
- * not known before the compares run. If `countKeys` is exact for the state before the transaction, all
- * members get the same result.
+ * Returns whether a transaction is estimated to examine at most `keysMax` keys. Both branches count, because
+ * the branch is not known before the compares run. If `countKeys` is exact for the state before the
+ * transaction, all members get the same result.
  */
 export function isAffordable(request: TxnRequest, keysMax: number, countKeys: KeyCount): boolean {
   return new TxnBudget(keysMax, countKeys).coversTxn(request);

@@ -161,9 +161,9 @@ export function* assertRunnable(
 }
 
 /**
- * Runs the chosen operations in one write transaction. Each operation's response header has the revision that
- * it saw or created. If no client is waiting (`isAwaited` is false), ranges are skipped, since they change
- * nothing.
+ * Runs the chosen operations in one write transaction. The response header of each range, put and delete has
+ * the revision that the operation saw or created. If no client is waiting (`isAwaited` is false), ranges are
+ * skipped, since they change nothing.
  */
 export function* runTxn(
   chosen: ChosenTxn,

@@ -6,8 +6,9 @@ import { RequestError } from "../../../lib/errors.ts";
  * Throws the RequestError duplicateKey if a transaction could write a key twice. This is etcd's rule, applied
  * to the success and failure branches separately.
  *
- * As in etcd, deletes may overlap each other, and a delete without an upper bound (range end "\0") may
- * overlap a put. Unlike in etcd, which panics, such a delete may not overlap a put with ignore_value or
+ * As in etcd, there are exceptions. Deletes may overlap each other. A nested transaction may delete a key
+ * that an earlier nested transaction puts. A delete without an upper bound (range end "\0") may overlap a
+ * put. Unlike in etcd, which panics, such an unbounded delete may not overlap a put with ignore_value or
  * ignore_lease: the put would have no value or lease left to keep.
  */
 export function assertNoDuplicates(request: TxnRequest): void {
@@ -23,9 +24,9 @@ interface WriteSet {
 }
 
 /**
- * Returns the keys that `operations` may put or delete, and throws if a key could be written twice. The
- * caller must have validated the nesting depth. Smaller key sets are merged into larger ones, so that a
- * deeply nested transaction does not copy its keys at every level.
+ * Returns the keys that `operations` may put or delete, and throws if the writes conflict (see
+ * assertNoDuplicates). The caller must have validated the nesting depth. Smaller key sets are merged into
+ * larger ones, so that a deeply nested transaction does not copy its keys at every level.
  */
 function collect(operations: readonly RequestOp[]): WriteSet {
   const all: WriteSet = { puts: new Map(), deletes: new DeletedKeys() };
