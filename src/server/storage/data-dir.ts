@@ -84,9 +84,9 @@ export class DataDir {
   /**
    * Creates the directory if it does not exist, locks it and reads its metadata.
    *
-   * @throws UsageError if another process uses the directory, it belongs to etcd, or a restore into it was
-   *   interrupted.
-   * @throws StorageFailure if the directory is corrupt or has an unsupported format.
+   * @throws UsageError if another process uses the directory, if it belongs to etcd (unless `purpose` is
+   *   "takeOver"), or if a restore into it was interrupted (only if `purpose` is "serve").
+   * @throws StorageFailure on an I/O error, or if the directory is corrupt or has an unsupported format.
    */
   static async open(fs: Fs, path: string, log: Logger, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
     await guard(path, () => fs.createDirectory(path));
@@ -137,7 +137,10 @@ export class DataDir {
     });
   }
 
-  /** Throws UsageError if a live process holds the lock of the existing directory at `path`. Changes nothing. */
+  /**
+   * Throws UsageError if a live process holds the lock of the existing directory at `path`, and
+   * StorageFailure on an I/O error. Changes nothing.
+   */
   static async assertUnlocked(fs: Fs, path: string): Promise<void> {
     await guard(path, () => fs.assertUnlocked(join(path, lockName)));
   }
@@ -212,7 +215,10 @@ export class DataDir {
     this.#metadata = metadata;
   }
 
-  /** Removes everything that initialize() created, whether it completed or failed. Throws StorageFailure. */
+  /**
+   * Removes the files that a failed initialize() left behind. When converting an etcd directory, it removes
+   * only the staging directory. The data directory must not be initialized. Throws StorageFailure.
+   */
   async discard(): Promise<void> {
     assert(this.#metadata === undefined, `cannot discard ${this.path}: it is initialized`);
     await guard(this.path, async () => {
@@ -229,10 +235,10 @@ export class DataDir {
   }
 
   /**
-   * Returns the directory to its uninitialized state, unless `member` contains files that MetaStore did not
-   * create. All files in it must be closed.
+   * Returns the directory to its uninitialized state. Does nothing if `member` contains snapshots or files
+   * that MetaStore did not create. All files in it must be closed.
    *
-   * @throws StorageFailure on an I/O error, or if another process has taken the lock.
+   * @throws StorageFailure on an I/O error, or if this process has lost the directory's lock.
    */
   async empty(): Promise<void> {
     await this.#formatRaised;
@@ -243,15 +249,15 @@ export class DataDir {
   }
 
   /**
-   * Throws StorageFailure if another process has taken the data directory's lock. That cannot happen on the
-   * same host, but a process on another host that shares the volume cannot see that this process is alive.
+   * Throws StorageFailure if this process's lock file is gone from the data directory. A process on another
+   * host that shares the volume, for example, cannot see that this process is alive, and takes the lock.
    */
   async assertHeld(): Promise<void> {
     // If the check itself fails, for example for lack of file descriptors, leave the decision to the next
     // check.
     if (await this.#lock.isHeld().catch(() => true)) return;
     throw new StorageFailure(
-      `another process has taken the data directory ${this.path}`,
+      `another process has taken the data directory ${this.path}, or the lock file was deleted`,
       "This member stops so that two processes do not write to the same log. Check whether a server on another host uses the same volume, and make sure that only one runs. If both wrote to the log, it may be corrupt; the next start checks it.",
     );
   }
@@ -269,8 +275,8 @@ function isLockFile(name: string): boolean {
 }
 
 /**
- * Syncs all ancestors of `path`, so that the path survives a power loss. A killed process may have created
- * these directories without syncing them.
+ * Syncs the ancestors of `path` that this process may open, so that the path survives a power loss. A killed
+ * process may have created these directories without syncing them.
  */
 async function syncAncestors(fs: Fs, path: string): Promise<void> {
   const parent = dirname(path);
@@ -278,8 +284,7 @@ async function syncAncestors(fs: Fs, path: string): Promise<void> {
   try {
     await fs.syncDirectory(parent);
   } catch (error) {
-    // This process cannot have created an entry in a directory that it may not even open, so there is nothing
-    // to sync.
+    // A directory that this process may not open cannot be synced, so it is skipped.
     if (errorCode(error) !== "EACCES" && errorCode(error) !== "EPERM") throw error;
   }
   await syncAncestors(fs, parent);

@@ -1,7 +1,7 @@
 /**
- * The interface between the MVCC store (mvcc/) and the storage engines. An engine holds every version of
- * every key. MemoryEngine keeps them in memory. DiskEngine keeps them in RocksDB and must prefetch what a
- * command reads, because commands run synchronously.
+ * The interface between the MVCC store (mvcc/) and the storage engines. An engine holds each version of a key
+ * until a compaction removes it. MemoryEngine keeps the versions in memory. DiskEngine keeps them in RocksDB
+ * and must prefetch what a command reads, because commands run synchronously.
  */
 
 import type { Steps } from "../../lib/async/time-slicing.ts";
@@ -25,7 +25,7 @@ export interface VersionedRecord {
 
 /**
  * Result of a range read: the records in key order, and the total number of keys in the range regardless of
- * the limit.
+ * the limit. The total may be too low if the read was requested with `isCounted` set to false.
  */
 export interface RangeRead {
   readonly records: VersionedRecord[];
@@ -55,15 +55,15 @@ export function isBeforeEnd(key: ByteString, end: ByteString): boolean {
   return end === OPEN_END || key < end;
 }
 
-/** Number of keys that are read, copied or sorted in one time slice, which takes a few milliseconds. */
+/**
+ * Default number of keys that a range read fetches, copies or sorts in one time slice, which takes a few
+ * milliseconds.
+ */
 export const keysPerSliceMax = 10_000;
 
 /** Synchronous reads from an engine, or from data that was prefetched from it. */
 export interface EngineView {
-  /**
-   * Maximum number of keys to process in one time slice. A caller yields to the event loop after each such
-   * batch.
-   */
+  /** Number of keys that a long range read processes in one time slice before it yields to the event loop. */
   readonly keysPerSlice: number;
   /** Returns the newest record of `key`, or undefined if the key does not exist. */
   latest(key: ByteString): VersionedRecord | undefined;
@@ -123,10 +123,7 @@ export type PrefetchRequest =
 
 export type KeyPrefetchRequest = PrefetchRequest & { readonly kind: "key" };
 
-/**
- * When single keys are prefetched, at least this many are loaded, even if their values exceed the memory
- * limit.
- */
+/** A prefetch of single keys does not stop at its memory limit before it has loaded this many keys. */
 export const keysLoadedMin = 32;
 
 /** Prefetches data for an engine that does not keep everything in memory. */
@@ -144,19 +141,20 @@ export interface EngineLoader {
    * Starts a write that spans several time slices. Call this before yielding after the write's first append.
    */
   beginIncrementalWrite(): IncrementalWrite;
-  /** Maximum number of bytes that one response may load into memory. */
+  /** Approximate limit on the memory that one response may use for the records it loads, in bytes. */
   readonly responseBytesMax: number;
   /**
    * Prefetches the keys and ranges in `readSet` from the current state, and returns a reader for exactly that
    * data.
    *
    * Rejects with a RequestError if the ranges are larger than `bytesMax`, which defaults to responseBytesMax
-   * and cannot exceed it. If `isForResponse` is set, single keys also count towards that size.
+   * and cannot exceed it. If `isForResponse` is set, single keys that have to be read from disk also count
+   * towards that size.
    */
   view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;
   /**
-   * Prefetches as many of the requested keys as fit in memory, for callers that read the history page by
-   * page. Returns a reader for those keys, and their number as `count`.
+   * Prefetches as many of the requested keys as fit in the memory limit of one prefetch, for callers that
+   * read the history page by page. Returns a reader for those keys, and their number as `count`.
    */
   viewKeys(
     readSet: readonly KeyPrefetchRequest[],
@@ -212,7 +210,7 @@ export interface KeptCursor {
  * - E2: A read at revision R sees each key's newest record with modRevision <= R. A tombstone reads as a
  *   missing key.
  * - E3: Compaction at R removes exactly the records that a newer record with modRevision <= R supersedes, and
- *   the tombstones with modRevision < R. It never changes the result of a read at or above R.
+ *   the tombstones with modRevision < R. It never changes the result of a read at or above R. (In one rare case, the disk engine leaves a superseded tombstone for the next compaction; see disk/DESIGN.md.)
  * - E4: records() returns ascending (modRevision, sub) order, also during appends and compaction.
  * - E5: An engine with a loader serves only the most recently loaded read set. Any other read is a
  *   programming error.
@@ -227,11 +225,11 @@ export interface Engine extends EngineView {
    */
   countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number;
   /**
-   * Returns the first `limit` (at least 1) live keys of the interval, for a write that processes a range page
-   * by page.
+   * Returns up to `limit` (at least 1) live keys from the start of the interval, for a write that processes a
+   * range page by page. The disk engine returns fewer keys if their values are large.
    */
   page(interval: KeyInterval, limit: number): KeyPage;
-  /** Appends the records of one write transaction. */
+  /** Appends the records of one write transaction, or the next part of a large one. */
   append(records: readonly VersionedRecord[]): void;
   /**
    * Returns a cursor over the records with fromRevision <= modRevision <= toRevision. The cursor may or may
@@ -246,15 +244,15 @@ export interface Engine extends EngineView {
   kept?(fromRevision: number, toRevision: number, revision: number): KeptCursor;
   /**
    * Runs one batch of the compaction at `revision`, examining about `recordsMax` records. Returns true when
-   * the compaction is finished. A higher revision than that of the running compaction restarts it; a lower
-   * one continues it.
+   * the compaction is finished. A higher revision than that of the running compaction extends the compaction
+   * to that revision.
    */
   compactStep(revision: number, recordsMax: number): boolean | Promise<boolean>;
   /** Returns the key and record counts, and the sizes that the quota and the Status RPC use. */
   stats(): EngineStats;
   /**
-   * Returns the storage used, in bytes: the size of the files for the disk engine, stats().sizeBytes for the
-   * memory engine.
+   * Returns the storage used, in bytes: the estimated size of the files for the disk engine,
+   * stats().sizeBytes for the memory engine.
    */
   storedBytes(): number;
   /** Starts loading a snapshot. The engine's contents stay unchanged until commit(). */
@@ -284,13 +282,13 @@ export interface EngineStats {
   readonly liveKeys: number;
   readonly records: number;
   /**
-   * Size of all records, including those that compaction could reclaim. The quota uses this. It is the same
-   * for every engine.
+   * Size of all records, including those that compaction could reclaim. The quota uses this. Every engine
+   * computes it in the same way.
    */
   readonly sizeBytes: number;
   /**
-   * Size of the newest record of each live key, which is what a compaction at the current revision would
-   * keep.
+   * Size of the newest record of each live key, which is about what a compaction at the current revision
+   * would keep.
    */
   readonly sizeInUseBytes: number;
 }

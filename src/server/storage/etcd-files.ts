@@ -20,7 +20,10 @@ export async function holdsEtcd(fs: Fs, path: string): Promise<boolean> {
   return (await fs.stat(etcdPathsIn(path).database)) !== undefined;
 }
 
-/** Returns whether the directory was converted from an etcd directory, whose files it then still contains. */
+/**
+ * Returns whether the data directory contains `member.etcd`, where etcd's files are kept after a conversion
+ * from etcd.
+ */
 export async function wasTakenOver(fs: Fs, path: string): Promise<boolean> {
   return (await fs.stat(join(path, ASIDE))) !== undefined;
 }

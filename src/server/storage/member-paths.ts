@@ -13,8 +13,8 @@ export interface MemberPaths {
   /** Marker file that exists while the storage quota counts as exceeded (server/runtime/quota-marker.ts). */
   readonly quotaMarker: string;
   /**
-   * Marker file that exists once the member has learned that it restarted after losing its data
-   * (server/bootstrap/data-loss-marker.ts).
+   * Marker file that a member writes if it started as a single-member cluster and then learned from a peer
+   * that it had lost its data (server/bootstrap/data-loss-marker.ts).
    */
   readonly dataLossMarker: string;
 }

@@ -31,7 +31,7 @@ const COMPARED_KEYS_MAX = 64;
 
 /**
  * After a restore from a snapshot, the hash table of keys is filled gradually: each append() adds the keys of
- * this many records. That takes a few microseconds.
+ * this many records, unless a compaction is running. That takes a few microseconds.
  */
 const BACKFILL_KEYS = 2;
 

@@ -7,7 +7,7 @@ import type { EngineStats, VersionedRecord } from "./engine.ts";
  */
 export const RECORD_OVERHEAD_BYTES = 256;
 
-/** Returns the size of a record in bytes, as counted for the quota and the reported database size. */
+/** Returns the size of a record in bytes, as counted for the quota and for memory limits. */
 export function costOf(record: VersionedRecord): number {
   return record.key.length + record.value.length + RECORD_OVERHEAD_BYTES;
 }

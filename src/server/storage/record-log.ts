@@ -31,8 +31,9 @@ interface Chunk {
  */
 export class RecordLog {
   /**
-   * All records in revision order, divided into chunks that are each more than half full. A restore replaces
-   * this array, which is how open cursors detect the restore.
+   * All records in revision order, divided into chunks. In each chunk, fewer than half of the used slots are
+   * gaps left by removed records. A restore replaces this array, which is how open cursors detect the
+   * restore.
    */
   #chunks: Chunk[] = [];
   #count = 0;

@@ -13,14 +13,14 @@ const NUL = Buffer.alloc(1);
 /** One batch of records that a compaction removes from the database. */
 export interface GarbageBatch {
   /**
-   * The database operations that delete the compacted records and their index entries. The last operation
-   * always deletes an entry of the index that lists the removable records.
+   * The database operations that delete the compacted records and their index entries. Unless the list is
+   * empty, the last operation deletes an entry of the index that lists the removable records.
    */
   readonly operations: readonly DiskOperation[];
   readonly records: number;
   /** Total size of the records, as computed by costOf(). */
   readonly sizeBytes: number;
-  /** True if no removable records are left after this batch. */
+  /** True if the search reached the end of the removable records, so that no further batch is needed. */
   readonly isFinished: boolean;
 }
 

@@ -3,7 +3,7 @@
  * RocksDB, so that the binding can be replaced (docs/internals/adr/0001-rocksdb-binding.md) and the simulator
  * can supply a store that loses power (test/simulation/environment/disk-database.ts).
  *
- * Keys are compared byte by byte. Methods reject with StorageFailure. After a failed write, all later writes
+ * Keys are compared byte by byte. Methods reject with StorageFailure, unless they document another error. After a failed write, all later writes
  * fail.
  *
  * Contract (tested by test/contract/disk-database-suite.ts):
@@ -30,7 +30,7 @@ export interface DiskDatabase {
    * the database stays usable.
    */
   compact(start: Uint8Array, end: Uint8Array): Promise<void>;
-  /** Returns the size of the database files, in bytes. */
+  /** Returns an estimate of the database's size on disk, in bytes. */
   sizeBytes(): number;
   /** Waits for operations in flight, closes open iterators, then closes the database. */
   close(): Promise<void>;
@@ -69,7 +69,10 @@ export interface DiskOperation {
 
 export interface DiskDatabaseOptions {
   readonly path: string;
-  /** Size of the block cache, in bytes. */
+  /**
+   * Requested size of the block cache, in bytes. The RocksDB implementation cannot resize its cache: 0
+   * disables the cache, and any other value gives the default size.
+   */
   readonly cacheSizeBytes: number;
   /** Size of a write buffer (memtable), in bytes. Two or three write buffers may exist at a time. */
   readonly writeBufferSizeBytes: number;

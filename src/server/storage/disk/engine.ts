@@ -31,9 +31,9 @@ import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
 import { undoAfter } from "./undo.ts";
 
 /**
- * The database files are rewritten when the records that compactions have removed reach this fraction of the
- * remaining records. A rewrite copies all remaining data, so it is too expensive to run after every small
- * compaction.
+ * After a compaction, the database files are rewritten if the records removed since the last rewrite exceed
+ * this fraction of the remaining records. A rewrite copies all remaining data, so it is too expensive to run
+ * after every small compaction.
  */
 const REWRITE_SHARE = 0.3;
 /**
@@ -82,7 +82,10 @@ export interface DiskEngineOptions {
   readonly database: DiskDatabase;
   /** Size of the cache of keys' newest records, in bytes. The database has a separate block cache. */
   readonly cacheSizeBytes: number;
-  /** Maximum size of the keys and values that one read may load, in bytes. Default: unlimited. */
+  /**
+   * Approximate limit on the memory that one read may use for the records it loads, in bytes. It also limits
+   * the size of the in-memory batches of unwritten records. Default: unlimited.
+   */
   readonly readBytesMax?: number;
   /**
    * Approximate size of the parts in which a very large command is written to the database, in bytes.
@@ -90,7 +93,9 @@ export interface DiskEngineOptions {
    */
   readonly partBytesMax?: number;
   readonly yieldControl: () => Promise<void>;
-  /** Called once if a write fails or a read finds corrupt data. */
+  /**
+   * Called once if the engine fails, for example because a database read or write fails or data is corrupt.
+   */
   readonly onFailure: (error: Error) => void;
   /** Called if the disk is too full to rewrite the files after a compaction. The next compaction tries again. */
   readonly onRewriteSkipped?: ((error: Error) => void) | undefined;
@@ -100,8 +105,8 @@ export interface DiskEngineOptions {
  * The storage engine that keeps records on disk and only the working set in memory (see DESIGN.md in this
  * folder).
  *
- * The write-ahead log provides durability, not this engine. The database always holds a consistent but
- * possibly older state, and its checkpoint names the log index from which to replay.
+ * The write-ahead log provides durability, not this engine. After a crash, the engine recovers a consistent
+ * but possibly older state, whose checkpoint names the log index from which to replay.
  */
 export class DiskEngine implements Engine {
   readonly keysPerSlice = keysPerSliceMax;
@@ -150,8 +155,8 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Opens the engine and cleans up after a crash. Throws StorageFailure if the database is corrupt or has a
-   * newer format.
+   * Opens the engine and cleans up after a crash. Throws StorageFailure on an I/O error, or if the database
+   * is corrupt or has an unknown format.
    */
   static async open(options: DiskEngineOptions): Promise<DiskEngine> {
     const { database } = options;
@@ -229,8 +234,8 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Returns the size of the database files. Each call starts a new measurement in the background, so do not
-   * call this on the write path.
+   * Returns an estimate of the database's size on disk, in bytes. A call may start a new measurement in the
+   * background, so do not call this on the write path.
    */
   storedBytes(): number {
     return this.#options.database.sizeBytes();

@@ -7,12 +7,12 @@ import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
  */
 const BUCKET_KEYS_MAX = 512;
 /**
- * Keys are counted in buckets of adjacent keys. Two neighbouring buckets are merged if together they hold at
- * most this many keys.
+ * Keys are counted in buckets of adjacent keys. Two neighbouring buckets can be merged only if together they
+ * hold at most this many keys.
  */
 const MERGED_KEYS_MAX = BUCKET_KEYS_MAX / 2;
 /**
- * Maximum number of key-count buckets that one takeChanges() call merges. Merging is slow, because it shifts
+ * Maximum number of merges of key-count buckets in one takeChanges() call. Merging is slow, because it shifts
  * all later buckets in the array.
  */
 const MERGES_PER_CALL_MAX = 64;

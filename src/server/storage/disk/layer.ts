@@ -45,7 +45,10 @@ export class DiskLayer {
   readonly #records: VersionedRecord[] = [];
   /** For each entry of #records, the live record of the same key that it superseded, if any. */
   readonly #superseded: (VersionedRecord | undefined)[] = [];
-  /** For each key that was deleted and then put again within one revision, maps the tombstone to that put. */
+  /**
+   * Maps a tombstone to the put that recreated its key in the same revision, if both are in this in-memory
+   * batch of records.
+   */
   readonly #supersededTombstones = new Map<VersionedRecord, VersionedRecord>();
   readonly #keys = new SortedMap<LayerKey>();
   /**

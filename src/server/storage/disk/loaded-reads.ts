@@ -230,7 +230,7 @@ export class LoadedReads implements EngineView {
   }
 }
 
-/** Placeholder for a range that does not fit in memory. */
+/** Placeholder for a range that was not loaded because the read exceeded its memory limit. */
 const tooLarge: RangeRead = { records: [], count: -1 };
 
 function hasUpTo(read: RangeRead | undefined, limit: number): read is RangeRead {

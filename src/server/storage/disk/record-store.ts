@@ -34,19 +34,20 @@ import { isBefore, type ReadPoint } from "./scan.ts";
 import { ReadBudget, ViewReader } from "./view-reader.ts";
 
 /**
- * Once the records waiting in memory exceed this many bytes, the next prefetch waits until they are written
- * to the database (backpressure).
+ * Once the in-memory batch that receives new records exceeds this many bytes, the next command waits until
+ * the batch is written to the database (backpressure). LAYER_SHARE can lower this threshold.
  */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
- * Maximum size of an in-memory batch of unwritten records, as a fraction of the memory limit for one read. It
- * is small because writing a batch takes about ten times the batch's size in memory: each value is stored
- * twice and copied several times on its way into the database.
+ * Once the in-memory batch that receives new records exceeds this fraction of the memory limit for one read,
+ * the next command waits until the batch is written. The fraction is small because writing a batch takes
+ * about ten times the batch's size in memory: each value is stored twice and copied several times on its way
+ * into the database.
  */
 const LAYER_SHARE = 1 / 16;
 /**
- * Maximum amount of data in one prefetch, as a multiple of the size of the parts in which large commands are
- * written. A command that reads more needs several prefetches.
+ * Approximate limit on the data that load() or viewKeys() prefetches in one call, as a multiple of the size
+ * of the parts in which large commands are written. Reading more takes several prefetches.
  */
 const LOADED_PARTS_MAX = 4;
 /** Default size, in bytes, of the parts in which a very large command is written to the database. */
@@ -57,7 +58,10 @@ export interface RecordStoreOptions {
   readonly layout: DiskLayout;
   readonly totals: StoreTotals;
   readonly cacheSizeBytes: number;
-  /** Maximum size of the keys and values that one read may load, in bytes. A larger read is rejected. */
+  /**
+   * Approximate limit on the memory that one read may use for the records it loads, in bytes. It also limits
+   * the size of the in-memory batches of unwritten records.
+   */
   readonly readBytesMax: number;
   /** Approximate size of the parts in which a very large command is written to the database, in bytes. */
   readonly partBytesMax: number;
@@ -66,23 +70,27 @@ export interface RecordStoreOptions {
   readonly checkpoint: () => Checkpoint;
   /** The checkpoint that the database currently holds. */
   readonly storedCheckpoint: Checkpoint;
-  /** Called once if a write fails or a read finds corrupt data. The store is unusable afterwards. */
+  /**
+   * Called once if the store fails, for example because a database read or write fails or data is corrupt.
+   * The store is unusable afterwards.
+   */
   readonly onFailure: (error: Error) => void;
 }
 
 /**
  * Holds the disk engine's records: those in the database, plus in-memory batches ("layers") that have not
- * been written to it yet. A restored snapshot gets a new instance. A read sees the state at the time of the
- * call, even if the database changes meanwhile.
+ * been written to it yet. A restored snapshot gets a new instance. A read of keys sees the state at the time
+ * of the call, even if the database changes meanwhile. A cursor over the history also sees later changes.
  *
  * Invariants:
  * - I1: A record stays in its layer until the write that contains it has completed, so no read can miss it.
- * - I2: Only one write is in flight at a time. It includes the root entry, the metadata that describes the
- *   database after that write.
+ * - I2: Only one write is in flight at a time. Except while a snapshot is being loaded, it includes the root
+ *   entry, the metadata that describes the database after that write.
  * - I3: The state machine's checkpoint is taken only between two commands, so it covers whole revisions. A
  *   command that may not fit in memory is written in parts. The root entry says so until the last part, and
  *   recovery rolls back an incomplete command.
- * - I4: Compaction removes nothing that a read in flight can see.
+ * - I4: Compaction waits for the reads of keys that are in flight at an older revision. It does not wait for
+ *   cursors over the history.
  */
 export class RecordStore {
   readonly #options: RecordStoreOptions;
@@ -161,7 +169,10 @@ export class RecordStore {
     return this.#rootWritten.promise;
   }
 
-  /** Loads the key counts from the database. Call this before any other method. */
+  /**
+   * Loads the key counts from the database. If the store has existing data, call this before any other
+   * method.
+   */
   async open(): Promise<void> {
     const { database, layout } = this.#options;
     const buckets: { start: ByteString; count: number }[] = [];
@@ -509,7 +520,10 @@ export class RecordStore {
     return isFinished;
   }
 
-  /** Returns whether a read in flight could see records that a compaction at `revision` removes. */
+  /**
+   * Returns whether a read of keys is in flight at a revision below `revision`. Such a read could need
+   * records that a compaction at `revision` removes.
+   */
   #isReadBelow(revision: number): boolean {
     return [...this.#reads].some((read) => read.revision < revision);
   }

@@ -21,13 +21,17 @@ import {
 } from "./layout.ts";
 
 /**
- * Number of keys that a range scan without a limit reads from the database in its first page. Later pages
- * double in size, up to a maximum.
+ * Number of keys that a scan of records requests in its first page if it has no limit or reads a past
+ * revision. Later pages double in size, up to a maximum. A scan at a past revision also visits its keys in
+ * batches of this size.
  */
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES = 1_048_576;
-/** A scan requests a page of up to this many keys from the database without a byte limit. */
+/**
+ * A scan at the current revision requests a page of up to this many keys without a byte limit. A scan at a
+ * past revision fetches this many records before it knows their size.
+ */
 const UNSIZED_KEYS_MAX = 16;
 
 /**
@@ -200,7 +204,7 @@ function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord):
   const { database, layout } = point;
   const fromLayers = layerEntries(point, interval, revision, limit);
   const iterator = database.iterate(boundsOf(layout, interval));
-  // Read no more than the limit needs, because a value can be larger than a megabyte.
+  // Start with no more keys than the limit needs, because a value can be larger than a megabyte.
   let size = limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 1);
   const next = (): Promise<DiskPair[]> => {
     const page = size <= UNSIZED_KEYS_MAX ? iterator.next(size) : iterator.next(size, PAGE_BYTES);

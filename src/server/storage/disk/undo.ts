@@ -59,7 +59,10 @@ export async function undoAfter(
   }
 }
 
-/** Divides the records to roll back into batches. Each batch restores about PAGE_BYTES of values at most. */
+/**
+ * Divides the records to roll back into batches. A batch ends once the values that it restores reach
+ * PAGE_BYTES.
+ */
 function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
   let batch: Step[] = [];
   let sizeBytes = 0;

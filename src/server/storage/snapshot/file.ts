@@ -8,13 +8,13 @@ import type { SnapshotHeader } from "./layout.ts";
 import { encodeSnapshot, readSnapshot, type SnapshotContent } from "./stream.ts";
 
 /**
- * A snapshot is written and synced in blocks of this size. A sync of the write-ahead log waits for the disk's
- * pending writes, so syncing a whole snapshot at the end would stall the log for tens of milliseconds or
- * more.
+ * A snapshot's data is written and synced whenever at least this many bytes have accumulated. A sync of the
+ * write-ahead log waits for the disk's pending writes, so syncing a whole snapshot at the end would stall the
+ * log for tens of milliseconds or more.
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 20;
-/** Free disk space is checked each time this many bytes have been written. */
+/** While a snapshot is written, free disk space is checked at intervals of about this many bytes. */
 const SPACE_CHECK_BYTES = 4 << 20;
 
 /** The destination of one snapshot write. */

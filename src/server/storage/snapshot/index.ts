@@ -1,7 +1,4 @@
-/**
- * Snapshot files, which let a member truncate its write-ahead log, and the byte format in which snapshots are
- * stored and sent.
- */
+/** Snapshot files, which let a member truncate its write-ahead log, and the byte format of those files. */
 export { blocksOf } from "./file.ts";
 export type { SnapshotHeader } from "./layout.ts";
 export { FileSnapshotStore, removeTempSnapshots, type SnapshotStoreOptions } from "./store.ts";

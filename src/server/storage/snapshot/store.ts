@@ -43,7 +43,7 @@ export class FileSnapshotStore {
    *
    * @param contentBytes - A lower bound on the size. If the disk lacks that much space, the write fails
    *   before it starts.
-   * @throws StorageFailure on an I/O error. Also rejects if a later write for the same entry has started,
+   * @throws StorageFailure on an I/O error or if disk space is short. Also rejects if a later write for the same entry has started,
    *   because the log may refer to that write's file.
    */
   async write(
@@ -67,7 +67,8 @@ export class FileSnapshotStore {
 
   /**
    * Opens the snapshot that the newest snapshot record in the log refers to. Throws StorageFailure if the
-   * file is missing, is corrupt or belongs to another member.
+   * file is missing or unreadable, has an invalid header or belongs to another member. The rest of the file
+   * is verified as its chunks are read.
    */
   async open(metadata: SnapshotMetadata): Promise<SnapshotContent> {
     const path = this.#path(metadata);
@@ -91,7 +92,7 @@ export class FileSnapshotStore {
       await content.chunks.return();
       throw corruptSnapshot(
         path,
-        `the snapshot header is for log entry ${header.metadata.index}, which does not match the file name`,
+        `the snapshot header is for log entry ${header.metadata.index} in term ${header.metadata.term}, which does not match the file name`,
       );
     }
     return content;
@@ -183,7 +184,7 @@ function asFailure(error: unknown, what: string): unknown {
   const hints: Record<string, string> = {
     ENOSPC:
       "Free space on that file system or enlarge it, then restart the member. Acknowledged writes are safe.",
-    ENOENT: `The file is missing. If it was moved, put it back. ${recoveryHint}`,
+    ENOENT: `A file or directory is missing. If it was moved, put it back. ${recoveryHint}`,
   };
   const reason = error instanceof Error ? error.message : code;
   const hint = hints[code] ?? "Check the disk and the permissions of the data directory.";

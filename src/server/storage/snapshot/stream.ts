@@ -80,9 +80,9 @@ export async function* encodeSnapshot(
 
 /**
  * Reads a snapshot from blocks of any size, and resolves once the header is verified. `name` appears in error
- * messages. `blocks` is closed on an error, and when the iteration of the chunks ends.
+ * messages. `blocks` is closed on an error, and when an iteration of the chunks ends after it has started.
  *
- * @throws StorageFailure if the header is corrupt. Errors of `blocks` propagate.
+ * @throws StorageFailure if the header is corrupt or has an unsupported format. Errors of `blocks` propagate.
  */
 export async function readSnapshot(
   blocks: AsyncIterable<Uint8Array>,

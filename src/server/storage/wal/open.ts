@@ -63,8 +63,8 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
 /**
  * Reads and validates the log, discards a torn final write, and makes everything that was read durable.
  *
- * @throws StorageFailure if the log is corrupt or incomplete, belongs to another member, or has a newer
- *   format.
+ * @throws StorageFailure on an I/O error, or if the log is corrupt or incomplete, belongs to another member,
+ *   or has a newer format.
  */
 export async function openWal(options: WalOptions): Promise<OpenedWal> {
   const recovered = await recoverLog(options, LogReplay);

@@ -4,7 +4,10 @@ import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
 import { type RecoveryOptions, recoverLog } from "./recovery.ts";
 import { LogReplay } from "./replay.ts";
 
-/** Everything that the segment files of a log still contain. */
+/**
+ * The last hard state, the entries and the snapshot records in the segment files of a log. Entries that were
+ * overwritten are left out.
+ */
 export interface WalContents {
   readonly hardState: HardState;
   /**
@@ -15,7 +18,10 @@ export interface WalContents {
   readonly snapshots: readonly SnapshotMetadata[];
 }
 
-/** Reads and validates a log without changing any file. Throws StorageFailure if the log is corrupt. */
+/**
+ * Reads and validates a log without changing any file. Throws StorageFailure if the log cannot be read or is
+ * invalid.
+ */
 export async function readWal(options: RecoveryOptions): Promise<WalContents> {
   const { replay } = await recoverLog({ ...options, keepsTempFiles: true }, RetainingReplay);
   return {

@@ -12,8 +12,8 @@ export interface LocatedSnapshot {
 
 /**
  * Rebuilds the Raft log from the records of the write-ahead log. An entry replaces any earlier entry with the
- * same index and all entries after that. A snapshot record drops the entries that it covers. A gap in the
- * indexes is corruption.
+ * same index and all entries after that. A snapshot record drops the entries that it covers, and also the
+ * later ones if the log has a different term at the snapshot's index. A gap in the indexes is corruption.
  */
 export class LogReplay implements RecordSink {
   /** The Raft entries read from the write-ahead log so far. The first has the index `#base + 1`. */

@@ -46,8 +46,8 @@ export interface SegmentScan {
 
 /**
  * Reads the frames of a segment and passes their records to `sink`. An interrupted write at the end of the
- * last segment is reported as torn. Any other defect throws StorageFailure (see "Torn writes and corruption"
- * in ../DESIGN.md).
+ * last segment is reported as torn, and so is an invalid marker at the end of any segment. Any other defect
+ * throws StorageFailure (see "Torn writes and corruption" in ../DESIGN.md).
  *
  * `bytes` holds the segment; trailing zeros may be omitted. It is unmasked in place, and the entries keep
  * views of it.
@@ -157,7 +157,7 @@ function tornBody(
   path: string,
   isLast: boolean,
 ): string {
-  const what = `at byte ${at}: checksum mismatch in a frame of ${end - at} bytes`;
+  const what = `at byte ${at}: checksum mismatch or invalid trailer in a frame of ${end - at} bytes`;
   throwIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
   if (end > dataEnd || bytes[end - 1] === 0) return `the end of a frame of ${end - at} bytes was not written`;
   const first = at - (at % sectorBytes) + sectorBytes;

@@ -135,7 +135,7 @@ export class SegmentWriter {
 
   /**
    * Writes a sync marker, which states that all earlier frames are durable. Does nothing if the log already
-   * ends with one.
+   * ends with one, or if the segment has no space for one.
    */
   async writeMarker(): Promise<void> {
     if (this.endsWithMarker) return;

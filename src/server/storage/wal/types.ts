@@ -15,7 +15,10 @@ export interface WalOptions {
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Size of a segment file in bytes: a multiple of 512, at least 4096. Default: 64 MiB. */
+  /**
+   * Size of a new segment file in bytes: a multiple of 512, at least 4096. A segment is larger if a single
+   * write needs more space. Default: 64 MiB.
+   */
   readonly segmentBytes?: number;
   /**
    * Idle time, in milliseconds, after which the log writes a pending commit index or a sync marker. Default:
@@ -23,8 +26,8 @@ export interface WalOptions {
    */
   readonly idleMarkerMs?: number;
   /**
-   * Verifies that this process still holds the directory lock. Called before a segment is created or removed.
-   * A rejection fails the log.
+   * Verifies that this process still holds the directory lock. An open log calls it before it adds or removes
+   * segments, and in checkHeld(). A rejection fails the log.
    */
   readonly assertHeld?: () => Promise<void>;
   /** Called after each durable write of records. */
@@ -39,7 +42,7 @@ export interface WalSync {
   readonly durationMs: number;
 }
 
-/** Statistics since the log was opened. */
+/** Statistics of the log's writes since it was opened, and its current number of segments. */
 export interface WalStats {
   readonly syncs: number;
   readonly entries: number;

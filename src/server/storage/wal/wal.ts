@@ -14,7 +14,10 @@ import type { SegmentWriter } from "./segment-writer.ts";
 import type { SnapshotLocation, WalBatch, WalOptions, WalState, WalStats } from "./types.ts";
 
 const DEFAULT_IDLE_MARKER_MS = 50;
-/** Batches that are waiting for the disk are merged into one frame of up to this many bytes. */
+/**
+ * Batches that are waiting for the disk are merged into one frame of up to about this many bytes. A single
+ * larger batch is still written as one frame.
+ */
 const MERGED_BODY_BYTES_MAX = 4 * 1024 * 1024;
 const SPARE_BUFFERS_MAX = 2;
 
@@ -22,8 +25,8 @@ const SPARE_BUFFERS_MAX = 2;
  * The write-ahead log, which makes Raft's entries and hard state durable (see ../DESIGN.md). Use openWal() to
  * get an instance.
  *
- * It uses group commit: one write is in flight at a time, and everything appended meanwhile goes into the
- * next write.
+ * It uses group commit: one write is in flight at a time, and the batches appended meanwhile share the next
+ * write, up to a size limit.
  */
 export class Wal {
   readonly #options: WalOptions;
@@ -93,8 +96,9 @@ export class Wal {
    * Queues a batch for writing. `done` is called once this batch and all earlier ones are durable. Callbacks
    * run in call order, and never after a failure.
    *
-   * A batch that changes only the commit index does not wait for the disk unless `isCommitAwaited` is set.
-   * Its commit index is written with the next frame, or when the log becomes idle.
+   * A batch that changes only the commit index is an exception: unless `isCommitAwaited` is set, `done` waits
+   * only for the earlier writes. The commit index is written with the next batch that needs a write, or when
+   * the log becomes idle or is closed.
    *
    * @throws StorageFailure if the log has failed.
    */

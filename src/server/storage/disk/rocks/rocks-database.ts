@@ -30,7 +30,7 @@ import { lowerCompactionPriority } from "./rocks-threads.ts";
 export const rocksPackage = { name: "rocksdb-native", version: "3.18.1" } as const;
 
 const lockName = "metastore.lock";
-/** Number of background threads. Flushes and compactions of one column family use two at a time. */
+/** Maximum number of background jobs (memtable flushes and compactions) that RocksDB runs at a time. */
 const BACKGROUND_JOBS_MAX = 2;
 /**
  * Maximum number of files that RocksDB keeps open, which leaves descriptors for sockets. At 64 MiB each, they

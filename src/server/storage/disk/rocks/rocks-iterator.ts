@@ -101,7 +101,7 @@ export class RocksIterator implements DiskIterator {
 
   /**
    * Reads a page for a caller with a byte limit. Most ranges end on the first page, so read-ahead starts with
-   * the second.
+   * the second at the earliest.
    */
   #readSizedPage(countMax: number): Promise<DiskPair[]> {
     return this.#trackPage(async () => {

@@ -2,7 +2,7 @@
 
 import { DecodeError } from "../../../../lib/errors.ts";
 
-/** Size of a disk sector, the unit that disks write atomically. */
+/** Size of a disk sector in bytes. The log format assumes that a disk writes each sector atomically. */
 export const sectorBytes = 512;
 
 /** Writes a number below 2^53 as 8 bytes, little-endian. */

@@ -130,7 +130,7 @@ function readUint32(source: Buffer, at: number, end: number): number {
 function assertAvailable(at: number, bytes: number, end: number): void {
   if (at + bytes > end)
     throw new DecodeError(
-      `record of ${bytes} bytes at byte ${at} exceeds the end of the data at byte ${end}`,
+      `record data of ${bytes} bytes at byte ${at} exceeds the end of the data at byte ${end}`,
     );
 }
 
