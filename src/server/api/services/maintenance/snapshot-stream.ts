@@ -144,7 +144,7 @@ async function withStallTimeout(wait: Promise<void>, clock: ServiceContext["cloc
       reject(
         new StatusError(
           grpcCode.aborted,
-          `etcdserver: snapshot aborted because the client read nothing for ${seconds} s`,
+          `etcdserver: snapshot aborted after waiting ${seconds} s for the client to read`,
         ),
       );
     });

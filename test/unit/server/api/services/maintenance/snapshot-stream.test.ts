@@ -184,7 +184,7 @@ describe("Maintenance.Snapshot", () => {
     await until(() => stream.ended !== undefined);
     const end: unknown = stream.ended;
     assert.ok(end instanceof StatusError);
-    assert.match(end.message, /read nothing for 60 s/);
+    assert.match(end.message, /waiting 60 s for the client to read/);
     assert.equal(node.openSnapshots, 0);
   });
 
