@@ -210,7 +210,8 @@ export interface KeptCursor {
  * - E2: A read at revision R sees each key's newest record with modRevision <= R. A tombstone reads as a
  *   missing key.
  * - E3: Compaction at R removes exactly the records that a newer record with modRevision <= R supersedes, and
- *   the tombstones with modRevision < R. It never changes the result of a read at or above R. (In one rare case, the disk engine leaves a superseded tombstone for the next compaction; see disk/DESIGN.md.)
+ *   the tombstones with modRevision < R. It never changes the result of a read at or above R. (In one rare
+ *   case, the disk engine leaves a superseded tombstone for the next compaction; see disk/DESIGN.md.)
  * - E4: records() returns ascending (modRevision, sub) order, also during appends and compaction.
  * - E5: An engine with a loader serves only the most recently loaded read set. Any other read is a
  *   programming error.

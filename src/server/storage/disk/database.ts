@@ -3,8 +3,8 @@
  * RocksDB, so that the binding can be replaced (docs/internals/adr/0001-rocksdb-binding.md) and the simulator
  * can supply a store that loses power (test/simulation/environment/disk-database.ts).
  *
- * Keys are compared byte by byte. Methods reject with StorageFailure, unless they document another error. After a failed write, all later writes
- * fail.
+ * Keys are compared byte by byte. Methods reject with StorageFailure, unless they document another error.
+ * After a failed write, all later writes fail.
  *
  * Contract (tested by test/contract/disk-database-suite.ts):
  * - D1: Each write is atomic, also across a crash. Writes take effect in call order.

@@ -6,8 +6,8 @@ import { recoveryHint } from "../recovery-hint.ts";
 /**
  * The key spaces of the disk engine's database. This file defines the encoding of all keys and values.
  *
- * Each key except `rootKey` starts with a 4-byte generation number, so that an incoming snapshot can be stored alongside the
- * data that it will replace. The letter of the key space follows:
+ * Each key except `rootKey` starts with a 4-byte generation number, so that an incoming snapshot can be
+ * stored alongside the data that it will replace. The letter of the key space follows:
  *
  * - `N key`: the newest record of each live key, with its value
  * - `R modRevision sub`: every record, with its key and value
@@ -17,8 +17,8 @@ import { recoveryHint } from "../recovery-hint.ts";
  * - `C key`: the number of live keys from this key up to the key of the next C entry
  * - `S name`: the state machine's side data
  *
- * Numbers are big-endian. `modRevision` and `lease` take 8 bytes, `sub` 4 and `kind` 1. In P, a zero byte in the key is
- * escaped as 00 01 and the key ends with 00 00, so that no encoded key is a prefix of another.
+ * Numbers are big-endian. `modRevision` and `lease` take 8 bytes, `sub` 4 and `kind` 1. In P, a zero byte in
+ * the key is escaped as 00 01 and the key ends with 00 00, so that no encoded key is a prefix of another.
  */
 export const space = {
   newest: "N",

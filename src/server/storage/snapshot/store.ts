@@ -43,8 +43,8 @@ export class FileSnapshotStore {
    *
    * @param contentBytes - A lower bound on the size. If the disk lacks that much space, the write fails
    *   before it starts.
-   * @throws StorageFailure on an I/O error or if disk space is short. Also rejects if a later write for the same entry has started,
-   *   because the log may refer to that write's file.
+   * @throws StorageFailure on an I/O error or if disk space is short. Also rejects if a later write for the
+   *   same entry has started, because the log may refer to that write's file.
    */
   async write(
     metadata: SnapshotMetadata,

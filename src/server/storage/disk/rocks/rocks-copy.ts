@@ -5,7 +5,8 @@ import { secretUint32 } from "../../../../lib/secure-random.ts";
 
 /**
  * Makes a disposable copy of the RocksDB database at `path` in a new directory below `parent`, and returns that directory.
- * Opening and writing the copy leaves the original unchanged. Table files are never modified, so they are linked instead of copied where possible.
+ * Opening and writing the copy leaves the original unchanged. Table files are never modified, so they are
+ * linked instead of copied where possible.
  *
  * @throws {@link StorageFailure} if the copy cannot be made.
  */
