@@ -64,7 +64,8 @@ export interface PassLimits {
 }
 
 /**
- * A catch-up pass reads a stretch of history once on behalf of several lagging watchers. Watchers with the same key range and options can share one batch of events.
+ * A catch-up pass reads a stretch of history once on behalf of several lagging watchers. Watchers with the
+ * same key range and options can share one batch of events.
  *
  * The pass runs in time slices. Commits and compactions can happen between time slices and while history is
  * loading from disk.
