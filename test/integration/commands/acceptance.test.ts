@@ -50,7 +50,7 @@ describe("CLI commands against a single server", function () {
     assert.equal(exitCode, 2);
     assert.match(
       stderr,
-      /^Error: argument is not valid UTF-8 or .*: "k.+\nTry: .* metastore put KEY - < FILE/,
+      /^Error: argument is not valid UTF-8 or .*: "k.+\nTry: .* "metastore put KEY - < FILE"/,
     );
   });
 
