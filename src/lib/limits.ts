@@ -203,7 +203,7 @@ export const limits = {
   http2PartialMessageBytesMax: 67_108_864,
   /**
    * Maximum total size of the partially received gRPC messages on all connections, in bytes. Beyond it, the
-   * server frees memory by dropping the largest consumer of this memory first.
+   * server closes the connection that holds the most, or rejects its message.
    */
   unfinishedRequestBytesMax: 134_217_728,
   /**
