@@ -55,7 +55,7 @@ export class SuiteHandler implements PeerHandler {
   receiveSnapshot(message: Message, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     return this.onSnapshot(message, chunks);
   }
-  gone(peer: bigint): void {
+  peerExited(peer: bigint): void {
     this.gonePeers.push(peer);
   }
 

@@ -248,7 +248,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         const sendCall = async (size: number): Promise<void> => {
           for (;;) {
             try {
-              const response = await a.network.call(2n, "ask", Buffer.alloc(size), 2_000);
+              const response = await a.network.callPeer(2n, "ask", Buffer.alloc(size), 2_000);
               responses.push(Buffer.from(response).toString());
               return;
             } catch (error) {
@@ -414,7 +414,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
 
     describe("calls", () => {
       const sendCall = (member: MemberUnderTest, peer: bigint, timeoutMs = 3_000): Promise<Uint8Array> => {
-        const response = member.network.call(peer, "greet", Buffer.from("hello"), timeoutMs);
+        const response = member.network.callPeer(peer, "greet", Buffer.from("hello"), timeoutMs);
         // The call may reject while the fixture advances time, before the test awaits it.
         response.catch(() => {});
         return response;
@@ -504,7 +504,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         b.handler.onCall = async (_from, _method, body) => body;
         const responses: (string | undefined)[] = [];
         for (let i = 0; i < 100; i++) {
-          a.network.call(2n, "echo", Buffer.from(String(i)), 3_000).then((bytes) => {
+          a.network.callPeer(2n, "echo", Buffer.from(String(i)), 3_000).then((bytes) => {
             responses[i] = Buffer.from(bytes).toString();
           });
         }

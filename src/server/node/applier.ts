@@ -84,7 +84,7 @@ export interface ApplierSink {
    * Called after each batch of commands has been applied. Only the disk engine, which prefetches keys, works
    * in batches.
    */
-  applied(): void;
+  onBatchApplied(): void;
 }
 
 /**
@@ -199,7 +199,7 @@ export class Applier {
       const count = Math.max(1, loaded);
       await this.#applyNow(entries.slice(at, at + count), batch.commands, loaded > 0);
       at += count;
-      this.#sink.applied();
+      this.#sink.onBatchApplied();
     }
   }
 

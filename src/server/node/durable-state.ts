@@ -62,7 +62,7 @@ export class DurableState {
   }
 
   /** Asks the disk engine to write the applied state to disk soon. */
-  applied(): void {
+  scheduleWrite(): void {
     this.#engine.flushSoon();
   }
 

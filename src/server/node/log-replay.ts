@@ -24,7 +24,7 @@ const noopSink: ApplierSink = {
   leaseGranted() {},
   leaseRevoked() {},
   outdated() {},
-  applied() {},
+  onBatchApplied() {},
 };
 
 /**

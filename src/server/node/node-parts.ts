@@ -225,7 +225,7 @@ export class NodeParts {
           this.leaderOperations.leases.revokeApplied(id);
         },
         outdated: () => this.#beginIncarnation(),
-        applied: () => this.#batchApplied(),
+        onBatchApplied: () => this.#batchApplied(),
       },
     });
   }
@@ -312,7 +312,7 @@ export class NodeParts {
       const bytesBefore = this.#state.sizeBytes;
       return andThen(this.applier.applyEntries(committed), () => {
         this.reads.completeRoundIfApplied();
-        this.snapshotter.applied(committed);
+        this.snapshotter.onEntriesApplied(committed);
         if (this.#state.sizeBytes > bytesBefore) this.#host.storeGrown();
       });
     };
@@ -357,7 +357,7 @@ export class NodeParts {
    * that waited for them.
    */
   #batchApplied(): void {
-    this.#options.durable?.applied();
+    this.#options.durable?.scheduleWrite();
     this.reads.completeRoundIfApplied();
   }
 

@@ -489,7 +489,7 @@ export class MemberNode implements ServerNode {
   }
 
   #snapshotInstalled(): void {
-    this.#options.durable?.applied();
+    this.#options.durable?.scheduleWrite();
     this.#membersChanged();
     this.#options.onRestored();
     this.#parts.reads.completeRoundIfApplied();

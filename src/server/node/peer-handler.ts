@@ -30,7 +30,7 @@ export function createPeerHandler(
       raw.reportUnreachable(peer);
       raftLoop.wake();
     },
-    gone: (peer) => fastElection?.onPeerGone(peer),
+    peerExited: (peer) => fastElection?.onPeerGone(peer),
     snapshotSent: (peer, succeeded) => {
       raw.reportSnapshot(peer, succeeded);
       raftLoop.wake();

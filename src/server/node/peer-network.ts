@@ -43,7 +43,7 @@ export interface PeerNetwork {
    * certainly did not execute the call. Also rejects with `requestTooLarge` if the body is too large, and
    * with `stopped` during shutdown.
    */
-  call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
+  callPeer(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
   /**
    * Returns the time (`Clock.nowMs`) since which the peer has been continuously connected, or undefined if it
    * is not connected.
@@ -78,7 +78,7 @@ export interface PeerHandler {
    * Reports that the peer's process appears to have exited: its connections closed, and all its addresses
    * refuse new ones. Not called for a peer that is only silent.
    */
-  gone(peer: bigint): void;
+  peerExited(peer: bigint): void;
   /** Reports whether the transfer of a snapshot to the peer has succeeded. */
   snapshotSent(peer: bigint, succeeded: boolean): void;
   /**
@@ -179,7 +179,7 @@ export const noPeers: PeerNetwork = {
   sendSnapshot(_message, state) {
     state.close();
   },
-  call: () => Promise.reject(new RequestError("timeoutConnectionLost")),
+  callPeer: () => Promise.reject(new RequestError("timeoutConnectionLost")),
   connectedSinceMs: () => undefined,
   versionKnown: () => undefined,
   async close() {},

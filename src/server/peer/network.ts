@@ -168,7 +168,7 @@ class Network implements SocketPeerNetwork {
     this.#snapshots.send(message, state, contentBytes, isTooOld ? undefined : link?.urls);
   }
 
-  call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  callPeer(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     assert(method !== "", "the RPC method must not be empty, because an empty method denotes a response");
     if (this.#closing !== undefined) return Promise.reject(new RequestError("stopped"));
     return (

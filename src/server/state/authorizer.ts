@@ -93,7 +93,7 @@ export class Authorizer {
    * Updates the cached lease permissions with the keys that the command has attached to leases. Call this
    * after applying the command last passed to `assertCommand`.
    */
-  applied(): void {
+  recordAttachedKeys(): void {
     if (this.#attaching.length === 0) return;
     for (const { lease, key, cached } of this.#attaching) {
       cached.attachment = this.#lessor.lastAttachmentTo(lease);

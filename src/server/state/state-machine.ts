@@ -333,7 +333,7 @@ export class StateMachine {
     try {
       this.authorizer.assertCommand(command, caller);
       const result = tapError(this.#apply(command, isAwaited, isLoaded), this.#markTornUnlessRejection);
-      this.authorizer.applied();
+      this.authorizer.recordAttachedKeys();
       return result;
     } catch (error) {
       this.#markTornUnlessRejection(error);

@@ -43,7 +43,7 @@ class Receiver implements PeerHandler {
     for await (const _ of chunks);
   }
   unreachable(): void {}
-  gone(): void {}
+  peerExited(): void {}
   snapshotSent(): void {
     this.onSnapshotSent();
   }
@@ -155,7 +155,7 @@ await run("heartbeats, batches of 1, 64 in flight", () => plain, 1, 64);
   let calls = 0;
   const callRepeatedly = async (): Promise<void> => {
     while (performance.now() - startMs < durationMs) {
-      await a.network.call(plain.to, "echo", Buffer.alloc(20), 5_000);
+      await a.network.callPeer(plain.to, "echo", Buffer.alloc(20), 5_000);
       calls++;
     }
   };

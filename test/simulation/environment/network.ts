@@ -338,7 +338,7 @@ export class SimNetwork {
     const isCutOff = this.link(from.id, to).isBlocked && this.link(to, from.id).isBlocked;
     if ((this.endpoint(to) === undefined || isCutOff) && this.#random.chance(GONE_SHARE)) {
       this.counts.add("members reported gone");
-      from.process.post(0, `gone ${to}`, () => from.handler.gone(to));
+      from.process.post(0, `gone ${to}`, () => from.handler.peerExited(to));
     }
   }
 
@@ -483,7 +483,7 @@ class SimPeerNetwork implements PeerNetwork {
     endpoint?.process.post(0, "snapshot refused", () => endpoint.handler.snapshotSent(message.to, false));
   }
 
-  call(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  callPeer(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const endpoint = this.#endpoint;
     if (endpoint === undefined || !this.#hasLink(peer))
       return Promise.reject(new RequestError("timeoutConnectionLost"));

@@ -276,8 +276,8 @@ class DelegatingNetwork implements PeerNetwork {
     this.inner.sendSnapshot(...rest);
   }
 
-  call(...rest: Parameters<PeerNetwork["call"]>): Promise<Uint8Array> {
-    return this.inner.call(...rest);
+  callPeer(...rest: Parameters<PeerNetwork["callPeer"]>): Promise<Uint8Array> {
+    return this.inner.callPeer(...rest);
   }
 
   connectedSinceMs(peer: bigint): number | undefined {

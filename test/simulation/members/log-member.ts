@@ -63,7 +63,7 @@ export class LogMember {
         leaseGranted: none,
         leaseRevoked: none,
         outdated: none,
-        applied: () => durable?.applied(),
+        onBatchApplied: () => durable?.scheduleWrite(),
       },
     });
   }

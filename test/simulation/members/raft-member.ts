@@ -215,7 +215,7 @@ export class RaftMember implements PeerHandler {
     this.pump();
   }
 
-  gone(peer: bigint): void {
+  peerExited(peer: bigint): void {
     if (this.raw.leader !== peer) return;
     this.raw.forgetLeader();
     this.pump();

@@ -332,7 +332,7 @@ export class ScriptedCluster {
         }
       },
       sendSnapshot: (message, state) => void this.#carry(from, message, state),
-      call: (to, method, body, timeoutMs) =>
+      callPeer: (to, method, body, timeoutMs) =>
         new Promise((resolve, reject) => {
           const handler = this.members.find((each) => each.id === to && each.run > 0)?.handler;
           if (handler === undefined) {

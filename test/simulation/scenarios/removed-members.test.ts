@@ -94,7 +94,7 @@ describe("A removed leader", () => {
     await cluster.pass(5);
     // From now on, a firewall between the members refuses connections.
     cluster.passes = () => false;
-    left.handler?.gone(removed.id);
+    left.handler?.peerExited(removed.id);
     await cluster.until(() => left.isLeader);
     await cluster.settle(put(left, "a"));
     const revision = left.state.store.currentRevision;

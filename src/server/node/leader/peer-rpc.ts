@@ -94,7 +94,7 @@ export class RemoteLeader {
   }
 
   #call(leader: bigint, method: string, body: Uint8Array): Promise<Uint8Array> {
-    return this.#network.call(leader, method, body, this.#timeoutMs);
+    return this.#network.callPeer(leader, method, body, this.#timeoutMs);
   }
 }
 
@@ -109,7 +109,7 @@ export async function hashOf(
   timeoutMs: number,
 ): Promise<ContentHash> {
   const request = encodeHashKvRequest({ revision });
-  return decodeHashKvResponse(await network.call(member, methods.hashKv, request, timeoutMs));
+  return decodeHashKvResponse(await network.callPeer(member, methods.hashKv, request, timeoutMs));
 }
 
 /**

@@ -182,7 +182,7 @@ export class PendingProposals {
     for (const { sequence, data } of this.#queued) {
       if (this.#bySequence.get(sequence)?.call?.isAbandoned) {
         this.failedTotal++;
-        this.#take(sequence)?.reject(new RequestError("timeout"));
+        this.#remove(sequence)?.reject(new RequestError("timeout"));
       }
       const proposal = this.#bySequence.get(sequence);
       if (proposal !== undefined && !propose(data)) break;
@@ -278,7 +278,7 @@ export class PendingProposals {
     for (const [sequence, proposal] of this.#bySequence.entries()) {
       if (proposal.deadlineMs > now) break;
       this.failedTotal++;
-      this.#take(sequence)?.reject(new RequestError(reason(proposal.deadlineMs - this.#limits.timeoutMs)));
+      this.#remove(sequence)?.reject(new RequestError(reason(proposal.deadlineMs - this.#limits.timeoutMs)));
     }
     // Drop expired proposals from the queue, because there may be no leader for days.
     if (this.hasQueued) this.#queued = this.#queued.filter((queued) => this.isPending(queued.sequence));
@@ -297,18 +297,18 @@ export class PendingProposals {
   /** Fails all pending proposals with `error`. */
   rejectAll(error: Error): void {
     this.#queued = [];
-    for (const [sequence] of this.#bySequence.entries()) this.#take(sequence)?.reject(error);
+    for (const [sequence] of this.#bySequence.entries()) this.#remove(sequence)?.reject(error);
   }
 
   #takeCompleted(sequence: number): PendingProposal | undefined {
-    const proposal = this.#take(sequence);
+    const proposal = this.#remove(sequence);
     if (proposal === undefined) return undefined;
     this.#completedSendOrder = Math.max(this.#completedSendOrder, proposal.sendOrder);
     if (sequence === this.#probe.sequence) this.#requeueOvertaken(this.#probe.term);
     return proposal;
   }
 
-  #take(sequence: number): PendingProposal | undefined {
+  #remove(sequence: number): PendingProposal | undefined {
     const proposal = this.#bySequence.get(sequence);
     if (proposal === undefined) return undefined;
     this.#bySequence.delete(sequence);

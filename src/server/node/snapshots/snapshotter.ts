@@ -170,7 +170,7 @@ export class Snapshotter {
     this.#onFailure = options.onFailure;
   }
 
-  applied(entries: readonly Entry[]): void {
+  onEntriesApplied(entries: readonly Entry[]): void {
     this.#entriesSince += entries.length;
     for (const entry of entries) this.#logBytesSince += entry.data.length + ENTRY_OVERHEAD_BYTES;
     if (this.#logBytesSince >= Math.max(this.#logBytesMin, LOG_PER_SNAPSHOT * this.#lastSizeBytes))
@@ -190,7 +190,7 @@ export class Snapshotter {
     const isLong = this.#entriesSince >= this.#entriesMin || this.#logBytesSince >= this.#appliedLogBytesMax;
     if (!isLong || this.#clock.nowMs() < this.#retryAtMs) return;
     // Yield first, so that the results of the current batch are delivered before the snapshot starts.
-    this.#run(() => yieldToEventLoop(this.#clock).then(() => this.#take()));
+    this.#run(() => yieldToEventLoop(this.#clock).then(() => this.#takeSnapshot()));
   }
 
   /**
@@ -260,7 +260,7 @@ export class Snapshotter {
     await this.#paused;
   }
 
-  async #take(): Promise<void> {
+  async #takeSnapshot(): Promise<void> {
     if (this.#isStopped) return;
     const startMs = this.#clock.nowMs();
     const since = { entries: this.#entriesSince, logBytes: this.#logBytesSince };

@@ -143,7 +143,7 @@ export class PeerLink {
         onFailed: (url, reason) => this.#logFailure(channel, url, reason),
         // A peer that still has a connection to this member is running, even if all its URLs refuse
         // connections.
-        onGone: () => this.#accepted.size === 0 && handler()?.gone(peer),
+        onGone: () => this.#accepted.size === 0 && handler()?.peerExited(peer),
       });
       this.#dialers.set(channel, streamDialer);
       streamDialer.start();

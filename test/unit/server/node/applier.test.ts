@@ -49,7 +49,7 @@ function setUp() {
       leaseGranted: (ttl) => seen.push(`granted ${ttl}`),
       leaseRevoked: (id) => seen.push(`revoked ${id}`),
       outdated: () => seen.push("outdated"),
-      applied: () => assert.fail("the memory engine applies no prefetch batches"),
+      onBatchApplied: () => assert.fail("the memory engine applies no prefetch batches"),
     },
   });
   let index = 0;

@@ -60,7 +60,7 @@ async function setUp() {
       leaseGranted: none,
       leaseRevoked: none,
       outdated: () => assert.fail("the log has no later incarnation"),
-      applied: none,
+      onBatchApplied: none,
     },
   });
   const reference = createState();

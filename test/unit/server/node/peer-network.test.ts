@@ -13,7 +13,7 @@ describe("noPeers (the peer network of a member without peers)", () => {
     noPeers.sendSnapshot(makeMessage({ type: messageType.snap, to: 2n, from: 1n }), state);
     assert.equal(closed, 1);
     assert.equal(noPeers.connectedSinceMs(2n), undefined);
-    await assert.rejects(noPeers.call(2n, "any", Buffer.alloc(0), 1), { code: "timeoutConnectionLost" });
+    await assert.rejects(noPeers.callPeer(2n, "any", Buffer.alloc(0), 1), { code: "timeoutConnectionLost" });
     await noPeers.close();
   });
 });

@@ -75,7 +75,7 @@ export class ScriptedNetwork implements PeerNetwork {
     state.close();
   }
 
-  call(peer: bigint, method: string): Promise<Uint8Array> {
+  callPeer(peer: bigint, method: string): Promise<Uint8Array> {
     this.calls.push({ peer, method });
     return new Promise(() => undefined);
   }

@@ -108,7 +108,7 @@ export class RecordingHandler implements PeerHandler {
     return this.onSnapshot(...given);
   }
 
-  gone(peer: bigint): void {
+  peerExited(peer: bigint): void {
     this.gonePeers.push(peer);
   }
 

@@ -35,7 +35,7 @@ describe("A member whose member list is out of date", () => {
     leader.network.send([message(messageType.app, 3n, 1n)]);
     leader.network.sendSnapshot(snapshotMessage(3n, 1n), stateOf([Buffer.from("x")]));
     behind.network.send([message(messageType.appResp, 1n, 3n)]);
-    assert.equal(String(await behind.network.call(3n, "ask", Buffer.from("x"), 5_000)), "ask:x");
+    assert.equal(String(await behind.network.callPeer(3n, "ask", Buffer.from("x"), 5_000)), "ask:x");
     const counts = () =>
       [behind.handler.messages, behind.handler.snapshots, leader.handler.messages].map(
         ({ length }) => length,

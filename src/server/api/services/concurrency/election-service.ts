@@ -171,6 +171,6 @@ class Observer {
     // The caller may have lost the permission since the stream began.
     node.authorizer.assertRead({ key, rangeEnd: EMPTY }, this.#caller);
     if (!this.#stream.send(encodeLeaderResponse({ header: headerAt(revision, node), kv })))
-      await this.#writable.wait();
+      await this.#writable.untilWritable();
   }
 }

@@ -104,7 +104,7 @@ async function sendChunks(
     key = keyAfter(last.key);
     if (message.length < requestBytesMax / 2) chunkKeys *= 2;
     else if (message.length > requestBytesMax * 2) chunkKeys = Math.max(1, Math.floor(chunkKeys / 2));
-    if (!isWritable) await writable.wait();
+    if (!isWritable) await writable.untilWritable();
   }
 }
 

@@ -82,7 +82,7 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
       sentBytes += blob.length;
       const message = { header: undefined, remainingBytes: sizeBytes - sentBytes, blob, version };
       if (stream.send(encodeSnapshotResponse(message)) || isLast) continue;
-      await withStallTimeout(writable.wait(), clock);
+      await withStallTimeout(writable.untilWritable(), clock);
     }
     log.info("sent a backup", {
       ...logFields,

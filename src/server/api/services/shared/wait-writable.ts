@@ -5,7 +5,7 @@ import type { ServerStream } from "../../transport/transport.ts";
 
 /** Waits until a stream is writable again or its call is cancelled. */
 export interface WritableWaiter {
-  wait(): Promise<void>;
+  untilWritable(): Promise<void>;
 }
 
 /**
@@ -21,7 +21,7 @@ export function createWritableWaiter(stream: ServerStream): WritableWaiter {
   stream.onDrain(wake);
   stream.context.onCancel(wake);
   return {
-    wait: () => {
+    untilWritable: () => {
       if (stream.context.isCancelled) return Promise.resolve();
       waiting ??= createDeferred<void>();
       return waiting.promise;

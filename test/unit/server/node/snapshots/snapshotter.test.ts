@@ -105,17 +105,17 @@ describe("Snapshotter", () => {
     let hasSpace = false;
     const fixture = setUp({ hasSpace: () => hasSpace });
     const { clock, snapshotter, events, failures, warnings, settle } = fixture;
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
     assert.deepEqual([failures, events, warnings.length], [[], ["close"], 1]);
     hasSpace = true;
     clock.advance(59_000);
-    snapshotter.applied(entries(1, 1));
+    snapshotter.onEntriesApplied(entries(1, 1));
     await settle();
     assert.deepEqual(events, ["close"]);
     clock.advance(1_000);
     // The log growth from before the failed attempt still counts.
-    snapshotter.applied(entries(1, 1));
+    snapshotter.onEntriesApplied(entries(1, 1));
     await settle();
     assert.equal(events[1], "write 42 2");
     assert.equal(warnings.length, 1);
@@ -127,7 +127,7 @@ describe("Snapshotter", () => {
       ["EIO", 1],
     ] as const) {
       const fixture = setUp({ removalFails });
-      fixture.snapshotter.applied(entries(10, 500));
+      fixture.snapshotter.onEntriesApplied(entries(10, 500));
       await fixture.settle();
       fixture.snapshotter.removeBefore(42);
       await fixture.settle();
@@ -138,7 +138,7 @@ describe("Snapshotter", () => {
 
   it("makes the file and then its WAL record durable before removing anything", async () => {
     const { snapshotter, events, settle } = setUp();
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
     const order = ["write 42 2", "close", "mark 42", "release 42", "remove before 42", "saved after 0 ms"];
     assert.deepEqual(events, order);
@@ -146,11 +146,11 @@ describe("Snapshotter", () => {
 
   it("takes no snapshot until both the entry and the byte minimum are reached", async () => {
     const { snapshotter, events, settle } = setUp();
-    snapshotter.applied(entries(9, 10_000));
+    snapshotter.onEntriesApplied(entries(9, 10_000));
     await settle();
     assert.deepEqual(events, []);
     const other = setUp();
-    other.snapshotter.applied(entries(19, 10));
+    other.snapshotter.onEntriesApplied(entries(19, 10));
     await other.settle();
     assert.deepEqual(other.events, []);
   });
@@ -158,10 +158,10 @@ describe("Snapshotter", () => {
   it("takes a snapshot once the applied entries total appliedLogBytesMax, even if they are fewer than the minimum count", async () => {
     const { snapshotter, events, settle } = setUp();
     const [large] = entries(1, limits.appliedLogBytesMax / 2);
-    snapshotter.applied([large!]);
+    snapshotter.onEntriesApplied([large!]);
     await settle();
     assert.deepEqual(events, []);
-    snapshotter.applied([large!]);
+    snapshotter.onEntriesApplied([large!]);
     await settle();
     assert.equal(events[0], "write 42 2");
   });
@@ -169,7 +169,7 @@ describe("Snapshotter", () => {
   it("takes a snapshot each time the log has grown by logBytesMax, even if that is small compared with the previous snapshot", async () => {
     const { snapshotter, events, settle } = setUp({ logBytesMax: 20_000 });
     for (const count of [10, 10, 10]) {
-      snapshotter.applied(entries(count, 500));
+      snapshotter.onEntriesApplied(entries(count, 500));
       await settle();
     }
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
@@ -177,34 +177,34 @@ describe("Snapshotter", () => {
 
   it("takes the next snapshot only once the log has grown by twice the size of the previous snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
-    snapshotter.applied(entries(10, 1_000));
+    snapshotter.onEntriesApplied(entries(10, 1_000));
     await settle();
     // The log is now about as large as the snapshot.
-    snapshotter.applied(entries(50, 0));
+    snapshotter.onEntriesApplied(entries(50, 0));
     await settle();
     assert.equal(events.filter((event) => event.startsWith("write")).length, 1);
     // The log is now twice as large as the snapshot.
-    snapshotter.applied(entries(80, 0));
+    snapshotter.onEntriesApplied(entries(80, 0));
     await settle();
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
   it("counts a fixed overhead per entry, so that small entries also trigger a snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
-    snapshotter.applied(entries(20, 1));
+    snapshotter.onEntriesApplied(entries(20, 1));
     await settle();
     assert.equal(events[0], "write 42 2");
   });
 
   it("takes a snapshot after a startup that replayed enough entries, whatever their size", async () => {
     const { snapshotter, events, settle } = setUp();
-    snapshotter.applied(entries(9, 1));
+    snapshotter.onEntriesApplied(entries(9, 1));
     snapshotter.started();
     await settle();
     assert.equal(events.length, 0);
-    snapshotter.applied(entries(1, 1));
+    snapshotter.onEntriesApplied(entries(1, 1));
     snapshotter.started();
     await settle();
     assert.equal(events[0], "write 42 2");
@@ -212,7 +212,7 @@ describe("Snapshotter", () => {
 
   it("reports a failure to write the snapshot, releases the state that it was reading, and keeps the old files", async () => {
     const { snapshotter, events, failures, settle } = setUp({ writeFails: true });
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
     assert.equal(failures[0]?.message, "disk broken");
     assert.deepEqual(events, ["close"]);
@@ -222,15 +222,15 @@ describe("Snapshotter", () => {
     const { snapshotter, events, settle } = setUp();
     let end = (): void => {};
     const pause = snapshotter.pauseFor(() => new Promise((resolve) => (end = resolve)));
-    snapshotter.applied(entries(10, 5_000));
+    snapshotter.onEntriesApplied(entries(10, 5_000));
     await settle();
     assert.deepEqual(events, []);
     end();
     await pause;
-    snapshotter.applied(entries(9, 5_000));
+    snapshotter.onEntriesApplied(entries(9, 5_000));
     await settle();
     assert.deepEqual(events, []);
-    snapshotter.applied(entries(1, 5_000));
+    snapshotter.onEntriesApplied(entries(1, 5_000));
     await settle();
     assert.equal(events[0], "write 42 2");
   });
@@ -238,7 +238,7 @@ describe("Snapshotter", () => {
   it("finishes the snapshot in progress, including its WAL record, before a pause begins", async () => {
     const written = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ written: written.promise });
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
     const pause = snapshotter.pauseFor(async () => {
       events.push("pause");
@@ -255,7 +255,7 @@ describe("Snapshotter", () => {
   it("sleeps after each chunk for three times as long as the chunk took to write, except while stopping", async () => {
     const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
     const { clock, snapshotter, events, settle } = setUp({ chunkWritten });
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     for (const pauseMs of [21, 21]) {
       await settle();
       clock.advance(pauseMs - 1);
@@ -267,7 +267,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
 
     const other = setUp({ chunkWritten });
-    other.snapshotter.applied(entries(10, 500));
+    other.snapshotter.onEntriesApplied(entries(10, 500));
     await other.settle();
     const stopped = other.snapshotter.stop();
     other.clock.advance(21);
@@ -278,7 +278,7 @@ describe("Snapshotter", () => {
   it("takes no snapshot after stop()", async () => {
     const { snapshotter, events, settle } = setUp();
     await snapshotter.stop();
-    snapshotter.applied(entries(10, 500));
+    snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
     assert.deepEqual(events, []);
   });
@@ -287,7 +287,7 @@ describe("Snapshotter", () => {
     const removed = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ removed: removed.promise });
     snapshotter.removeBefore(30);
-    snapshotter.applied(entries(20, 10_000));
+    snapshotter.onEntriesApplied(entries(20, 10_000));
     const stopped = snapshotter.stop().then(() => events.push("stopped"));
     await settle();
     assert.deepEqual(events, ["remove before 30"]);
@@ -359,7 +359,7 @@ async function setUpFiles() {
   const save = async (): Promise<void> => {
     index++;
     const before = saved;
-    snapshotter.applied(entries(1, 1_000_000));
+    snapshotter.onEntriesApplied(entries(1, 1_000_000));
     for (let i = 0; i < 100 && saved === before; i++) {
       clock.runDeferred();
       await new Promise((resolve) => setImmediate(resolve));

@@ -73,7 +73,7 @@ describe("The Dialer of peer connections", () => {
       const [a, b] = await fixture.cluster(2, { listen, tls: mutual });
       a!.network.send([message(messageType.heartbeat, 1n, 2n)]);
       a!.network.sendSnapshot(snapshotMessage(1n, 2n), stateOf([Buffer.alloc(400_000)]));
-      const response = await a!.network.call(2n, "hello", Buffer.from("x"), 3_000);
+      const response = await a!.network.callPeer(2n, "hello", Buffer.from("x"), 3_000);
       assert.equal(Buffer.from(response).toString(), "hello:x");
       await until(
         () => b!.handler.messages.length === 1 && a!.handler.snapshotsSent.length === 1,

@@ -126,7 +126,7 @@ describe("PeerLink", () => {
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:2"] }]);
     await delay(50);
     assert.ok(isConnected(a, 2n));
-    assert.equal(String(await a.network.call(2n, "Ask", Buffer.from("x"), 1_000)), "Ask:x");
+    assert.equal(String(await a.network.callPeer(2n, "Ask", Buffer.from("x"), 1_000)), "Ask:x");
 
     const moved = await fixture.member(2n);
     startWithPeers(moved, [{ ...a, url: "http://127.0.0.1:1" }]);
