@@ -13,7 +13,7 @@ import {
   type VersionedRecord,
 } from "../engine.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
-import type { Checkpoint } from "./layer-flusher.ts";
+import type { Checkpoint } from "./flush-encoding.ts";
 import {
   DiskLayout,
   type DiskRoot,

@@ -16,10 +16,10 @@ import {
 import { costOf } from "../record-cost.ts";
 import { collectGarbage, nextBatchStart } from "./compaction.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
+import { type Checkpoint, encodeCountChanges, encodeLayer, splitFullBuckets } from "./flush-encoding.ts";
 import { HistoryCursor } from "./history-cursor.ts";
 import { KeyCounts } from "./key-counts.ts";
 import { DiskLayer } from "./layer.ts";
-import { type Checkpoint, encodeCountChanges, encodeLayer, splitFullBuckets } from "./layer-flusher.ts";
 import {
   type DiskLayout,
   decodeCount,
