@@ -63,7 +63,10 @@ export interface Lease {
    * not, the leader writes the lease's deadline to the Raft log.
    */
   readonly idle: HeapNode;
-  /** Monotonic time of the last renewal. */
+  /**
+   * Monotonic time of the lease's last renewal, of its grant, or at which this member became leader,
+   * whichever is latest.
+   */
   renewedAtMs: number;
   /**
    * True while a command that writes this lease's deadline to the Raft log is proposed but not yet applied

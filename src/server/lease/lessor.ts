@@ -24,10 +24,10 @@ import { LeaseView } from "./lease-view.ts";
 
 /**
  * The result of a renewal, which determines what the caller does next.
- * - renewed: The lease was renewed in memory. Respond with `ttlSeconds`.
+ * - renewed: The lease was renewed in memory. Confirm leadership, then respond with `ttlSeconds`.
  * - needsFloat: Propose a leaseFloat command for the id, and call `renew` again once it is applied.
  * - expiring: The lease has expired. Respond with TTL 0 once its revocation is applied.
- * - unknown: The lease does not exist. Respond with TTL 0.
+ * - unknown: The lease does not exist. Confirm leadership, then respond with TTL 0 if it is still missing.
  */
 export type RenewOutcome =
   | { readonly kind: "renewed"; readonly ttlSeconds: number }
@@ -304,9 +304,9 @@ export class Lessor implements LeaseDirectory {
    * Makes this member responsible for lease expiry. Call this once it is leader and has applied all entries
    * of earlier terms.
    *
-   * A lease whose deadline is in the Raft log keeps its remaining time, but gets at least a few seconds. Any
-   * other lease gets its full TTL. A lease cannot expire until `takeOver` or a renewal has started tracking
-   * it.
+   * A lease whose deadline is in the Raft log keeps its remaining time, but gets at least 5 seconds, or its
+   * TTL if that is shorter. Any other lease gets its full TTL. A lease cannot expire until `takeOver` or a
+   * renewal has started tracking it.
    */
   promote(nowMs: number): void {
     this.demote();

@@ -8,7 +8,10 @@ export const peerLimits = {
    * chunk. It is fixed so that members with different flags stay compatible.
    */
   frameBytesMax: 150_994_944,
-  /** Target size of a frame sent to a peer. A message that would exceed it goes into the next frame. */
+  /**
+   * Target size of a frame sent to a peer. A message that does not fit goes into the next frame. A message
+   * that is larger than the target gets a frame of its own.
+   */
   frameBytesTarget: 1_048_576,
   messagesPerFrameMax: 4_096,
   /**
@@ -18,7 +21,7 @@ export const peerLimits = {
   entriesPerFrameMax: 262_144,
   /**
    * Limits on the Raft messages queued for one peer stream under backpressure: total bytes for each of the
-   * two channels, and number of messages.
+   * two channels, and number of messages. An empty queue accepts a message of any size.
    */
   urgentQueueBytesMax: 4_194_304,
   bulkQueueBytesMax: 33_554_432,
@@ -30,11 +33,14 @@ export const peerLimits = {
   unreachableIntervalMs: 100,
   /** Interval between keepalive pings on a peer stream. These are unrelated to Raft heartbeats. */
   linkHeartbeatMs: 1_250,
-  /** A peer stream is closed after this many keepalive intervals (5 s) without incoming data. */
+  /**
+   * A peer stream is closed after about this many keepalive intervals (4 to 5 s in total) without incoming
+   * data.
+   */
   linkSilenceHeartbeatsMax: 4,
   /**
-   * Timeout for a connection attempt, from the first packet to the upgrade response, including the TLS
-   * handshake.
+   * Timeout for an attempt to connect to a peer, from its start to the peer's first HTTP response, including
+   * the DNS lookup and the TLS handshake.
    */
   dialTimeoutMs: 5_000,
   /**
@@ -57,13 +63,13 @@ export const peerLimits = {
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
   /**
-   * How long a member rejects requests after an unverified report that its data directory is outdated
-   * (admission rule "superseded").
+   * How long a member rejects writes and linearizable reads after an unverified report that its data
+   * directory is outdated (admission rule "superseded").
    */
   suspensionMs: 5_000,
   /**
    * How long a member remembers that a peer turned out to belong to a different cluster with the same ids.
-   * The member stops if it remembers this about a majority of the voters at once.
+   * The member stops if it remembers this about a majority of the voters, and at least two, at once.
    */
   foreignReportMsMax: 30_000,
   /**
@@ -71,7 +77,10 @@ export const peerLimits = {
    * replace it.
    */
   processSilenceMs: 2_000,
-  /** Maximum number of connections across all peer listeners. */
+  /**
+   * Maximum number of connections across all peer listeners. The limit is lowered to an eighth of the
+   * process's file descriptor limit if that is less.
+   */
   connectionsMax: 1_024,
   headerBytesMax: 16_384,
   headersTimeoutMs: 10_000,

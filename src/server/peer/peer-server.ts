@@ -43,6 +43,7 @@ export interface PeerServerOptions {
   readonly tls: TlsSource | undefined;
   /**
    * Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name.
+   * HTTP upgrade requests are not checked.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   readonly serverVersion: string;
@@ -61,7 +62,8 @@ export interface PeerServerOptions {
 
 /**
  * Serves Raft streams, snapshot uploads, and GET /version, /members and /health over HTTP/1.1 on the peer
- * listeners. Senders pass admission before any request body is read. No input may crash the process.
+ * listeners. A sender's identity is checked before its Raft messages or snapshot are read. No input may crash
+ * the process.
  */
 export class PeerServer {
   readonly #options: PeerServerOptions;
@@ -71,8 +73,8 @@ export class PeerServer {
 
   constructor(options: PeerServerOptions) {
     this.#options = options;
-    // Peer connections may use at most an eighth of the file descriptors, so that unauthenticated senders
-    // cannot exhaust them.
+    // Incoming peer connections may use at most an eighth of the file descriptors, so that unauthenticated
+    // senders cannot exhaust them.
     this.#limiter = new PeerConnectionLimiter(
       Math.min(options.limits.connectionsMax, Math.ceil(descriptorsMax() / 8)),
     );
@@ -185,7 +187,7 @@ export class PeerServer {
       this.#onUpgrade(request, socket, head),
     );
     server.on("clientError", (error: NodeJS.ErrnoException, socket: Duplex) => {
-      log.debug("rejected a malformed request on the peer port", { error });
+      log.debug("failed to read a request on the peer port", { error });
       if (socket.writable && (socket as Partial<Socket>).bytesWritten === 0) {
         sendRaw(socket, badRequest);
       } else socket.destroy();
@@ -221,8 +223,8 @@ export class PeerServer {
   }
 
   /**
-   * Checks the Host header against --host-whitelist and returns an error message if it is not allowed. Raft
-   * streams are exempt, because a browser cannot request their upgrade.
+   * Returns an error message if the Host header of a plain-text request names a host that is not allowed (see
+   * --host-whitelist). Raft streams are exempt, because a browser cannot request their upgrade.
    */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
     const { hostWhitelist } = this.#options;

@@ -70,7 +70,10 @@ export interface PeerNetworkOptions {
    * is being moved.
    */
   readonly ownUrls: readonly string[];
-  /** Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name. */
+  /**
+   * Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name.
+   * HTTP upgrade requests are not checked.
+   */
   readonly hostWhitelist?: readonly string[] | undefined;
   /**
    * Peer TLS settings, required if a listener uses TLS. Without them, https peers are verified against Node's

@@ -10,9 +10,9 @@ export class Alarms {
   readonly #counts = new Map<number, number>();
 
   /**
-   * Applies an alarm request and returns what etcd returns: the alarm that was raised or cleared, or nothing
-   * if there was no such alarm to clear. A GET returns all alarms of the requested type, or of every type for
-   * NONE.
+   * Applies an alarm request and returns what etcd returns: the alarm that was raised or cleared. Raising
+   * NONE or clearing an inactive alarm returns nothing. A GET returns all alarms of the requested type, or of
+   * every type for NONE.
    */
   apply(request: AlarmRequest): AlarmMember[] {
     const alarm: AlarmMember = { memberId: request.memberId, alarm: request.alarm };

@@ -17,8 +17,8 @@ const WRITERS_PER_LEASE_MAX = 100;
 const KEYS_PER_SLICE = 5_000;
 
 /**
- * Caches which permission sets may write all keys of a lease. A lease may have a million keys, and every put
- * and renewal needs this check.
+ * Caches which permission sets may write all keys of a lease. A lease may have a million keys, and for a user
+ * without the root role this check runs on every renewal and every put that uses the lease.
  */
 interface LeaseCacheEntry {
   readonly authRevision: number;

@@ -22,7 +22,10 @@ export const clusterVersions: readonly string[] = ["3.7.0"];
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;
 
-/** Returns the name of a cluster version, in the form "X.Y.Z". */
+/**
+ * Returns the name of a cluster version, in the form "X.Y.Z". For a version that is newer than this build
+ * supports, returns "later than X.Y.Z".
+ */
 export function clusterVersionText(version: number): string {
   const index = Math.max(0, version - clusterVersionBaseline);
   return clusterVersions[index] ?? `later than ${clusterVersions.at(-1)}`;

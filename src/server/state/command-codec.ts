@@ -160,8 +160,8 @@ function writeCommand(writer: Writer, command: Command): void {
 
 /**
  * Decodes the data of a log entry. Long: a case for each field.
- * @throws DecodeError if the data is malformed or has an unknown field. Skipping the field would make this
- *   member diverge from members that understand it.
+ * @throws DecodeError if the data is malformed, or has an unknown field outside an embedded etcd request.
+ *   Skipping the field would make this member diverge from members that understand it.
  */
 export function decodeCommand(bytes: Uint8Array): ProposedCommand {
   const reader = new Reader(bytes);

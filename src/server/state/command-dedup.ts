@@ -1,14 +1,15 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Maximum number of gaps in a member's applied sequence numbers that are tracked for deduplication. Commands
- * in older gaps count as applied, and are skipped if they arrive later.
+ * Number of gaps in a member's applied sequence numbers that are tracked for deduplication. Beyond it, a
+ * command that skips ahead makes the oldest gap count as applied. Commands in that gap are skipped if they
+ * arrive later.
  */
 const MISSING_RANGES_MAX = 1_000;
 
 /**
  * Records which commands from a member's latest process have been applied, so that duplicates can be skipped.
- * All sequence numbers up to `last` are applied, except those in `missing`. Snapshots store this as the
+ * All sequence numbers up to `last` count as applied, except those in `missing`. Snapshots store this as the
  * `Session` message.
  */
 export interface AppliedSequences {
@@ -16,15 +17,16 @@ export interface AppliedSequences {
   readonly incarnationId: number;
   readonly last: number;
   /**
-   * The ranges of sequence numbers that have not been applied, as pairs of first and last number, in
-   * ascending order.
+   * Ranges of sequence numbers below or at `last` whose commands may still be applied, as pairs of first and
+   * last number, in ascending order. The oldest ranges are dropped once there are more than about 1,000.
    */
   readonly missing: readonly number[];
 }
 
 /**
- * Whether to apply a command. `first`: apply it. `repeated`: it was already applied. `outdated`: a later
- * incarnation (process lifetime) of its proposer has had a command applied, or the proposer was removed.
+ * Whether to apply a command. `first`: apply it. `repeated`: it was already applied, or is too old to tell.
+ * `outdated`: a later incarnation (process lifetime) of its proposer has had a command applied, or the
+ * proposer was removed.
  */
 export type DedupVerdict = "first" | "repeated" | "outdated";
 
@@ -68,8 +70,8 @@ export class CommandDedup {
   }
 
   /**
-   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied, or 0
-   * if there is none.
+   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied.
+   * Returns 0 if there is none or the member was removed.
    */
   incarnationOf(proposer: bigint): number {
     return this.#byMember.get(proposer)?.incarnationId ?? 0;

@@ -16,7 +16,8 @@ import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
  * Returns the command in an entry, or undefined if the entry is malformed.
- * @throws DecodeError if the command comes from a newer build.
+ * @throws DecodeError if the entry is well formed but decoding fails on an unknown field, which suggests a
+ *   newer build.
  */
 export function decodeCommandEntry(data: Uint8Array): ProposedCommand | undefined {
   return decodeOrIgnore(decodeValidCommand, data, data);
@@ -24,7 +25,7 @@ export function decodeCommandEntry(data: Uint8Array): ProposedCommand | undefine
 
 /**
  * Returns the membership change in an entry, or undefined if the entry is malformed.
- * @throws DecodeError if the change comes from a newer build.
+ * @throws DecodeError if the change is well formed but has an unknown field, which suggests a newer build.
  */
 export function decodeConfChangeEntry(data: Uint8Array): ConfChange | undefined {
   return decodeOrIgnore(decodeValidChange, data, data.subarray(CONTEXT_OFFSET));
@@ -37,7 +38,7 @@ function decodeValidCommand(data: Uint8Array): ProposedCommand {
   const proposed = decodeCommand(data);
   const { command } = proposed;
   if (command.kind === "leaseGrant" && (command.id === 0n || command.ttl <= 0)) {
-    throw new DecodeError("a lease grant has no id or no TTL");
+    throw new DecodeError("a lease grant has no id or no positive TTL");
   }
   return proposed;
 }

@@ -13,15 +13,15 @@ import { UnknownFieldError } from "./unknown-field.ts";
 export interface MemberChange {
   /**
    * The id by which the proposing member matches this membership change to its waiting caller. Its fields are
-   * all zero if no caller waits.
+   * all zero in a change that no member has proposed, such as the addition of an initial member.
    */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];
   /** Whether an existing learner becomes a voter. */
   readonly isPromotion: boolean;
   /**
-   * The proposer's limit on the number of learners, or 0 for no limit. It is in the log so that all members
-   * reach the same decision.
+   * The proposer's limit on the number of learners, or 0 for no limit. Learners that await automatic
+   * promotion do not count. The limit is in the log so that all members reach the same decision.
    */
   readonly learnersMax: number;
   /** Whether the leader promotes this learner automatically once it has caught up. */

@@ -75,6 +75,7 @@ export class Membership {
    * Raft ignore the change.
    * @throws RequestError `memberNotFound`, `memberExists`, `memberNotLearner`, `peerUrlExists`,
    *   `learnerTooMany`, or `memberNotEnoughStarted` for the removal of the last voter.
+   * @throws DecodeError if the change's context cannot be decoded.
    */
   applyConfChange(change: ConfChange): void {
     const { nodeId } = change;

@@ -77,7 +77,7 @@ export function membershipInLog(
   return membership;
 }
 
-/** Returns the command id of an entry, or undefined if no member has proposed the entry. */
+/** Returns the command id of a log entry, or undefined if the entry has none or is malformed. */
 function commandIdOf({ type, data }: Entry): CommandId | undefined {
   if (data.length === 0) return undefined;
   if (type === entryType.normal) return decodeCommandEntry(data)?.id;

@@ -42,7 +42,9 @@ export interface StateMeta {
   readonly clusterFingerprint: string;
   /** Ids of the learners that are promoted automatically once they have caught up. */
   readonly pendingVoters: readonly bigint[];
-  /** The users and roles, encoded as protobuf. Empty if there are none. */
+  /**
+   * The users, roles and authentication settings, encoded as protobuf. Empty if they have never been changed.
+   */
   readonly auth: ByteString;
 }
 

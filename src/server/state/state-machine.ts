@@ -106,7 +106,7 @@ export interface ContinuableSnapshot extends StateSnapshot {
 export interface StateRestore {
   /**
    * Loads one chunk of the snapshot. Wait for the result before the next call. Throws DecodeError if the
-   * bytes are not a chunk.
+   * bytes are not a chunk, and UsageError if this build does not support the snapshot's cluster version.
    */
   load(chunk: Uint8Array): MaybePromise<void>;
   /**
@@ -219,7 +219,7 @@ export class StateMachine {
     );
   }
 
-  /** Memory that the leases and the keys attached to them take. They stay in memory with every engine. */
+  /** Estimated memory that the leases and their attached keys take. Every engine keeps them in memory. */
   get leaseBytes(): number {
     return leaseCostBytes * this.lessor.size + this.lessor.attachedBytes;
   }
@@ -264,8 +264,8 @@ export class StateMachine {
   }
 
   /**
-   * Records a command's id and returns whether to apply the command. It must be skipped if it is a duplicate,
-   * or if its proposer has since restarted or been removed.
+   * Records a command's id and returns whether to apply the command. It must be skipped if it counts as a
+   * duplicate, if a later process of its proposer has had a command applied, or if the proposer was removed.
    */
   recordCommandId(id: CommandId): DedupVerdict {
     this.#fingerprint.setIfUnset(id);
@@ -276,8 +276,8 @@ export class StateMachine {
   }
 
   /**
-   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied, or 0
-   * if there is none.
+   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied.
+   * Returns 0 if there is none or the member was removed.
    */
   incarnationOf(proposer: bigint): number {
     return this.#dedup.incarnationOf(proposer);
@@ -308,9 +308,9 @@ export class StateMachine {
   }
 
   /**
-   * Returns whether a command accesses too many keys to prefetch, so that it must load them from disk while
-   * it runs. Such a command cannot share a prefetch batch, because it would evict the other commands' keys
-   * from memory.
+   * Returns whether a command revokes a lease with too many keys to prefetch, so that it must load them from
+   * disk while it runs. Such a command cannot share a prefetch batch, because it would evict the other
+   * commands' keys from memory.
    */
   isAppliedInSlices(command: Command): boolean {
     if (command.kind !== "leaseRevoke") return false;
@@ -542,7 +542,7 @@ export class StateMachine {
   }
 }
 
-/** Encodes a state as chunks of bounded size: first the metadata, then the leases, then the records. */
+/** Encodes a state as a sequence of chunks: first the metadata, then the leases, then the records. */
 class ChunkWriter {
   #head: { readonly meta: StateMeta; readonly leases: Iterable<LeaseRecord> } | undefined;
   #records: VersionedRecord[] = [];

@@ -14,7 +14,7 @@ import type { PeerIdentity, PeerStatus } from "../types.ts";
 /**
  * What the transport has verified about the other end of a connection.
  *
- * - `member`: its certificate names the member that it claims to be, or certificates are not required.
+ * - `member`: its certificate names the member that it claims to be, or that check is not in use.
  * - `host`: its certificate could belong to a member, but does not name this one.
  * - `client`: its certificate cannot belong to a member.
  */
@@ -76,14 +76,14 @@ interface Context {
   readonly isKnown: boolean;
   /**
    * Whether the stricter rules for new peer connections apply: this member has a working leader, and the
-   * sender is not already connected. The sender must then be a known member, with a certificate that matches
-   * it.
+   * sender is not already connected. The sender must then be a known member. If certificates are checked, its
+   * certificate must match that member.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
   /**
-   * If a process is already connected under the member id that the handshake claims, the id of that process.
-   * Otherwise undefined.
+   * The id of the process that is already connected under the member id that the handshake claims. Undefined
+   * if there is none, or if it has been silent for `processSilenceMs`.
    */
   readonly liveProcess: string | undefined;
 }
@@ -382,9 +382,9 @@ export class Admission {
 type Source = "request" | "memberUrl" | "otherUrl";
 
 /**
- * Returns true if a handshake shows that this member has lost or rolled back its data. That is the case if
- * its log lists it as the only voter, yet the sender is a member that the log never added. No member can join
- * without the only voter's knowledge.
+ * Returns true if a handshake shows that this member has lost or rolled back its data. Among other
+ * conditions, its log must list it as the only voter, while the sender is a member that the log never added.
+ * No member can join without the only voter's knowledge.
  */
 function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Context): boolean {
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
@@ -400,9 +400,9 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
 
 /**
  * Decides what this member does when an unknown peer claims that this member's data is outdated. The claim
- * cannot be verified, so the member normally only suspends service for a while. It exits if it has never
- * stored a key and its peer listener trusts every sender (only then does an unknown peer have the `member`
- * credential).
+ * cannot be verified, so the member normally only suspends service for a while. It exits if it has applied
+ * its whole log, has never stored a key, and does not check which member a certificate names (only then does
+ * an unknown peer have the `member` credential).
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };

@@ -48,7 +48,7 @@ export async function fetchMembers(
   );
 }
 
-/** Fetches the member list from the first of the peer URLs that responds. Rejects if none does. */
+/** Fetches the member list from the first of the peer URLs that returns one. Rejects if none does. */
 export type FetchMembers = (peerUrls: readonly string[]) => Promise<ClusterMembers>;
 
 /**

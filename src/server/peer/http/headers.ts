@@ -23,7 +23,7 @@ const PEER_URLS_BYTES_MAX = 1_024;
 
 /**
  * The identity information that each end of a peer connection sends in HTTP headers. A missing or invalid
- * header is decoded as 0, "" or false.
+ * header is decoded as 0, "", false or an empty list.
  */
 export interface Handshake {
   readonly clusterId: bigint;
@@ -36,16 +36,19 @@ export interface Handshake {
   readonly peerUrls: readonly string[];
   /** The sender's cluster fingerprint, which distinguishes clusters that have the same ids. */
   readonly fingerprint: string;
-  /** True if the sender knows that the receiver has run as a member of the cluster before. */
+  /**
+   * True if the sender knows that the receiver has run as a member of the cluster before. Always false in a
+   * response that rejects the connection.
+   */
   readonly hasReceiverStarted: boolean;
   readonly lastIndex: number;
   readonly hasLeaderContact: boolean;
   /** Random id of the sender's process, which changes at every restart. */
   readonly process: string;
   /**
-   * The process id of the receiving member as the sender knows it from an existing connection, or "" if there
-   * is no such connection. A receiver with a different process id learns that a second process is using its
-   * member id.
+   * The process id of the receiving member as the sender knows it from an existing, recently active
+   * connection, or "" if the sender reports none. A receiver with a different process id learns that a second
+   * process may be using its member id.
    */
   readonly connectedProcess: string;
 }

@@ -40,7 +40,8 @@ export class SendScheduler {
    * Starts sending a snapshot to a peer. If it cannot be sent now, `state` is closed and a failure is
    * reported. While retries to that peer are being delayed, the report waits until the delay ends.
    * @param contentBytes approximate lower bound for the snapshot's size.
-   * @param urls the peer's URLs, or undefined if no snapshot may be sent to it.
+   * @param urls the peer's URLs, or undefined if no snapshot may be sent to it. That failure is reported
+   *   without the delay.
    */
   send(
     message: Message,

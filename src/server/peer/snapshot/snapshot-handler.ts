@@ -26,8 +26,8 @@ const busyResponse = textResponse(503, "this member is receiving too many snapsh
 
 /**
  * Handles POST /raft/snapshot. Each peer can have one transfer in flight, and a new transfer aborts the
- * previous one, which the sender has abandoned. Responds with 204 only after the member has accepted the
- * snapshot.
+ * previous one, which the sender has abandoned. Responds with 204 only after the member has stored the
+ * snapshot or found that it does not need it.
  */
 export class SnapshotHandler {
   readonly #options: SnapshotHandlerOptions;

@@ -15,7 +15,7 @@ import { encodeSnapshotRecord } from "./snapshot-record.ts";
 const ACCEPTED_STATUS = 204;
 /**
  * HTTP statuses that mean the peer could not store the snapshot (507 if its disk is full). An immediate retry
- * would fail too.
+ * would probably fail too.
  */
 const STORAGE_FAILURE_STATUSES: readonly (number | undefined)[] = [500, 507];
 
@@ -194,7 +194,10 @@ export class SnapshotSender {
     if (!isTimely) throw new Error("timed out waiting for the peer to confirm the snapshot");
   }
 
-  /** Writes a frame and resolves once the socket has accepted it. */
+  /**
+   * Writes a frame and resolves once the socket has accepted it. Stops early if the peer has sent its final
+   * response.
+   */
   async #write(frame: Buffer): Promise<void> {
     const { clock, limits, onSent } = this.#options;
     // Yield to the event loop after every chunk, so that requests are served during the transfer.

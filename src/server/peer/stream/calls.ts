@@ -14,7 +14,10 @@ const OUTCOME_UNKNOWN = "timeout";
 export interface CallsOptions {
   readonly clock: Clock;
   readonly limits: PeerLimits;
-  /** Sends a frame. Returns false if the connection no longer accepts it. */
+  /**
+   * Sends a frame. Returns false, without sending it, if the connection is closing or has too much unsent
+   * data.
+   */
   readonly write: (frame: CallFrame) => boolean;
   /** Executes a call received from the peer. */
   readonly execute: (method: string, body: Uint8Array) => Promise<Uint8Array>;

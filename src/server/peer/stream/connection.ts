@@ -48,7 +48,7 @@ const forwardedTypes = new Set<number>([messageType.prop, messageType.readIndex,
 /**
  * One connection to a peer, which carries Raft messages and calls in both directions.
  *
- * The end that dialled sends pings. Either end closes the connection if nothing arrives for
+ * The end that dialled sends pings. Either end closes the connection if nothing arrives for about
  * `linkSilenceHeartbeatsMax` keepalive intervals, or at the first frame that is corrupt or forbidden.
  */
 export class Connection {

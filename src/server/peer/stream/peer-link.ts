@@ -17,7 +17,10 @@ import { StreamDialer } from "./stream-dialer.ts";
 
 /** Minimum interval between log lines about a peer's protocol violations. */
 const VIOLATION_LOG_MS = 10_000;
-/** Maximum number of distinct connection errors that are logged between two successful connections. */
+/**
+ * Maximum number of distinct connection errors that are logged for a peer. The count restarts when the peer
+ * becomes connected or its URLs change.
+ */
 const ERRORS_LOGGED_MAX = 16;
 
 export interface PeerLinkOptions {
@@ -273,8 +276,8 @@ export class PeerLink {
   }
 
   /**
-   * Reports the peer as unreachable, at most once per `unreachableIntervalMs`. The report is deferred because
-   * the handler may send again.
+   * Reports the peer as unreachable, at most once per `unreachableIntervalMs` unless a connection has opened
+   * or closed in between. The report is deferred because the handler may send again.
    */
   #reportUnreachable(): void {
     const { peer, clock, limits, handler } = this.#options;

@@ -21,7 +21,9 @@ export interface StreamDialerOptions {
   readonly limits: PeerLimits;
   readonly onConnected: (upgraded: UpgradedSocket) => void;
   readonly onFailed: (url: string, reason: string) => void;
-  /** Called when every URL has refused the connection, which means that the peer's process is not running. */
+  /**
+   * Called when every URL has refused the connection, which suggests that the peer's process is not running.
+   */
   readonly onGone: () => void;
 }
 

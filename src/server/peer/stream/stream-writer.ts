@@ -128,8 +128,8 @@ export class StreamWriter {
   }
 
   /**
-   * Removes and returns the messages for the next frame: as many as fit within `frameBytesTarget`, but at
-   * least one.
+   * Removes and returns the messages for the next frame: as many as fit within the target size and the limits
+   * on messages and entries, but at least one unless the queue is empty.
    */
   #takeBatch(): readonly Message[] {
     const { frameBytesTarget, messagesPerFrameMax, entriesPerFrameMax } = this.#options.limits;
