@@ -247,7 +247,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("extends a running compaction to a higher revision, but does not cut it back to a lower one (guarantee E3)", async () => {
+    it("finishes a running compaction whose later steps name a higher and then a lower revision (guarantee E3)", async () => {
       const subject = await create();
       await subject.fill(5_000, (i) => put(`k${i % 10}`, 2 + i, 0));
       assert.equal(await subject.engine.compactStep(3_000, 1), false);
@@ -286,7 +286,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       open.close();
     });
 
-    it("keeps a point-in-time read view unchanged after later writes, or if the caller modifies a result (guarantee E5)", async () => {
+    it("keeps a point-in-time read view, if the engine has such views, unchanged after later writes or changes to a returned result (guarantee E5)", async () => {
       const subject = await create();
       const { loader } = subject.engine;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));

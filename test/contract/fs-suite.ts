@@ -153,7 +153,7 @@ export function fsSuite(
       await again.release();
     });
 
-    it("replaces a file atomically, even if a temporary file was left behind", async () => {
+    it("replaces a file through writeAtomically, even if a temporary file was left behind", async () => {
       await put(`${directory}/a.tmp`, "left behind");
       await writeAtomically(fs, `${directory}/a`, Buffer.from("1"));
       await writeAtomically(fs, `${directory}/a`, Buffer.from("2"));

@@ -359,7 +359,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("are produced no faster than the receiver consumes them", async () => {
+      it("are produced only a bounded number of bytes ahead of a receiver that is not reading", async () => {
         const [a, b] = await pair();
         const chunkBytes = 262_144;
         const chunkCount = Math.ceil((3 * fixture.snapshotBytesAheadMax) / chunkBytes);

@@ -399,7 +399,7 @@ export function describeCalls(create: TransportFactory): void {
       await until(() => stream?.queuedBytes === 0 && stream.queuedMessages === 0);
     });
 
-    it("ends a stream with the error that its handler or any of its callbacks throws", async () => {
+    it("ends a stream with the error that its handler, its onMessage callback or its onHalfClose callback throws", async () => {
       const fail = (): never => {
         throw new RequestError("leaseNotFound");
       };
@@ -485,7 +485,7 @@ export function describeCalls(create: TransportFactory): void {
   });
 
   describe("The gRPC transport's call observer (for metrics)", () => {
-    it("receives the start, message sizes and status code of each call once", async () => {
+    it("receives the start, message sizes and status code of each call to a known method once", async () => {
       const lines: string[] = [];
       const { client } = await start(
         {

@@ -164,7 +164,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal(text, "over TLS");
     });
 
-    it("requires a client certificate if a client CA is configured", async () => {
+    it("accepts only a client with a certificate if client certificates are required", async () => {
       const { port } = await start(
         { "/t.T/Echo": echo },
         { tls: { rules: { isClientCertRequired: true }, material: { cert, key, ca: cert } } },
@@ -293,7 +293,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal((await call(client, "/t.T/Echo", Buffer.from("alive"))).toString(), "alive");
     });
 
-    it("delays new calls while the responses that the client has not read exceed http2QueuedBytesMax", async () => {
+    it("serves all calls of a client that reads late, and (except with grpc-js) delays new calls while unread responses exceed http2QueuedBytesMax", async () => {
       const responses = 96;
       let served = 0;
       const { port } = await start({

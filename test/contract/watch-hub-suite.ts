@@ -298,7 +298,7 @@ async function perform(fixture: WatchFixture<EngineSource>, checkers: Checker[],
 /** Defines the watch hub's property test for one engine. */
 export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns: number): void {
   describe(`WatchHub on ${name}, compared with a model`, () => {
-    it("delivers exactly the matching events to each watcher, once and in order, despite backpressure, compaction and snapshots", async () => {
+    it("delivers exactly the matching events to each watcher until it ends, once and in order, despite backpressure, compaction and snapshots", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { minLength: 5, maxLength: 80 }),

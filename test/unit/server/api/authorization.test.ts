@@ -241,7 +241,7 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
         }
       });
 
-  it("gives the same result for every header that can carry the token (etcd PR 21935)", async () => {
+  it("gives the same result whether the token is in a token header or an authorization header (etcd PR 21935)", async () => {
     const carriers = [
       ["gRPC", "token", ""],
       ["gRPC", "authorization", "Bearer "],

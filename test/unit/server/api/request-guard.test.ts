@@ -56,7 +56,7 @@ describe("RequestGuard", () => {
     await api.rejects(path, encodeRangeRequest(rangeRequest("a")), "learner");
   });
 
-  it("rejects all other RPCs on a learner, except health checks and Snapshot", async () => {
+  it("rejects an empty request to any RPC on a learner, except health checks, Status and Snapshot", async () => {
     node.isLearner = true;
     const api = new FakeApi(node);
     const others = rpcTable.filter(

@@ -139,7 +139,7 @@ describe("Revoking access during a long-running call", () => {
 
   for (const [rpc, play] of Object.entries(scenarios))
     for (const clientName of rpc in routes ? clientNames : (["gRPC"] as const))
-      it(`ends ${rpc} over ${clientName} when its user's role, permission, password or account is revoked (etcd THREAT_MODEL)`, async () => {
+      it(`stops serving ${rpc} over ${clientName} when its user loses access, for example through a revoked role or a changed password (etcd THREAT_MODEL)`, async () => {
         const needsRoot = rpc === "Maintenance/Snapshot";
         for (const [lost, revocation] of Object.entries(revocations)) {
           if (needsRoot && lost === "permission") continue;

@@ -119,7 +119,7 @@ describe("Password checking", () => {
     );
   });
 
-  it("uses the configured cost for an unknown user, so that timing does not reveal which users exist", async () => {
+  it("takes less than ten times as long for an unknown user as for a known user, even if the configured bcrypt cost is low", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     let guesses = 0;
     const timed = async (against: string): Promise<number> => {

@@ -135,7 +135,7 @@ describe("The audit log", () => {
     assert.ok(longestLineBytes() <= limits.auditLineBytesMax);
   });
 
-  it("records the request of every method that has parameters", async () => {
+  it("records the request of a unary or server-streaming call, except for nine methods such as Status and MemberList", async () => {
     const rangeStream = ["/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest"] as const;
     const routes = new Map([...Object.values(httpRoutes), rangeStream].map(([path, type]) => [path, type]));
     for (const [path, type] of routes) {

@@ -14,7 +14,7 @@ describe("gRPC status trailers", () => {
     ]);
   });
 
-  it("leave printable ASCII unchanged", () => {
+  it("leave printable ASCII characters other than the percent sign unchanged in the middle of a text", () => {
     const printable = Array.from({ length: 0x5f }, (_, i) => String.fromCharCode(0x20 + i)).join("");
     const text = `x${printable.replace("%", "")}x`;
     assert.equal(messageOf(text), text);

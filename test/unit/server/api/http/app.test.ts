@@ -23,7 +23,7 @@ describe("createHttpApp", () => {
     assert.equal((await fixture.call("PUT", "/version")).status, 405);
   });
 
-  it("serves the Prometheus text at /metrics for any HTTP method", async () => {
+  it("serves the Prometheus text at /metrics for both GET and POST", async () => {
     const fixture = await start({ surface: "metrics" });
     for (const method of ["GET", "POST"]) {
       const response = await fixture.call(method, "/metrics");
@@ -43,7 +43,7 @@ describe("createHttpApp", () => {
     );
   });
 
-  it('responds to unknown paths with Go\'s "404 page not found"', async () => {
+  it('responds to unknown paths on the client port with Go\'s "404 page not found"', async () => {
     const fixture = await start({ surface: "client" });
     for (const path of ["/", "/nope", "/health/", "/Health", "//health", "/%68ealth", "/debug"]) {
       const response = await fixture.call("GET", path);
@@ -62,7 +62,7 @@ describe("createHttpApp", () => {
     }
   });
 
-  it("serves only health checks and metrics on a metrics listener", async () => {
+  it("serves /health on a metrics listener, but neither /version nor keys", async () => {
     const fixture = await start({ surface: "metrics" });
     assert.equal((await fixture.call("GET", "/health")).status, 200);
     assert.equal((await fixture.call("GET", "/version")).status, 404);
@@ -82,7 +82,7 @@ describe("createHttpApp", () => {
     assert.equal(response.headers["server"], undefined);
   });
 
-  it("reserves exactly the documented paths and treats all others as keys", async () => {
+  it("does not treat reserved paths as keys, but accepts similar paths such as /healthy as keys", async () => {
     const fixture = await start();
     for (const path of reservedPaths) {
       const probe = path.replace("*", "x");
@@ -96,7 +96,7 @@ describe("createHttpApp", () => {
     }
   });
 
-  it("responds with 400 to request targets that are not paths, and keeps serving", async () => {
+  it("responds with 400 to invalid request targets, and keeps serving", async () => {
     const fixture = await start();
     for (const target of ["*", "nonsense", "/a#b", "ftp://host/x", "http://", "%"]) {
       const response = await fixture.raw(`GET ${target} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n`);

@@ -59,7 +59,7 @@ describe("hostCheck on the port of the key API", () => {
     }
   });
 
-  it("rejects other host names on every route and names --host-whitelist in the error (CVE-2018-1099, CVE-2018-5702)", async () => {
+  it("rejects key, membership and health requests for other host names, and names --host-whitelist in the error (CVE-2018-1099, CVE-2018-5702)", async () => {
     for (const [method, path] of [
       ["GET", "/k"],
       ["PUT", "/k"],

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { HttpFixture } from "./http-fixture.ts";
 
 describe("GET /debug/vars", () => {
-  it("reports memory and Raft status under etcd's expvar names, on the client port only", async () => {
+  it("reports memory and Raft status under etcd's expvar names on the client port, but not on a metrics listener", async () => {
     const fixtures = await Promise.all([
       HttpFixture.start({ surface: "client" }),
       HttpFixture.start({ surface: "metrics" }),

@@ -102,7 +102,7 @@ describe("GET /livez and /readyz", () => {
     assert.equal(ready.headers["content-type"], "text/plain; charset=utf-8");
   });
 
-  it("list every check, with the reason for each failure", async () => {
+  it("list every check if any of them fails, with the reason for each failure", async () => {
     fixture.node.activeAlarms.push({ memberId: 1n, alarm: alarmType.corrupt });
     fixture.node.barrierError = new RequestError("leaderChanged");
     fixture.node.isLearner = true;

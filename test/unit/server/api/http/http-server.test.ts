@@ -113,7 +113,7 @@ describe("HttpServer", () => {
     assert.ok(!fixture.lines.some(({ level }) => level === "error"));
   });
 
-  it("has finite timeouts for headers, requests and idle connections", () => {
+  it("has positive default timeouts for headers, requests and idle connections", () => {
     assert.ok(limits.httpHeadersTimeoutMs > 0 && limits.httpHeadersTimeoutMs <= limits.httpRequestTimeoutMs);
     assert.ok(limits.httpKeepAliveTimeoutMs > 0 && limits.httpSocketIdleTimeoutMs > 0);
   });
@@ -159,8 +159,8 @@ describe("HttpServer with the JSON gateway", () => {
   });
 });
 
-describe("HttpServer with sockets from another listener", () => {
-  it("serves requests on those sockets, and responds with 408 if the headers arrive too slowly", async () => {
+describe("HttpServer with a minimal request handler", () => {
+  it("serves requests on sockets that another listener accepted, and responds with 408 if the headers arrive too slowly", async () => {
     const server = new HttpServer({ ...bare(), timeouts: quick });
     const acceptor = createServer((socket) => server.serve(socket));
     acceptor.listen(0, "127.0.0.1");

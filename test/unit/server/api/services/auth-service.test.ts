@@ -83,7 +83,7 @@ describe("Auth service", () => {
     await assert.rejects(call("UserGet", own, next), { code: "authTokenInvalid" });
   });
 
-  it("writes only password hashes to the Raft log", async () => {
+  it("writes password hashes to the Raft log, but not the passwords", async () => {
     await call("AuthEnable", NOTHING);
     await authenticate("alice", "hers");
     const id = { proposer: 1n, incarnationId: 1, sequence: 1 };

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { headerDebugText, isHeaderDebugOn } from "../../../../../src/server/api/transport/header-debug.ts";
 
 describe("GODEBUG=http2debug=2", () => {
-  it("prints each pseudo-header on its own line in Go's format", () => {
+  it("prints the :path and :authority headers on separate lines in Go's format", () => {
     assert.deepEqual(
       ["http2debug=2", "gctrace=1,http2debug=2", "http2debug=1", undefined].map(isHeaderDebugOn),
       [true, true, false, false],

@@ -7,7 +7,7 @@ import {
 } from "../../../../../../src/server/api/grpc/hpack/static-table.ts";
 
 describe("HPACK static table", () => {
-  it("has the 61 entries of RFC 7541 appendix A, starting at index 1", () => {
+  it("has 61 entries starting at index 1, and matches RFC 7541 appendix A for a sample of them", () => {
     assert.equal(STATIC_COUNT, 61);
     assert.equal(staticNames.length, 62);
     assert.equal(staticValues.length, 62);

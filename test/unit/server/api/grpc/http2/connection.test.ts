@@ -128,7 +128,7 @@ describe("HTTP/2 Connection", () => {
   });
 
   describe("resource limits", () => {
-    it("keeps serving a client that sends floods of cheap frames", () => {
+    it("keeps serving a client that sends floods of frames such as RST_STREAM, SETTINGS, PRIORITY and WINDOW_UPDATE", () => {
       const upload = [":method", "POST", ":scheme", "http", ":path", "/upload", ":authority", "peer"];
       const begun = dataFrame(5, messageOf(contentOf(100_000)).subarray(0, 100));
       const floods: Record<string, Buffer> = {

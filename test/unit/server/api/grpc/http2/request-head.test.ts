@@ -37,7 +37,7 @@ describe("parseRequestHead", () => {
     assert.deepEqual(head.fields, []);
   });
 
-  it("accepts pseudo-header fields in any order", () => {
+  it("accepts pseudo-header fields in an unusual order", () => {
     const fields = [":path", "/", ":authority", "a", ":scheme", "https", ":method", "GET"];
     assert.equal(parseRequestHead(fields)?.path, "/");
   });

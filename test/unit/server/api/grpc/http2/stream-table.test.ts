@@ -14,7 +14,7 @@ import { assertServes, nothing, opened } from "./connection-fixture.ts";
 
 describe("HTTP/2 StreamTable", () => {
   describe("a frame on a stream that is not open", () => {
-    it("is a STREAM_CLOSED stream error after the client's RST_STREAM", () => {
+    it("is a STREAM_CLOSED stream error if it is DATA or HEADERS and follows the client's RST_STREAM", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing, 0), resetFrame(1));
       assert.deepEqual(peer.send(dataFrame(1, contentOf(10))), ["RST_STREAM 1 STREAM_CLOSED"]);
@@ -24,7 +24,7 @@ describe("HTTP/2 StreamTable", () => {
       assertServes(peer, 3);
     });
 
-    it("is a connection error after END_STREAM in both directions", () => {
+    it("is a connection error if it is DATA or HEADERS and follows END_STREAM in both directions", () => {
       for (const frame of [dataFrame(1, nothing), headersFrame(1, ["x", "y"], frameFlag.endStream)]) {
         const peer = opened();
         assertServes(peer, 1);
@@ -33,7 +33,7 @@ describe("HTTP/2 StreamTable", () => {
       }
     });
 
-    it("is ignored after the server's RST_STREAM", () => {
+    it("is ignored if it is DATA or trailers and follows the server's RST_STREAM", () => {
       const peer = opened();
       const short = headersFrame(1, requestFields("/t.T/Echo", "content-length", "3"));
       assert.deepEqual(peer.send(short, dataFrame(1, contentOf(4))), ["RST_STREAM 1 PROTOCOL_ERROR"]);
@@ -52,14 +52,14 @@ describe("HTTP/2 StreamTable", () => {
       assert.equal(peer.isOver, false);
     });
 
-    it("is a stream error after the client's END_STREAM while the response is still open", () => {
+    it("is a stream error if it is DATA and follows the client's END_STREAM while the response is still open", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing));
       assert.deepEqual(peer.send(dataFrame(1, nothing)), ["RST_STREAM 1 STREAM_CLOSED"]);
       assertServes(peer, 3);
     });
 
-    it("is a connection error if the stream is idle", () => {
+    it("is a connection error if it is DATA, RST_STREAM or WINDOW_UPDATE and the stream is idle", () => {
       for (const frame of [dataFrame(5, nothing), resetFrame(5), windowUpdate(5, 1), dataFrame(2, nothing)]) {
         const peer = opened();
         assertServes(peer, 3);
@@ -67,7 +67,7 @@ describe("HTTP/2 StreamTable", () => {
       }
     });
 
-    it("returns its bytes to the connection's flow-control window", () => {
+    it("has its bytes returned to the connection's flow-control window if it is DATA for a reset stream", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing, 0), resetFrame(1));
       const given = Array.from({ length: 600 }, () => peer.send(dataFrame(1, contentOf(16_384)))).flat();

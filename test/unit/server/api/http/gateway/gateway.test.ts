@@ -244,7 +244,7 @@ describe("The JSON gateway", () => {
     assert.equal((await post("/v3/kv/txn", { success: [...reads.success, deletion] })).status, 200);
   });
 
-  it("rejects a read whose response has more keys than httpGatewayResponseMessagesMax", async () => {
+  it("rejects a read of httpGatewayResponseMessagesMax keys, but accepts it with a limit of 1,000 keys", async () => {
     for (let i = 0; i < limits.httpGatewayResponseMessagesMax; i++) {
       await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, "") });
     }

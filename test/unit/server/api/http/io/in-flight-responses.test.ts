@@ -69,7 +69,7 @@ describe("HttpServer's tracking of in-flight responses", () => {
     assert.equal(first?.deref() === undefined, true);
   });
 
-  it("does not start a pipelined request while the previous response is still being sent", async () => {
+  it("leaves no response open if the client disconnects while pipelined requests wait behind a large response", async () => {
     const open = new Set<unknown>();
     const closed = createDeferred<void>();
     const client = await startRequest((req, res) => {

@@ -54,7 +54,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     for (const each of [small, reader]) each.destroy();
   });
 
-  it("keeps a slow client connected for as long as it makes progress", () => {
+  it("keeps a client connected while it reads a fifth of its unread data every 10 s, and disconnects it once it stops", () => {
     const { res, stream } = open();
     stream.write(Buffer.alloc(limits.unreadResponseBytesMax));
     for (let i = 0; i < 5; i++) {
@@ -76,7 +76,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("keeps a slow client connected over TLS while it makes progress", async () => {
+  it("keeps a TLS client connected that has read half of a large response, even while unreadResponseBytesMax is exceeded", async () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });

@@ -33,7 +33,7 @@ describe("The HTTP key API with authentication enabled", () => {
     });
   const basic = (text: string): string => `Basic ${Buffer.from(text).toString("base64")}`;
 
-  it("responds with 401 and a Basic challenge to every request without credentials", async () => {
+  it("responds with 401 and a Basic challenge to key and membership requests without credentials", async () => {
     for (const [method, path] of [
       ["GET", "/a"],
       ["GET", "/?prefix"],

@@ -358,7 +358,7 @@ describe("The HTTP key API", () => {
       assert.equal(responses.filter(({ status }) => status === 412).length, 19);
     });
 
-    it("reject a malformed If-Match header with 400 and an unknown ETag with 412, without proposing a write", async () => {
+    it("reject a malformed If-Match header with 400 and a weak or non-numeric ETag with 412, without proposing a write", async () => {
       assert.equal((await put("/k", "1", { "if-match": "2" })).status, 400);
       assert.equal((await put("/k", "1", { "if-match": '"1", "2"' })).status, 400);
       assert.equal((await put("/k", "1", { "if-match": 'W/"2"' })).status, 412);
@@ -447,7 +447,7 @@ describe("The HTTP key API", () => {
       assert.match(response.text, /request is too large/);
     });
 
-    it("reject a chunked body as soon as it exceeds the limit", async () => {
+    it("reject a chunked body that exceeds the limit, without proposing a write", async () => {
       const response = await put("/k", Buffer.alloc(150_000), { "transfer-encoding": "chunked" });
       assert.equal(response.status, 413);
       assert.equal(fixture.node.commands.length, 0);

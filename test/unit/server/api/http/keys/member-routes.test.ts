@@ -124,7 +124,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.equal(fixture.node.changes.length, 1);
     });
 
-    it("treats N as a key if the request has a conditional header or query option, or if no member has that number", async () => {
+    it("removes no member if the request has a conditional header or query option, or if the path is not exactly a member's number or id", async () => {
       for (const [path, headers] of [
         ["/2", { "if-match": "*" }],
         ["/2", { "if-none-match": '"7"' }],

@@ -45,7 +45,7 @@ describe("Parsing of If-Match and If-None-Match", () => {
     }
   });
 
-  it("fails with 400 if If-Match is not a single quoted ETag", () => {
+  it("fails with 400 if If-Match is neither * nor a single quoted ETag", () => {
     for (const tag of ["7", "", "abc", '"1","2"', '"1']) {
       assert.throws(
         () => conditionsOf(key, { "if-match": tag }),

@@ -144,7 +144,7 @@ describe("KV.RangeStream", () => {
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "compacted");
   });
 
-  it("stops reading when the call is cancelled", async () => {
+  it("ends when the call is cancelled while the client is not reading", async () => {
     fill(3_000);
     const stream = api.stream(PATH, encodeRangeRequest(rangeRequest("k", { rangeEnd: OPEN_END })), false);
     await until(() => stream.queuedMessages > 0);
@@ -153,7 +153,7 @@ describe("KV.RangeStream", () => {
     assert.deepEqual(stream.sent, []);
   });
 
-  it("rejects sorting, revision filters and requests that Range rejects", async () => {
+  it("rejects any sort order other than ascending by key, as well as revision filters and requests that Range rejects", async () => {
     await api.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "")));
     assert.equal(await endOf(rangeRequest("k", { sortOrder: 2 })), "rangeStreamSort");
     assert.equal(await endOf(rangeRequest("k", { sortOrder: 1, sortTarget: 1 })), "rangeStreamSort");

@@ -56,7 +56,7 @@ describe("Maintenance service", () => {
     });
   });
 
-  it("rejects every downgrade target and accepts a cancellation", async () => {
+  it("rejects a downgrade to 3.6 or to a malformed version, and accepts a cancellation", async () => {
     const downgradeRequest = (action: number, version: string) => encodeDowngradeRequest({ action, version });
     const path = `${MAINTENANCE}/Downgrade`;
     for (const action of [downgradeAction.validate, downgradeAction.enable]) {
