@@ -31,7 +31,10 @@ export interface PeerListenAddress {
  * handshake.
  */
 export interface PeerStatus {
-  /** Returns the membership as this member has applied it. Served at GET /members. */
+  /**
+   * Returns the membership as this member has applied it, or an empty list early in startup. Served at GET
+   * /members.
+   */
   members(): readonly Member[];
   /** Returns true if the member with this id was removed from the cluster. A removed id is never reused. */
   isRemoved(id: bigint): boolean;
