@@ -60,7 +60,8 @@ const LEADER_TRANSFER_TIMEOUT_MS = 500;
 
 /**
  * Starts a member: opens its data directory, replays the log and connects to its peers. Resolves once the
- * member serves clients, which requires a quorum. Clients that connect earlier wait until then.
+ * member serves clients, which requires a quorum. A client that connects to a gRPC port earlier waits for up
+ * to 10 seconds.
  *
  * @param findMembers - Implements cluster discovery. Used only with --discovery-endpoints.
  * @throws UsageError for problems that the operator can fix, such as a port in use or a locked data
@@ -291,7 +292,8 @@ function advertisedUrls(config: Config, clientPorts: readonly number[]): readonl
 }
 
 /**
- * Converts a system error from `listen()` into a UsageError with a hint. Other errors are returned unchanged.
+ * Converts the system errors that `listen()` commonly reports, such as EADDRINUSE, into a UsageError with a
+ * hint. Other errors are returned unchanged.
  */
 function asUsageError(error: unknown): unknown {
   if (error instanceof UsageError || error instanceof StorageFailure || !(error instanceof Error))

@@ -60,8 +60,8 @@ export interface MemberAddress {
  * Decides whether this member restarts, bootstraps a cluster or joins one.
  *
  * @throws UsageError if the flags do not match the running cluster, if no peer responds during a join, or if
- *   this member has served before. A member that returns without its data has lost its votes and acknowledged
- *   entries, and must be replaced.
+ *   this member has no data but a peer reports that it has served before. Such a member has lost its votes
+ *   and acknowledged entries, and must be replaced.
  */
 export async function decideClusterStart(options: {
   readonly initial: InitialMembers;

@@ -16,8 +16,8 @@ import type { MemberStorage } from "./open-storage.ts";
 import type { StartContext } from "./start-context.ts";
 
 /**
- * Minimum size, in bytes, that the Raft log must reach before its size alone triggers a snapshot. A smaller
- * log is quick to replay at startup.
+ * Number of bytes by which the Raft log must normally grow before the next snapshot. A smaller log is quick
+ * to replay at startup. A member with little memory may take a snapshot sooner.
  */
 const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
 

@@ -20,19 +20,20 @@ import type { MemberState } from "./open-storage.ts";
 
 /**
  * Ratio of the pause after a compaction batch to the time that the batch took. With a ratio of 9, compaction
- * runs a tenth of the time on any machine.
+ * runs about a tenth of the time.
  */
 const COMPACTION_PAUSE_FACTOR = 9;
 /**
- * Ratio of the pause after a compaction batch to the batch's duration, used while writes add records faster
- * than compaction removes them. With a ratio of 1, compaction runs half of the time.
+ * Ratio of the pause after a compaction batch to the batch's duration, used while another large compaction is
+ * waiting for the running one. With a ratio of 1, compaction runs about half of the time.
  */
 const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
 /** Minimum pause between compaction batches, in milliseconds. Timers cannot wait for less. */
 const PAUSE_MS_MIN = 1;
 /**
- * Maximum pause between compaction batches, in milliseconds. The pause is proportional to the duration of the
- * previous batch, which can be hours if that batch had to wait for a long-running read.
+ * Maximum pause between compaction batches, in milliseconds, unless --compaction-sleep-interval is longer.
+ * The pause is proportional to the duration of the previous batch, which can be hours if that batch had to
+ * wait for a long-running read.
  */
 const PAUSE_MS_MAX = 5_000;
 /**

@@ -17,8 +17,9 @@ import type { MemberIdentity } from "../storage/index.ts";
 const defaultMember: InitialMember = { name: "default", peerUrls: ["http://localhost:2380"] };
 
 /**
- * Throws UsageError if the data directory belongs to a different member than the flags describe, or is a copy
- * of a running member's directory. Call this before the member listens or connects to peers.
+ * Throws UsageError if the flags clearly describe a member other than the owner of the data directory, or if
+ * the directory is a copy of a running member's directory. Call this before the member listens or connects to
+ * peers.
  */
 export async function assertOwnDataDir(
   path: string,

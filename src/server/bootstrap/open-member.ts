@@ -100,7 +100,8 @@ export async function openMember(
  * Returns the Raft log to start from. With --force-new-cluster, the log includes new entries that remove all
  * other members.
  *
- * @param failure - Resolves with an error if the disk fails, and this function then throws that error.
+ * @param failure - Resolves with an error if the disk fails. If that happens while the new entries are
+ *   written, this function throws the error.
  * @throws UsageError if a check fails.
  */
 export async function recoverLog(

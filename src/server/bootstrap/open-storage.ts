@@ -32,7 +32,7 @@ import {
 
 /**
  * Interval between checks that this process still holds the lock on its data directory. If another host takes
- * over a directory on shared storage, both can write to it for at most this long.
+ * over a directory on shared storage, both hosts may write to it until the next check.
  */
 const LOCK_CHECK_MS = 1_000;
 

@@ -34,7 +34,10 @@ export interface Config extends Topology {
   readonly discovery: Discovery | undefined;
   /** Settings for discovery through DNS. Undefined without --discovery-srv. */
   readonly srvDiscovery: SrvDiscovery | undefined;
-  /** Memory for the RocksDB engine's caches (--storage-cache-bytes). Half of it caches the newest records. */
+  /**
+   * Memory for the RocksDB engine's caches (--storage-cache-bytes). Half of it caches the current values of
+   * recently used keys.
+   */
   readonly cacheSizeBytes: number;
   /** Whether to remove all other members at startup (--force-new-cluster). */
   readonly forceNewCluster: boolean;
@@ -43,14 +46,20 @@ export interface Config extends Topology {
   readonly electionTimeoutMs: number;
   /** An entry that takes longer than this to apply is logged. */
   readonly slowApplyMs: number;
-  /** A unary request that takes longer than this is logged. */
+  /**
+   * A unary gRPC request that takes at least this long is logged as slow. These log messages are
+   * rate-limited.
+   */
   readonly slowRequestMs: number;
   /** Defragment at startup if that would free at least this many bytes. Undefined disables it. */
   readonly startDefragBytesMin: number | undefined;
   readonly memory: MemoryBudget;
   /** The effective quota. Number.MAX_SAFE_INTEGER if it is disabled, which only RocksDB allows. */
   readonly quotaBytes: number;
-  /** Whether the NOSPACE alarm is cleared automatically once usage has dropped below the quota. */
+  /**
+   * Whether a NOSPACE alarm caused by the storage quota is cleared automatically once usage has dropped below
+   * 90% of the quota.
+   */
   readonly isQuotaAlarmClearing: boolean;
   readonly autoCompaction: AutoCompaction;
   /**
@@ -83,7 +92,8 @@ export interface Config extends Topology {
   readonly keyApiCorsOrigins: readonly string[];
   readonly hostWhitelist: readonly string[];
   /**
-   * Host names that the key API accepts: the names in this member's own URLs, plus those in --host-whitelist.
+   * Host names that the HTTP key API accepts: localhost, the names in this member's own URLs, and those in
+   * --host-whitelist.
    */
   readonly keyApiHosts: readonly string[];
   readonly isMetricsExtensive: boolean;
@@ -95,9 +105,12 @@ export interface Config extends Topology {
   readonly log: LogConfig;
   /** Destinations of the audit log: "stderr", "stdout" or file paths. Empty if auditing is disabled. */
   readonly auditOutputs: readonly string[];
-  /** The effective value of each flag, by name. Logged at startup if the log format is JSON. */
+  /**
+   * The given or default flag values, by flag name, which are logged at startup if the log format is JSON.
+   * Some flags, such as unsupported ones, are left out.
+   */
   readonly settings: Readonly<Record<string, unknown>>;
-  /** Warnings about settings that are ignored or have no effect. Logged at startup. */
+  /** Warnings about the settings, for example that a flag has no effect. Logged at startup. */
   readonly warnings: readonly string[];
 }
 

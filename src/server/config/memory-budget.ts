@@ -56,14 +56,20 @@ export interface AvailableMemory {
  * pending proposals.
  */
 export interface MemoryBudget extends AvailableMemory {
-  /** Maximum size of the data that is kept in memory, counted as the storage quota counts it. */
+  /**
+   * Amount of stored data, in bytes, that fits in memory with room left to serve requests. With the memory
+   * engine, this is the largest possible storage quota.
+   */
   readonly storeBytes: number;
   /**
    * Maximum amount of data, in bytes, that a member loads into memory. If there is more, the member exits
    * with an error instead of running out of memory.
    */
   readonly loadableBytes: number;
-  /** Maximum size of applied log entries that are kept for followers that are slightly behind. */
+  /**
+   * Size in bytes above which applied log entries are dropped from memory, unless a follower needs them after
+   * a snapshot.
+   */
   readonly appliedLogBytes: number;
   /**
    * Maximum size, in bytes, of the log entries that a leader retains for a follower that is catching up from
@@ -71,8 +77,8 @@ export interface MemoryBudget extends AvailableMemory {
    */
   readonly catchUpLogBytes: number;
   /**
-   * Maximum total size, in bytes, of the proposals that are not applied yet. These proposals can take the
-   * store over its quota by up to this amount.
+   * Maximum total size, in bytes, of this member's proposals that are not applied yet. A larger proposal is
+   * accepted if no other is pending. Pending proposals can take the store over its quota.
    */
   readonly proposalBytes: number;
   readonly adviceFor: typeof memoryAdvice;

@@ -33,8 +33,8 @@ export class FailpointExpression {
   readonly #steps: readonly Step[];
 
   /**
-   * Parses a failpoint expression. Throws RangeError for invalid syntax, and for gofail's `print` and `break`
-   * actions, which are not supported.
+   * Parses a failpoint expression. Throws if it is invalid or uses gofail's `print` or `break` action, which
+   * are not supported.
    */
   constructor(text: string) {
     this.text = text;

@@ -58,14 +58,14 @@ export class Failpoints {
     return failpointNames.map((name) => [name, this.#expressions.get(name)?.text ?? ""]);
   }
 
-  /** Sets a failpoint. Throws RangeError for an unknown name or an invalid expression. */
+  /** Sets a failpoint. Throws if the name is unknown or the expression is invalid. */
   set(name: string, text: string): void {
     this.#expressions.set(known(name), new FailpointExpression(text));
   }
 
   /**
-   * Sets several failpoints, for example `raftBeforeSave=sleep("200ms");raftAfterSave=panic`. Throws
-   * RangeError for an unknown name or an invalid expression.
+   * Sets several failpoints, for example `raftBeforeSave=sleep("200ms");raftAfterSave=panic`. Throws if a
+   * name is unknown or an expression is invalid.
    */
   setAll(text: string): void {
     const [missing] = this.setKnown(text);

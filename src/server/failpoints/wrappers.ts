@@ -61,7 +61,7 @@ export class FailpointHooks {
       await this.#failpoints.trigger(name);
   };
 
-  /** Triggers `beforeCheckpointInLeaseRenew` before a lease is renewed. */
+  /** Triggers the failpoint `beforeCheckpointInLeaseRenew` before the leader confirms a lease renewal. */
   readonly beforeRenewal = async (): Promise<void> => {
     await this.#failpoints.trigger("beforeCheckpointInLeaseRenew");
   };

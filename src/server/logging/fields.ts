@@ -17,7 +17,7 @@ const redacted = "[redacted]";
 /**
  * Returns the fields in the form in which they are logged:
  *
- * - Values whose names suggest a secret are redacted, at any depth.
+ * - Fields and nested object properties whose names suggest a secret are redacted.
  * - An error becomes its message. The stack of an unexpected error is added as `stacktrace`.
  * - A bigint becomes hexadecimal, as etcd prints ids, and a byte array becomes its length.
  * - A name that the log line itself uses, such as `level`, is prefixed with an underscore.

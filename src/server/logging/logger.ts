@@ -29,7 +29,7 @@ export interface ServerLogOptions {
 export interface ServerLog extends Logger {
   /** Returns a logger that writes to the same outputs with `name` in the `caller` field. */
   forModule(name: string): Logger;
-  /** Number of lines that could not be written, for example to a closed pipe. */
+  /** Number of failed writes to the log's outputs, for example to a full disk. */
   readonly linesLost: number;
   close(): void;
 }

@@ -55,7 +55,7 @@ export class ServerMetrics implements MetricsPage {
     this.#registry.pulledGauge(
       {
         name: "metastore_event_loop_lag_seconds",
-        help: "Event loop delay over the last 30 to 60 seconds, by quantile, in seconds. Quantile 1 is the maximum.",
+        help: "Event loop delay by quantile, in seconds. Quantile 1 is the maximum. A scrape resets the measurements if the last reset was at least 30 seconds ago.",
         labelNames: ["quantile"],
       },
       () => {

@@ -146,7 +146,7 @@ function registerStoreMetrics(registry: MetricsRegistry, node: ServerNode): void
   );
   gauge(
     "metastore_quota_used_ratio",
-    "Fraction of the storage quota that is in use. The member logs a warning when it reaches 0.8.",
+    "Fraction of the storage quota that is in use, or of the memory limit that leases use, whichever is higher. The member logs a warning when it reaches 0.8.",
     () => node.quotaUsedRatio,
   );
   gauge("metastore_leases", "Number of active leases.", () => node.leaseCount);
@@ -210,11 +210,19 @@ function registerNodeCounters(
     () => counters().slowApplies,
   );
   counter("etcd_debugging_lease_granted_total", "Number of leases granted.", () => counters().leasesGranted);
-  counter("etcd_debugging_lease_renewed_total", "Number of lease renewals.", () => counters().leasesRenewed);
-  counter("etcd_debugging_lease_revoked_total", "Number of leases revoked.", () => counters().leasesRevoked);
+  counter(
+    "etcd_debugging_lease_renewed_total",
+    "Number of lease renewals that this member handled as the leader.",
+    () => counters().leasesRenewed,
+  );
+  counter(
+    "etcd_debugging_lease_revoked_total",
+    "Number of leases revoked, including leases that expired.",
+    () => counters().leasesRevoked,
+  );
   counter(
     "etcd_debugging_server_lease_expired_total",
-    "Number of leases that expired.",
+    "Number of expired leases that this member revoked as the leader.",
     () => counters().leasesExpired,
   );
 }
@@ -227,7 +235,7 @@ function registerOperationCounters(
     registry.pulledCounter({ name, help }, pull);
   counter(
     "etcd_mvcc_range_total",
-    "Number of range operations that this member has executed.",
+    "Number of range operations that this member has executed, including reads for comparisons and for previous values.",
     () => operations().ranges,
   );
   counter(
@@ -242,7 +250,7 @@ function registerOperationCounters(
   );
   counter(
     "etcd_mvcc_txn_total",
-    "Number of transactions with more than one operation that this member has executed.",
+    "Number of requests with more than one operation that this member has executed. A comparison or a read of the previous value counts as an operation.",
     () => operations().txns,
   );
   registry.pulledGauge(

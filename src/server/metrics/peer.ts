@@ -65,7 +65,7 @@ function registerCells(registry: MetricsRegistry, local: string): (id: string) =
   );
   const receiveFailures = counter(
     "etcd_network_peer_received_failures_total",
-    "Number of streams and snapshots from each peer that were rejected because of their contents.",
+    "Number of times that each peer sent invalid data or that a snapshot from it could not be received.",
     "From",
   );
   const disconnections = counter(

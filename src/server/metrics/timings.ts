@@ -36,8 +36,8 @@ const operationNames: Readonly<Record<CommandKind, string>> = {
 };
 
 /**
- * Registers the timing metrics, with etcd's names and buckets, and returns the hooks that feed them. Long: it
- * has one entry per metric, followed by the hooks.
+ * Registers the timing metrics, most of which have etcd's names and buckets, and returns the hooks that feed
+ * them. Long: it has one entry per metric, followed by the hooks.
  */
 export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "wallMs">): TimingHooks {
   const histogram = (

@@ -80,8 +80,8 @@ export interface ListenersOptions {
 export type EarlyPorts = readonly (StartupListener | undefined)[];
 
 /**
- * Binds the gRPC ports at the start of startup. A client that connects early then waits until the member is
- * ready, instead of being refused.
+ * Binds the TCP ports for gRPC at the beginning of startup. A client that connects early then waits up to 10
+ * seconds for the member to become ready, instead of being refused.
  */
 export function openEarlyPorts({ clientListeners }: Config, clock: Clock, log: Logger): Promise<EarlyPorts> {
   const connectionLimiter = new ConnectionLimiter(clientConnectionsMax(descriptorsMax()), clock, log);

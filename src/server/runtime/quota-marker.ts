@@ -2,11 +2,11 @@ import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 
 /**
- * A marker file that exists while the storage quota is exceeded. After a restart, the file shows that a
- * NOSPACE alarm was caused by the quota, and was not raised manually by an operator.
+ * A marker file which records that the storage quota was full or nearly full. After a restart, the member
+ * uses the file to distinguish a NOSPACE alarm caused by the quota from one that an operator raised manually.
  */
 export class QuotaMarker {
-  /** Whether the marker file that records an exceeded storage quota existed at startup. */
+  /** Whether the marker file that records a full or nearly full storage quota existed at startup. */
   readonly wasSet: boolean;
   readonly #fs: Fs;
   readonly #path: string;
@@ -25,8 +25,8 @@ export class QuotaMarker {
   }
 
   /**
-   * Creates or removes the marker file that records an exceeded storage quota. Updates run in the background,
-   * in call order. A failure is harmless and is only logged.
+   * Creates or removes the marker file that records a full or nearly full storage quota. Updates run in the
+   * background, in call order. A failure is only logged.
    */
   set(isFull: boolean): void {
     this.#done = this.#done

@@ -1,3 +1,3 @@
-/** Exports an OpenTelemetry span for each client request. */
+/** Exports OpenTelemetry spans for a sample of the gRPC requests. */
 
 export { openTracing, type Tracing } from "./tracing.ts";

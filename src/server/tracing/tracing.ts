@@ -1,6 +1,6 @@
 /**
- * Exports an OpenTelemetry span for each gRPC request (--enable-distributed-tracing). The OpenTelemetry
- * packages are optional and are loaded only if tracing is enabled.
+ * Exports an OpenTelemetry span for each sampled gRPC request (--enable-distributed-tracing). The
+ * OpenTelemetry packages are optional and are loaded only if tracing is enabled.
  */
 
 import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
@@ -26,8 +26,8 @@ export const tracingPackages = {
 
 export interface Tracing {
   /**
-   * Returns an observer for one gRPC method. It records a span per request, as part of the caller's trace if
-   * there is one.
+   * Returns an observer for one gRPC method. It records a span per sampled request, as part of the caller's
+   * trace if there is one.
    */
   readonly tracer: (path: string) => CallObserver;
   /** Flushes pending spans and stops the exporter. */

@@ -47,8 +47,6 @@ export const consensusFlags: readonly FlagSpec[] = [
     type: "integer",
     default: "5000",
     support: "supported",
-    help:
-      "Number of log entries to retain after a snapshot, so that slightly lagging followers can catch up " +
-      "without receiving a snapshot.",
+    help: "Number of applied log entries to keep, so that slightly lagging followers can catch up without receiving a snapshot. Fewer are kept if they are large.",
   },
 ];

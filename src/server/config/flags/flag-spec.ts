@@ -20,7 +20,7 @@ export interface FlagSpec {
   readonly family: "metastore" | "etcd";
   readonly type: FlagType;
   readonly choices?: readonly string[];
-  /** The default, written as on the command line. Empty if there is none. */
+  /** The flag's default value, written as on the command line. Empty if there is no fixed default. */
   readonly default: string;
   /** The description for `--help` and the flag reference, including any unit. */
   readonly help: string;

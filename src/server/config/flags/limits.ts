@@ -128,7 +128,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "integer",
     default: String(limits.txnOpsMax),
     support: "supported",
-    help: "Maximum number of operations in a transaction.",
+    help: "Maximum number of comparisons in a transaction, and of operations in each of its two branches.",
   },
   {
     name: "max-request-bytes",
@@ -137,7 +137,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "integer",
     default: String(limits.requestSizeBytesMax),
     support: "supported",
-    help: "Maximum size of a client request, in bytes.",
+    help: "Maximum size of a write request, in bytes. Read requests may be up to 512 KiB larger.",
   },
   {
     name: "max-concurrent-streams",

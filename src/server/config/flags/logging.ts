@@ -19,7 +19,7 @@ export const loggingFlags: readonly FlagSpec[] = [
     type: "list",
     default: "",
     support: "supported",
-    help: "Comma-separated destinations of the audit log: file paths, stdout or stderr. Each request produces a JSON line with the user, address, operation and result, but no values. Files have mode 0600 and are reopened on SIGHUP.",
+    help: "Comma-separated destinations of the audit log: file paths, stdout or stderr. API requests, except health checks and successful lease renewals, are logged as JSON lines with the user, address, operation and result, but no values. Files have mode 0600 and are reopened on SIGHUP.",
   },
   {
     name: "log-format",
@@ -58,7 +58,7 @@ export const loggingFlags: readonly FlagSpec[] = [
     type: "duration",
     default: "300ms",
     support: "supported",
-    help: "Log a warning if a unary (non-streaming) request takes longer than this.",
+    help: "Log a warning if a unary (non-streaming) gRPC request takes longer than this. At most ten such warnings are logged per second.",
   },
   {
     name: "metrics",

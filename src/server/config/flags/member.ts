@@ -155,6 +155,6 @@ export const memberFlags: readonly FlagSpec[] = [
     type: "integer",
     default: "1000",
     support: "supported",
-    help: "Minimum time without contact from the leader before a follower starts an election, in milliseconds. At least 5 times --heartbeat-interval and at most 50000.",
+    help: "Time without contact from the leader after which a follower may start an election, in milliseconds. At least 5 times --heartbeat-interval and at most 50000.",
   },
 ];

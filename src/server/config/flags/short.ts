@@ -30,11 +30,7 @@ export const shortFlags: readonly FlagSpec[] = [
     type: "string",
     default: "",
     support: "supported",
-    help:
-      "PORT or HOST:PORT of the HTTP key API, which is disabled by default. A bare port listens on " +
-      "127.0.0.1. PUT, GET and DELETE /KEY access keys; POST /N with a peer URL adds member N, and DELETE " +
-      "/N removes it. With --cert-file or --auto-tls it serves HTTPS and requires the same client " +
-      "certificates as the client URLs.",
+    help: "PORT or HOST:PORT of the HTTP key API, which is disabled by default. A bare port listens on 127.0.0.1. PUT, GET and DELETE /KEY access keys; POST /N with a peer URL adds member N, and DELETE /N removes it. If a client or metrics URL uses https, the key API serves HTTPS too and requires the same client certificates.",
   },
   {
     name: "grpc-addr",

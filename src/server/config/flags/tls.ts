@@ -36,9 +36,7 @@ export const tlsFlags: readonly FlagSpec[] = [
     type: "boolean",
     default: "false",
     support: "supported",
-    help:
-      "Require clients to present a certificate. With authentication enabled, its common name is used as " +
-      "the user name.",
+    help: "Require clients to present a certificate. With authentication enabled, its common name is the user name for gRPC requests that have no token.",
   },
   {
     name: "client-crl-file",

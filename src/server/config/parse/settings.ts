@@ -51,8 +51,8 @@ export class Settings {
   }
 
   /**
-   * Returns the effective flag values, including defaults, for the startup log. Flags that MetaStore ignores
-   * or rejects are omitted.
+   * Returns the given or default flag values for the startup log. Flags marked as ignored or unsupported are
+   * omitted, and legacy flags are shown with their defaults.
    */
   toLogFields(): Record<string, unknown> {
     const loggedFlags = serveFlags.filter(

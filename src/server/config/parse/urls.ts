@@ -16,7 +16,7 @@ export interface ListenAddress {
   readonly acceptsPlaintext?: boolean;
   /** Path of a Unix socket. If set, `host` is "localhost" and `port` is 0. */
   readonly path?: string;
-  /** The listen URL as the operator wrote it. Used in log messages. */
+  /** The listen address as a URL, for use in messages. */
   readonly url: string;
 }
 
@@ -87,8 +87,8 @@ export function parseAdvertiseUrls(value: RawValue): string[] {
 }
 
 /**
- * Derives listen addresses from advertised URLs. A URL with a host name listens on all interfaces, because
- * the name may resolve to a different address on other hosts.
+ * Derives listen addresses from advertised URLs. For a host name other than localhost, the member listens on
+ * all IPv4 interfaces, because the name may resolve to a different address on other hosts.
  */
 export function parseAdvertisedListeners(advertised: readonly string[]): ListenAddress[] {
   const addresses = advertised.map((url) => {

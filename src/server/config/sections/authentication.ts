@@ -14,7 +14,7 @@ export interface AuthenticationConfig {
   readonly bcryptCost: number;
   /** Minimum length of a new password, in characters. */
   readonly passwordLengthMin: number;
-  /** Whether the common name of a client certificate is used as the user name. */
+  /** Whether a client that sends no token is authenticated by the common name of its certificate. */
   readonly isCertificateUser: boolean;
 }
 

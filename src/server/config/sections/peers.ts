@@ -29,8 +29,8 @@ export interface PeerConfig extends InitialMembers {
   /** Whether a starting member skips most of its first election timeout (--initial-election-tick-advance). */
   readonly isElectionTickAdvanced: boolean;
   /**
-   * Number of log entries retained after a snapshot, so that slightly lagging followers can catch up from the
-   * log.
+   * Number of applied log entries to keep, so that slightly lagging followers can catch up from the log.
+   * Fewer are kept if they are large.
    */
   readonly snapshotCatchUpEntries: number;
 }
@@ -74,8 +74,7 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
   const listened = new Set(listeners.map(({ url }) => comparableUrl(url)));
   if (!isAdvertiseGiven && !self.peerUrls.some((url) => listened.has(comparableUrl(url)))) {
     warnings.push(
-      `this member advertises the peer URL ${self.peerUrls.join(",")} but does not listen on it; set ` +
-        "--initial-advertise-peer-urls before adding members",
+      `this member advertises the peer URL ${self.peerUrls.join(",")}, which is not in --listen-peer-urls; set --initial-advertise-peer-urls before adding members`,
     );
   }
   return listeners;
