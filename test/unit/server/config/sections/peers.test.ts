@@ -66,7 +66,7 @@ describe("peerConfigOf", () => {
     ]);
     assert.match(
       load({ flags }).warnings.join(),
-      /advertises the peer URL http:\/\/localhost:2380 but does not listen on it/,
+      /advertises the peer URL http:\/\/localhost:2380, which is not in --listen-peer-urls/,
     );
     const advertised = { ...flags, "initial-advertise-peer-urls": "http://host.example:7" };
     assert.deepEqual(load({ flags: advertised }).warnings, []);
