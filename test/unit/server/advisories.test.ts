@@ -303,7 +303,7 @@ describe("Three-member cluster under write load", function () {
     await fixture.end();
   });
 
-  it("stores exactly the acknowledged writes on every member while authentication is toggled (etcd issue 14571)", async () => {
+  it("stores every acknowledged write, and no write rejected as unauthenticated, on every member while authentication is toggled (etcd issue 14571)", async () => {
     const [first] = clients as [ApiClient];
     await first.invoke("Auth/UserAdd", { name: "root", password: "root" });
     await first.invoke("Auth/UserGrantRole", { user: "root", role: "root" });

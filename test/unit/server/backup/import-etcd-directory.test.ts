@@ -148,7 +148,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
     assert.notEqual(await idOf(), id);
   });
 
-  it("completes the import and preserves etcd's files after a crash at any point", async () => {
+  it("completes the import and preserves etcd's database file after a crash at any point", async () => {
     const files = filesOf(restore());
     const whole = await diskWith(files);
     await open(whole);

@@ -17,7 +17,7 @@ describe("loadConfig", () => {
     assert.deepEqual(config.peers.self, { name: "default", peerUrls: ["http://localhost:2380"] });
   });
 
-  it("uses etcd's defaults", () => {
+  it("uses etcd's defaults for timeouts, request limits, compaction and logging", () => {
     const config = load();
     assert.equal(config.snapshotCount, 10_000);
     assert.equal(config.slowApplyMs, 100);
@@ -73,7 +73,7 @@ describe("loadConfig", () => {
     }
   });
 
-  it("accepts integers within each flag's bounds and rejects other values", () => {
+  it("accepts integers within bounds and rejects other values for the snapshot count, Raft timing and request limit flags", () => {
     const bounded: [string, keyof ReturnType<typeof load>, string, string[]][] = [
       ["snapshot-count", "snapshotCount", "7", ["0", "-1"]],
       ["heartbeat-interval", "heartbeatIntervalMs", "10", ["0", "-1", "10001"]],
@@ -91,7 +91,7 @@ describe("loadConfig", () => {
     }
   });
 
-  it("treats a quota of 0 as the default and a negative quota as unlimited, as etcd does", () => {
+  it("treats a quota of 0 as the default and, with RocksDB, a negative quota as unlimited", () => {
     assert.equal(load({ flags: { "quota-backend-bytes": 0 } }).quotaBytes, limits.quotaBytes);
     assert.equal(
       load({ flags: { "quota-backend-bytes": -1, storage: "rocksdb" } }).quotaBytes,

@@ -23,7 +23,7 @@ async function bucketsOf(state: StateMachine): Promise<(name: string) => Promise
 const number = (value: number): string => Buffer.from([0, 0, 0, 0, 0, 0, 0, value]).toString("latin1");
 
 describe("encodeBackup", () => {
-  it("writes the same buckets, keys and values as etcd 3.7.4", async () => {
+  it("encodes records, metadata, the cluster version and alarms as etcd 3.7.4 does", async () => {
     const state = createState();
     state.store.put(putRequest("a", "1"));
     state.store.put(putRequest("b", "2"));

@@ -68,7 +68,7 @@ describe("serveFlags", () => {
     assert.equal(load().concurrentStreamsMax, 65_536);
   });
 
-  it("produces no warnings when flags are set to their defaults", () => {
+  it("produces no warnings when flags are set to their defaults, leaving out legacy flags, --grpc-addr and --initial-cluster", () => {
     const flags = Object.fromEntries(
       serveFlags
         .filter(
