@@ -186,7 +186,7 @@ describe("CLI commands against a single server", function () {
     assert.equal(stderr, "");
   });
 
-  it("exits with 4 and a hint within the timeout if no server is running", async () => {
+  it("exits promptly with 4 and a hint if no server is running", async () => {
     const endpoint = `127.0.0.1:${await freePort()}`;
     const { exitCode, stderr, stdout, tookMs } = await metastore(["get", "a", "--timeout", "2s"], {
       env: { METASTORE_ENDPOINTS: endpoint },
@@ -433,7 +433,7 @@ describe("CLI commands against a single server", function () {
     assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore-kv get\n/);
   });
 
-  it("starts a command's help with examples, and lists the exit codes", async () => {
+  it("prints examples right after the summary in a command's help, and has a help topic for the exit codes", async () => {
     const help = await run(["lease", "grant", "--help"]);
     assert.deepEqual(await run(["lease", "grant", "-h"]).then(({ stdout }) => stdout), help.stdout);
     assert.equal(help.exitCode, 0);

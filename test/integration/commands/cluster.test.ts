@@ -13,7 +13,7 @@ import {
 /** The strict reconfiguration check requires members to have been connected for 5 s. */
 const settleMs = 5_500;
 
-describe("membership commands against three servers", function () {
+describe("Cluster of three servers", function () {
   this.timeout(60_000);
   let servers: TestServer[];
   let peerUrls: string[];
@@ -57,7 +57,7 @@ describe("membership commands against three servers", function () {
       .sort();
   };
 
-  it("list all members with their peer URLs, and report them healthy", async () => {
+  it('"member list" shows all members with their peer URLs, and "cluster health" reports them healthy', async () => {
     const { members } = JSON.parse(await out("member", "list", "-o", "json"));
     const byName = Object.fromEntries(
       members.map((member: { name: string; peerUrls: string[] }) => [member.name, member.peerUrls[0]]),
@@ -71,7 +71,7 @@ describe("membership commands against three servers", function () {
     );
   });
 
-  it("transfer leadership through any endpoint", async () => {
+  it('"leader move" transfers leadership when it is given only one endpoint', async () => {
     for (const [i, name] of ["2", "3"].entries()) {
       const moved = await run("leader", "move", name, "--endpoints", `127.0.0.1:${clientPorts[i % 3]}`);
       assert.equal(moved.exitCode, 0, moved.stderr);
@@ -79,7 +79,7 @@ describe("membership commands against three servers", function () {
     }
   });
 
-  it("add, promote and remove a learner, whose server then stops", async () => {
+  it("the member commands add, promote and remove a learner, whose server then stops", async () => {
     await sleep(startedMs + settleMs - performance.now());
     const added = JSON.parse(
       await out("member", "add", "4", "--peer-urls", peerUrls[3]!, "--learner", "-o", "json"),
@@ -105,7 +105,7 @@ describe("membership commands against three servers", function () {
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
-  it("add and remove a member over plain HTTP, but delete only the key if a key is named like a member number", async () => {
+  it("adds and removes a member over plain HTTP, but deletes only the key if a key is named like a member number", async () => {
     const at = `http://127.0.0.1:${keyPort}`;
     const posted = await fetch(`${at}/4`, {
       method: "POST",
@@ -128,7 +128,7 @@ describe("membership commands against three servers", function () {
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
-  it("reject a member that restarts without its data, and one that was never added", async () => {
+  it("rejects a server that starts as an existing member without its data, and one that was never added", async () => {
     const wiped = start(3, peerUrls.slice(0, 3));
     // The original member still holds this address, but the new process is rejected before it listens.
     await assert.rejects(wiped, /has already been bootstrapped/);
@@ -139,7 +139,7 @@ describe("membership commands against three servers", function () {
     await assert.rejects(start(4, peerUrls), /cluster ID mismatch/);
   });
 
-  it("cluster health exits with 9 while a member is down, and with 4 without a quorum", async () => {
+  it('"cluster health" exits with 9 while a member is down, and with 4 without a quorum', async () => {
     // Make sure that the killed member is not the leader, because no member is healthy during an election.
     await out("leader", "move", "1");
     servers[2]!.process.kill("SIGKILL");

@@ -102,7 +102,7 @@ describe("metastore playground", function () {
     await nothingIsLeft(ready);
   });
 
-  it("exits when its stdout is closed", async () => {
+  it("exits at its next output after its stdout has been closed", async () => {
     const { child, ready } = await play(1);
     child.stdout!.destroy();
     // The playground detects the closed pipe when it prints the next event.

@@ -34,7 +34,7 @@ describe("output on a terminal", function () {
     return (await PseudoTerminal.run(command, { env, columns: 200 }).end()).output;
   }
 
-  it("escapes control characters in keys and values in every command that prints them", async () => {
+  it("escapes control characters in the keys and values that get, watch and del print", async () => {
     for (const args of [
       ["get", hostile],
       ["get", "a", "--prefix"],

@@ -107,7 +107,7 @@ describe("Changing peer URLs", function () {
     for (const [i, scheme] of schemes.entries()) await move(all[i % all.length]!, scheme);
   }
 
-  it("migrates members that already have certificates from http to https and back", async () => {
+  it("migrates members that already have certificates from http to https, and one of them back to http", async () => {
     await moveTo(["https", "https", "https", "http"], await startThree(certificates));
   });
 
