@@ -38,7 +38,7 @@ export const securityFlags: readonly FlagSpec[] = [
     type: "integer",
     default: "0",
     support: "supported",
-    help: "Minimum number of characters in a new password, up to 72. Use the same value on all members.",
+    help: "Minimum number of characters in a new password, up to 72. A password that the client sends as a hash is not checked. Use the same value on all members.",
   },
   {
     name: "enable-grpc-gateway",

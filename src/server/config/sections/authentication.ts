@@ -12,7 +12,10 @@ export interface AuthenticationConfig {
   readonly tokenTtlMs: number;
   /** bcrypt cost of new password hashes. Each increment doubles the hashing time. */
   readonly bcryptCost: number;
-  /** Minimum length of a new password, in characters. */
+  /**
+   * Minimum length of a new password, in characters. A password that the client sends as a hash is not
+   * checked.
+   */
   readonly passwordLengthMin: number;
   /** Whether a client that sends no token is authenticated by the common name of its certificate. */
   readonly isCertificateUser: boolean;
