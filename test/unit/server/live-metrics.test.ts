@@ -67,7 +67,7 @@ describe("Metrics of a running server", () => {
   });
   afterEach(() => fixture.end());
 
-  it("all change during a typical workload, except those expected to stay at zero", async () => {
+  it("are non-zero after a typical workload, leaving out the Node.js process metrics and those expected to stay at zero", async () => {
     const server = await fixture.start({ metrics: "extensive" });
     const client = fixture.connect(server);
     const address = server.addresses.client[0];

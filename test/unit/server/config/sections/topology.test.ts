@@ -22,7 +22,7 @@ describe("topologyOf", () => {
     );
   });
 
-  it("advertises the listen URLs, and requires --advertise-client-urls if all are wildcards", () => {
+  it("advertises the listen URLs that are not wildcards, and requires --advertise-client-urls if all are wildcards", () => {
     const listening = (url: string) => load({ flags: { "listen-client-urls": url } });
     assert.deepEqual(listening("http://127.0.0.1:5,http://[::1]:5").advertiseClientUrls, [
       "http://127.0.0.1:5",

@@ -61,7 +61,7 @@ describe("readRange", () => {
     assert.equal(sorted(sortTarget.value, descend), "abcd");
   });
 
-  it("applies the limit in key order and then sorts ascending if there is a sort target but no order", () => {
+  it("sorts only the first limit + 1 keys, in ascending order, if there is a sort target but no sort order", () => {
     const cut = range({ sortTarget: sortTarget.mod, limit: 2 });
     assert.equal(keysOf(cut), "cb", "of a, b and c, the two with the lowest revisions");
     assert.equal(cut.more, true);

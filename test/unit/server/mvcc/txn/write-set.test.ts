@@ -18,7 +18,11 @@ describe("assertNoDuplicates (conflicting writes in a transaction)", () => {
     ["a put of the exclusive end of a deleted range", [op.del("a", "c"), op.put("c")], false],
     ["a put together with a delete of an empty range", [op.del("c", "a"), op.put("b")], false],
     ["deletes that overlap", [op.del("a", "c"), op.del("b", "d"), op.del("b"), op.del("b")], false],
-    ["a put within two overlapping deleted ranges", [op.del("a", "c"), op.del("b", "e"), op.put("d")], true],
+    [
+      "a put within only the second of two overlapping deleted ranges",
+      [op.del("a", "c"), op.del("b", "e"), op.put("d")],
+      true,
+    ],
     [
       "a put at the boundary of two adjacent deleted ranges",
       [op.del("a", "b"), op.del("b", "c"), op.put("b")],
