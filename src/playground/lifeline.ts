@@ -1,12 +1,13 @@
-import { rmdirSync, rmSync } from "node:fs";
-import { Socket } from "node:net";
-import { dirname } from "node:path";
-
 /**
  * Stops a playground member when its parent dies. This module is preloaded into each member, and the
  * playground holds the other end of a pipe. When the pipe closes for any reason, the member shuts down and
  * removes its data.
  */
+
+import { rmdirSync, rmSync } from "node:fs";
+import { Socket } from "node:net";
+import { dirname } from "node:path";
+
 const lifelineDescriptor = 3;
 const stopMs = 5_000;
 const dataDirFlag = "--data-dir=";

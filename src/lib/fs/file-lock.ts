@@ -1,11 +1,3 @@
-import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
-import { connect, createServer, type Server } from "node:net";
-import { basename, dirname, join, resolve } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { errorCode } from "../errors.ts";
-import { crc32 } from "../hash/crc32.ts";
-import { secretUint32 } from "../secure-random.ts";
-
 /**
  * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a lock
  * entry (a file with a unique name) and then lists the directory. The process holds the lock if no other
@@ -15,6 +7,14 @@ import { secretUint32 } from "../secure-random.ts";
  * alive, even in another container. If the file system does not support sockets, the entry is an empty file.
  * The owner is then looked up by the process id and start time in the file's name.
  */
+
+import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { connect, createServer, type Server } from "node:net";
+import { basename, dirname, join, resolve } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { errorCode } from "../errors.ts";
+import { crc32 } from "../hash/crc32.ts";
+import { secretUint32 } from "../secure-random.ts";
 
 const POLL_INTERVAL_MS = 10;
 /**

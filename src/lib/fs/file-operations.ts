@@ -1,8 +1,8 @@
+/** Higher-level file operations built on the `Fs` interface. */
+
 import { dirname } from "node:path";
 import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
 import type { Fs, FsFile } from "./fs.ts";
-
-/** Higher-level file operations built on the `Fs` interface. */
 
 const ZERO_CHUNK_BYTES = 1 << 18;
 const zeros = Buffer.alloc(ZERO_CHUNK_BYTES);

@@ -1,3 +1,9 @@
+/**
+ * Validates requests before they are proposed or, for reads, executed. The checks run in etcd's order, so
+ * that a request with several faults gets the same error. Compaction requests are not checked here, because
+ * their revision is checked against the store when they are applied.
+ */
+
 import {
   type DeleteRangeRequest,
   type PutRequest,
@@ -11,12 +17,6 @@ import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { assertNoDuplicates } from "./txn/write-set.ts";
-
-/**
- * Validates requests before they are proposed or, for reads, executed. The checks run in etcd's order, so
- * that a request with several faults gets the same error. Compaction requests are not checked here, because
- * their revision is checked against the store when they are applied.
- */
 
 /** Validates a Range request. Throws the RequestError emptyKey or invalidSortOption. */
 export function assertValidRange(request: RangeRequest): void {

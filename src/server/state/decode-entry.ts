@@ -1,10 +1,3 @@
-import { Reader } from "../../codec/index.ts";
-import { DecodeError } from "../../lib/errors.ts";
-import { type ConfChange, decodeConfChange } from "../raft/index.ts";
-import { decodeCommand, type ProposedCommand } from "./command-codec.ts";
-import { decodeMemberChange } from "./member-change.ts";
-import { UnknownFieldError } from "./unknown-field.ts";
-
 /**
  * Decodes log entries, and decides what happens to those that cannot be decoded.
  *
@@ -13,6 +6,13 @@ import { UnknownFieldError } from "./unknown-field.ts";
  * different, because it probably comes from a newer build. Skipping it would make this member diverge from
  * members that understand it, so it is a fatal error.
  */
+
+import { Reader } from "../../codec/index.ts";
+import { DecodeError } from "../../lib/errors.ts";
+import { type ConfChange, decodeConfChange } from "../raft/index.ts";
+import { decodeCommand, type ProposedCommand } from "./command-codec.ts";
+import { decodeMemberChange } from "./member-change.ts";
+import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
  * Returns the command in an entry, or undefined if the entry is malformed.

@@ -1,5 +1,3 @@
-import { DecodeError } from "../../../lib/errors.ts";
-
 /**
  * The page layout of a bbolt file (see DESIGN.md). All numbers are little-endian.
  *
@@ -9,6 +7,8 @@ import { DecodeError } from "../../../lib/errors.ts";
  * - Leaf element: flags u32, key offset relative to the element u32, key size u32, value size u32.
  * - Branch element: key offset u32, key size u32, child page u64.
  */
+
+import { DecodeError } from "../../../lib/errors.ts";
 
 export const pageKind = { branch: 1, leaf: 2, meta: 4 } as const;
 /**

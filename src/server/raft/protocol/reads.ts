@@ -1,11 +1,11 @@
+/**
+ * Implements the leader's side of the ReadIndex protocol, which makes reads linearizable without adding
+ * entries to the log (Raft dissertation, section 6.4).
+ */
+
 import type { RaftState } from "../state.ts";
 import { type Message, messageType, NONE } from "../types.ts";
 import { broadcastHeartbeat } from "./replication.ts";
-
-/**
- * Handles a read index request on the leader. This file implements the leader's side of the ReadIndex
- * protocol for linearizable reads (Raft dissertation, section 6.4).
- */
 
 export function requestRead(raft: RaftState, request: Message): void {
   // Until the leader commits an entry in its own term, its commit index may be stale. This also applies to a

@@ -1,12 +1,12 @@
+/**
+ * Handles a snapshot that a follower receives from the leader, and acknowledges it (Raft paper, section 7).
+ */
+
 import { restoreMembership } from "../confchange/changer.ts";
 import { describeConfState, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Message, messageType, type Snapshot } from "../types.ts";
 import { switchMembership } from "./reconfiguration.ts";
-
-/**
- * Handles a snapshot that a follower receives from the leader, and acknowledges it (Raft paper, section 7).
- */
 
 export function handleSnapshot(raft: RaftState, message: Message): void {
   const { snapshot, from } = message;

@@ -1,3 +1,16 @@
+/**
+ * Encodes and decodes the parts of a snapshot file, which holds a member's state at one Raft log index (see
+ * "Snapshot file" in ../DESIGN.md). All numbers are little-endian.
+ *
+ * - Header: magic (8 bytes), version u32, header size u32, cluster id u64, member id u64, snapshot record,
+ *   checksum u32.
+ * - Chunk: size u32, checksum u32, data. The checksum covers the size and the data, and continues from the
+ *   previous checksum.
+ * - Footer: zero u32, checksum u32, chunk count u64, total data size u64, digest.
+ *
+ * The digest is the SHA-256 of everything except the chunks' data, which the checksums protect.
+ */
+
 import { DecodeError, StorageFailure } from "../../../lib/errors.ts";
 import { crc32 } from "../../../lib/hash/crc32.ts";
 import { digestBytes } from "../../../lib/hash/sha256.ts";
@@ -10,19 +23,6 @@ import {
   snapshotRecordBytes,
   writeUint64,
 } from "../wal/index.ts";
-
-/**
- * Version of the snapshot file format, whose parts this file encodes and decodes (see "Snapshot file" in
- * ../DESIGN.md). All numbers are little-endian.
- *
- * - Header: magic (8 bytes), version u32, header size u32, cluster id u64, member id u64, snapshot record,
- *   checksum u32.
- * - Chunk: size u32, checksum u32, data. The checksum covers the size and the data, and continues from the
- *   previous checksum.
- * - Footer: zero u32, checksum u32, chunk count u64, total data size u64, digest.
- *
- * The digest is the SHA-256 of everything except the chunks' data, which the checksums protect.
- */
 
 const FORMAT_VERSION = 2;
 export const chunkHeaderBytes = 8;
