@@ -1,3 +1,8 @@
+/**
+ * The event emitter behind the client library's watchers and lease keep-alives. It isolates them from
+ * exceptions in the application's listeners.
+ */
+
 import { EventEmitter } from "node:events";
 
 /** An EventEmitter in which a listener that throws does not affect other listeners or the code that emits. */

@@ -1,3 +1,5 @@
+/** Implements `metastore batch`, which reads commands from stdin and runs them in one process. */
+
 import { Flags } from "@oclif/core";
 import {
   BaseCommand,

@@ -1,3 +1,5 @@
+/** Implements `metastore compact`, which discards the key history before a revision. */
+
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, parseWholeNumber } from "../cli/index.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * Implements `metastore defrag`, which asks members to return the disk space freed by compaction to the file
+ * system.
+ */
+
 import { ConnectedCommand, ExitWith, exitCode, formatDuration } from "../cli/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore del`, which deletes keys or a range of keys. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   CommandError,

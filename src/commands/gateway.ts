@@ -1,3 +1,7 @@
+/**
+ * Implements `metastore gateway`, which runs a TCP proxy that gives clients a single address for the cluster.
+ */
+
 import { Args, Flags } from "@oclif/core";
 import { BaseCommand, notifySystemdReady, parseDuration, stopRequested } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/input/listen-address.ts";

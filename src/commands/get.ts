@@ -1,3 +1,5 @@
+/** Implements `metastore get`, which reads a key or a range of keys. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   CommandError,

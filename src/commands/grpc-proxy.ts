@@ -1,3 +1,8 @@
+/**
+ * Implements `metastore grpc-proxy`, which runs a gRPC proxy that gives clients a single address for the
+ * cluster.
+ */
+
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, notifySystemdReady, parseDuration, stopRequested } from "../cli/index.ts";
 import { parseListenAddress } from "../cli/input/listen-address.ts";

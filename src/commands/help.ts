@@ -1,3 +1,5 @@
+/** Implements `metastore help`, which shows the help for a command or lists the exit codes. */
+
 import { Args, Config } from "@oclif/core";
 import { BaseCommand, commandNotFound, exitCodeMeanings, showHelp } from "../cli/index.ts";
 

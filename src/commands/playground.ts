@@ -1,3 +1,5 @@
+/** Implements `metastore playground`, which runs a temporary cluster on the local host for experiments. */
+
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import type { ReadStream, WriteStream } from "node:tty";

@@ -1,3 +1,5 @@
+/** Implements `metastore put`, which stores a value under a key. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   CommandError,

@@ -1,3 +1,5 @@
+/** Implements `metastore serve`, which runs one member of a cluster. */
+
 import { readFileSync } from "node:fs";
 import { Flags, type Interfaces } from "@oclif/core";
 import { BaseCommand, notifySystemdReady, stopRequested } from "../cli/index.ts";

@@ -1,3 +1,5 @@
+/** Implements `metastore txn`, which runs an atomic if/then/else transaction. */
+
 import { extname } from "node:path";
 import { Args, Flags } from "@oclif/core";
 import {

@@ -1,3 +1,5 @@
+/** Implements `metastore version`, which prints the client and server versions. */
+
 import { ConnectedCommand } from "../cli/index.ts";
 import type { MetaStoreError } from "../client/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore watch`, which prints changes to a key or a range of keys as they happen. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   CommandError,

@@ -1,3 +1,5 @@
+/** Protection against DNS rebinding attacks, shared by the HTTP servers for clients and for peers. */
+
 import { isIP } from "node:net";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * Builds the TLS options that say which CA certificates to trust. The client library, the CLI and the server
+ * share it so that they accept the same certificate chains.
+ */
+
 import type { SecureContextOptions } from "node:tls";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * Downloads the Prometheus metrics of members for the cluster monitor, which supplies the data of the
+ * terminal dashboard.
+ */
+
 import { Agent as HttpAgent, get as httpGet, type IncomingMessage } from "node:http";
 import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { TlsOptions } from "../client/index.ts";

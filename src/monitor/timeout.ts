@@ -1,3 +1,8 @@
+/**
+ * Timeouts for the cluster monitor's requests. They allow for pauses of the monitoring process, so that such
+ * a pause does not make a healthy member look unresponsive.
+ */
+
 const steps = 4;
 
 /**

@@ -1,3 +1,5 @@
+/** Starts and stops the member processes of the temporary cluster that `metastore playground` runs. */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";

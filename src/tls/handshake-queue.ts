@@ -1,3 +1,7 @@
+/**
+ * Throttles incoming TLS handshakes, so that a burst of new connections does not block a server's event loop.
+ */
+
 import type { Socket } from "node:net";
 import type { Server } from "node:tls";
 import { afterIdleTimeout, type Clock } from "../lib/clock.ts";

@@ -1,3 +1,5 @@
+/** A helper for PEM files that contain several certificates, such as certificate chains and CA bundles. */
+
 const CERTIFICATE_PATTERN = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
 
 /** Splits a PEM file into its certificates. */

@@ -1,3 +1,8 @@
+/**
+ * Build step that records the CLI's commands and flags in a manifest for oclif, the command-line framework.
+ * The build (scripts/program.js) calls it.
+ */
+
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Plugin } from "@oclif/core";

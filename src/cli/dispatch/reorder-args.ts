@@ -1,3 +1,8 @@
+/**
+ * Rewrites the command line before it is parsed, so that global flags may come before the command name, as
+ * they may with etcdctl.
+ */
+
 import { connectionFlags, outputFlags } from "../flags.ts";
 
 /**

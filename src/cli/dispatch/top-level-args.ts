@@ -1,3 +1,8 @@
+/**
+ * Handles help, version output, aliases and unknown commands. The CLI's entry point uses it when the
+ * arguments do not name a command directly.
+ */
+
 import { Config } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { commandNotFound } from "./command-not-found.ts";

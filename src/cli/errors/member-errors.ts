@@ -1,3 +1,7 @@
+/**
+ * The explanations that the CLI prints when the cluster rejects a membership change or a leadership transfer.
+ */
+
 import type { ErrorName } from "../../lib/errors.ts";
 
 /** Messages and hints for the etcd errors that membership changes and leadership transfers return. */

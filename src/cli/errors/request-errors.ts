@@ -1,3 +1,7 @@
+/**
+ * The explanations that the CLI prints when the cluster rejects a key-value, lease or authentication request.
+ */
+
 import type { ErrorName } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { type ExitCode, exitCode } from "./exit-codes.ts";

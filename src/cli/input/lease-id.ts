@@ -1,3 +1,5 @@
+/** Parses the hexadecimal lease ids that users pass to CLI commands. */
+
 import { UsageError } from "../../lib/errors.ts";
 
 /**

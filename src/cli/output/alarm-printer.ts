@@ -1,3 +1,5 @@
+/** Formats the output of `metastore alarm list` and `metastore alarm disarm`. */
+
 import type { Alarm } from "../../client/index.ts";
 import { toHexId } from "./json-records.ts";
 import type { Output } from "./output.ts";

@@ -1,3 +1,5 @@
+/** Formats the output of `metastore watch`. */
+
 import type { KeyValue, WatchEvent } from "../../client/index.ts";
 import { toLine } from "./escape.ts";
 import { type JsonRecord, toEventRecord, toPutRecord } from "./json-records.ts";

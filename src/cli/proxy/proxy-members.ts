@@ -1,3 +1,8 @@
+/**
+ * The client connection that `metastore grpc-proxy` uses to monitor the cluster. It is separate from the
+ * connections that carry proxied requests.
+ */
+
 import type { ConnectOptions, Endpoint, MetaStoreClient, TlsOptions } from "../../client/index.ts";
 
 type ClientLibrary = Pick<typeof import("../../client/index.ts"), "connect" | "parseEndpoints">;

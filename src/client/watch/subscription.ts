@@ -1,3 +1,8 @@
+/**
+ * Tracks the progress of one watch in the client library, so that the watch can resume after its connection
+ * is lost.
+ */
+
 import type { Event, ResponseHeader, WatchCreateRequest, WatchId, WatchResponse } from "../../codec/index.ts";
 import type { Watcher } from "./watcher.ts";
 

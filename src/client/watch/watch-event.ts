@@ -1,3 +1,8 @@
+/**
+ * Defines the events that the client library's watchers deliver to applications, and converts etcd's protobuf
+ * events to that form.
+ */
+
 import { type Event, eventType } from "../../codec/index.ts";
 import { KeyValue, toKeyValue } from "../kv/key-value.ts";
 

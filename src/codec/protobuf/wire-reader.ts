@@ -1,3 +1,8 @@
+/**
+ * Low-level decoding of the Protocol Buffers wire format. The decoders of etcd's API messages are built on
+ * it.
+ */
+
 import { isUtf8 } from "node:buffer";
 import { asBuffer, type ByteString, EMPTY, sliceOf } from "../../lib/bytes.ts";
 import { DecodeError } from "../../lib/errors.ts";

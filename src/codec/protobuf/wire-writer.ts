@@ -1,3 +1,8 @@
+/**
+ * Low-level encoding of the Protocol Buffers wire format. The encoders of etcd's API messages are built on
+ * it.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore alarm disarm`, which clears the cluster's active alarms. */
+
 import { ConnectedCommand, printAlarms } from "../../cli/index.ts";
 import type { Alarm } from "../../client/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore alarm list`, which lists the cluster's active alarms. */
+
 import { ConnectedCommand, printAlarms } from "../../cli/index.ts";
 
 export default class AlarmList extends ConnectedCommand {

@@ -1,3 +1,5 @@
+/** Implements `metastore auth disable`, which turns authentication off for the cluster. */
+
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class AuthDisable extends ConnectedCommand {

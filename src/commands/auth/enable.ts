@@ -1,3 +1,5 @@
+/** Implements `metastore auth enable`, which turns authentication on for the cluster. */
+
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class AuthEnable extends ConnectedCommand {

@@ -1,3 +1,5 @@
+/** Implements `metastore auth status`, which shows whether authentication is enabled. */
+
 import { ConnectedCommand } from "../../cli/index.ts";
 
 export default class AuthStatus extends ConnectedCommand {

@@ -1,3 +1,8 @@
+/**
+ * Implements `metastore cert init`, which creates the certificate authorities and TLS certificates for a
+ * cluster.
+ */
+
 import { Args, Flags } from "@oclif/core";
 import { BaseCommand, makeCertificates, parseOwner } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore cert status`, which shows when TLS certificates expire. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   BaseCommand,

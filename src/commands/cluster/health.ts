@@ -1,3 +1,5 @@
+/** Implements `metastore cluster health`, which checks whether each endpoint is healthy. */
+
 import { Flags } from "@oclif/core";
 import { type Connected, ConnectedCommand, ExitWith, exitCode, type JsonRecord } from "../../cli/index.ts";
 import type { EndpointHealth } from "../../client/index.ts";

@@ -1,3 +1,8 @@
+/**
+ * Implements `metastore cluster status`, which shows the state of every member, as text or as a live
+ * dashboard.
+ */
+
 import { isatty, type ReadStream, type WriteStream } from "node:tty";
 import { Flags } from "@oclif/core";
 import type { Connected, Output } from "../../cli/index.ts";

@@ -1,3 +1,5 @@
+/** Implements `metastore leader move`, which transfers Raft leadership to another voting member. */
+
 import {
   CommandError,
   type Connected,

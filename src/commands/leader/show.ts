@@ -1,3 +1,5 @@
+/** Implements `metastore leader show`, which shows the cluster's current leader. */
+
 import { ConnectedCommand, findLeader, memberLabel, toHexId, toMemberRecord } from "../../cli/index.ts";
 
 export default class LeaderShow extends ConnectedCommand {

@@ -1,3 +1,5 @@
+/** Implements `metastore lease grant`, which creates a lease with a TTL. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand, parseDuration, toHexId } from "../../cli/index.ts";
 import { UsageError } from "../../lib/errors.ts";

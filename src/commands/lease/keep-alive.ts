@@ -1,3 +1,5 @@
+/** Implements `metastore lease keep-alive`, which keeps renewing a lease until the command is interrupted. */
+
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, type Output, parseLeaseId, toHexId } from "../../cli/index.ts";
 import type { LeaseKeepAlive as KeepAlive } from "../../client/index.ts";

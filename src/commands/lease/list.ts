@@ -1,3 +1,5 @@
+/** Implements `metastore lease list`, which lists the ids of all leases. */
+
 import { ConnectedCommand, countText, toHexId } from "../../cli/index.ts";
 
 export default class LeaseList extends ConnectedCommand {

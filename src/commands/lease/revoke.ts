@@ -1,3 +1,5 @@
+/** Implements `metastore lease revoke`, which ends a lease and deletes the keys attached to it. */
+
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, parseLeaseId, toHexId } from "../../cli/index.ts";
 import type { MetaStoreError } from "../../client/index.ts";

@@ -1,3 +1,5 @@
+/** Implements `metastore lease show`, which shows a lease's remaining time and its keys. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   CommandError,

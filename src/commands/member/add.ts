@@ -1,3 +1,5 @@
+/** Implements `metastore member add`, which adds a member to the cluster and prints how to start it. */
+
 import { Args, Flags } from "@oclif/core";
 import {
   ConnectedCommand,

@@ -1,3 +1,5 @@
+/** Implements `metastore member list`, which lists the members of the cluster. */
+
 import { Flags } from "@oclif/core";
 import { ConnectedCommand, countText, hasStarted, toHexId, toLine, toMemberRecord } from "../../cli/index.ts";
 import type { Member } from "../../client/index.ts";

@@ -1,3 +1,7 @@
+/**
+ * Implements `metastore member promote`, which turns a learner (a non-voting member) into a voting member.
+ */
+
 import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
 
 export default class MemberPromote extends MemberChangeCommand {

@@ -1,3 +1,5 @@
+/** Implements `metastore member remove`, which permanently removes a member from the cluster. */
+
 import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
 
 export default class MemberRemove extends MemberChangeCommand {

@@ -1,3 +1,5 @@
+/** Implements `metastore member replace`, which removes a member and adds a new member in its place. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { Flags } from "@oclif/core";
 import {

@@ -1,3 +1,5 @@
+/** Implements `metastore member update`, which changes a member's peer URLs. */
+
 import { Flags } from "@oclif/core";
 import { MemberChangeCommand, memberArg, parsePeerUrls } from "../../cli/index.ts";
 

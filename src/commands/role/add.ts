@@ -1,3 +1,5 @@
+/** Implements `metastore role add`, which creates a role with no permissions. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 

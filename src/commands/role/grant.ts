@@ -1,3 +1,5 @@
+/** Implements `metastore role grant`, which gives a role access to a key or a range of keys. */
+
 import { Args } from "@oclif/core";
 import {
   ConnectedCommand,

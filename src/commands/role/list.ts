@@ -1,3 +1,5 @@
+/** Implements `metastore role list`, which lists all roles. */
+
 import { ConnectedCommand, countText, toLine } from "../../cli/index.ts";
 
 export default class RoleList extends ConnectedCommand {

@@ -1,3 +1,5 @@
+/** Implements `metastore role remove`, which deletes a role and revokes it from all users. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore role revoke`, which removes a permission from a role. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand, keyArg, targetFlags, toTarget } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore role show`, which lists the permissions of a role. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand, toJsonField, toLine } from "../../cli/index.ts";
 

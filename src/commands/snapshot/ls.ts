@@ -1,3 +1,5 @@
+/** Implements `metastore snapshot ls`, which lists the keys in a backup file without contacting a server. */
+
 import { Args } from "@oclif/core";
 import {
   BaseCommand,

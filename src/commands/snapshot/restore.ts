@@ -1,3 +1,8 @@
+/**
+ * Implements `metastore snapshot restore`, which creates a data directory for a member of a new cluster from
+ * a backup.
+ */
+
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { Args, Flags } from "@oclif/core";

@@ -1,3 +1,5 @@
+/** Implements `metastore snapshot save`, which writes a backup of a running or stopped member. */
+
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { Args, Flags } from "@oclif/core";

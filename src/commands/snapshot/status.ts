@@ -1,3 +1,5 @@
+/** Implements `metastore snapshot status`, which verifies a backup file and prints a summary of it. */
+
 import { Args } from "@oclif/core";
 import { BaseCommand, snapshotLine, snapshotRecord, snapshotRows, takeStdin } from "../../cli/index.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";

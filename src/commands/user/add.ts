@@ -1,3 +1,5 @@
+/** Implements `metastore user add`, which creates a user. */
+
 import { Args, Flags } from "@oclif/core";
 import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore user grant`, which gives a role to a user. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 

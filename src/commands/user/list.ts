@@ -1,3 +1,5 @@
+/** Implements `metastore user list`, which lists all users. */
+
 import { ConnectedCommand, countText, toLine } from "../../cli/index.ts";
 
 export default class UserList extends ConnectedCommand {

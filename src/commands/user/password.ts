@@ -1,3 +1,5 @@
+/** Implements `metastore user password`, which changes a user's password. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand, newPasswordFlags, newPasswordOf } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore user remove`, which deletes a user. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore user revoke`, which takes a role away from a user. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand } from "../../cli/index.ts";
 

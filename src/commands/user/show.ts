@@ -1,3 +1,5 @@
+/** Implements `metastore user show`, which lists the roles of a user. */
+
 import { Args } from "@oclif/core";
 import { ConnectedCommand, toLine } from "../../cli/index.ts";
 

@@ -1,3 +1,5 @@
+/** Implements `metastore wal dump`, which prints the entries in the write-ahead log of a data directory. */
+
 import { Flags } from "@oclif/core";
 import { BaseCommand, type Output, requestText } from "../../cli/index.ts";
 import { NodeFs } from "../../lib/fs/fs.ts";

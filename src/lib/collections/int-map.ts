@@ -1,3 +1,8 @@
+/**
+ * A replacement for the built-in Map that puts less load on the garbage collector. The server uses it to
+ * track short-lived objects such as connections and HTTP/2 streams.
+ */
+
 const CAPACITY_MIN = 8;
 /**
  * The hash table never shrinks below this number of slots once it has reached it. This avoids resizing the

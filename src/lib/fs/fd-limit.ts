@@ -1,3 +1,8 @@
+/**
+ * Finds the operating system's limit on open files. The server and the proxies use it to decide how many
+ * connections to accept.
+ */
+
 import { processLimitsText } from "./fs.ts";
 
 /** Returns the maximum number of file descriptors (files and sockets) that this process may have open. */

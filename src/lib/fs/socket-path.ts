@@ -1,3 +1,5 @@
+/** Prepares the path of a Unix domain socket before a client or peer listener binds to it. */
+
 import { lstat, unlink } from "node:fs/promises";
 import { connect } from "node:net";
 

@@ -1,3 +1,8 @@
+/**
+ * The checksum that detects corruption in the write-ahead log, in snapshot files and in messages between
+ * members.
+ */
+
 import * as zlib from "node:zlib";
 import { createCrc } from "./crc.ts";
 

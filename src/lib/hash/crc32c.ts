@@ -1,3 +1,8 @@
+/**
+ * The CRC-32C checksum, for hashes and file formats that must match etcd's. MetaStore's write-ahead log uses
+ * a different checksum (crc32.ts).
+ */
+
 import { createCrc } from "./crc.ts";
 
 /** CRC-32C (Castagnoli), which etcd's API uses for its hashes (Maintenance.HashKV). */

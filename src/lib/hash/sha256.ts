@@ -1,3 +1,5 @@
+/** A small wrapper around Node's SHA-256, used for the integrity digests of backups and snapshot files. */
+
 import { createHash } from "node:crypto";
 
 /** An incremental SHA-256 computation. */

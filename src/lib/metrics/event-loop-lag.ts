@@ -1,3 +1,8 @@
+/**
+ * Measures how late Node's event loop runs timers. The server exports the result as a metric, because a
+ * blocked event loop delays both requests and Raft heartbeats.
+ */
+
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { Clock } from "../clock.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * Implements etcd's "require leader" option for long-lived streams. A client that sets the option gets an
+ * error when its member has lost the leader, and can then switch to another member.
+ */
+
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { ServerNode } from "../node/index.ts";
 

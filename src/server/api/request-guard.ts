@@ -1,3 +1,8 @@
+/**
+ * The first checks on a client request. They decide whether this member can serve the request in its current
+ * state.
+ */
+
 import { isUtf8 } from "node:buffer";
 import { alarmAction, alarmType } from "../../codec/index.ts";
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";

@@ -1,3 +1,8 @@
+/**
+ * The input layer for reading backups. It lets the backup code treat a file and data piped to stdin in the
+ * same way.
+ */
+
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Readable } from "node:stream";

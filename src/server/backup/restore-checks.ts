@@ -1,3 +1,8 @@
+/**
+ * Catches a configuration mistake after a restore from backup: starting a member with a different member list
+ * than the one it was restored with.
+ */
+
 import type { Member } from "../../codec/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { comparableUrl, type InitialMember, type InitialMembers } from "../config/index.ts";

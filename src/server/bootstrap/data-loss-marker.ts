@@ -1,3 +1,7 @@
+/**
+ * Keeps a member that is known to have lost its data from starting again as if it were a new, empty cluster.
+ */
+
 import type { Fs } from "../../lib/fs/fs.ts";
 import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";

@@ -1,3 +1,5 @@
+/** An early step in starting a member. It creates the services that the later steps share. */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createPrng, type Prng } from "../../lib/prng.ts";

@@ -1,3 +1,8 @@
+/**
+ * Lets tests inject faults into a running member over HTTP. The interface is that of gofail, the failpoint
+ * library that etcd's tests use.
+ */
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Failpoints } from "./failpoints.ts";
 

@@ -1,3 +1,7 @@
+/**
+ * Enables fault injection when a member starts with gofail's environment variables set, as in etcd's tests.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import type { Logger } from "../../lib/logger.ts";

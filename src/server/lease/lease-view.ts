@@ -1,3 +1,7 @@
+/**
+ * Gives a snapshot a consistent picture of all leases while the member continues to grant and revoke leases.
+ */
+
 import { RequestError } from "../../lib/errors.ts";
 import type { Lease, LeaseRecord, LeaseSnapshot } from "./lease-record.ts";
 import { recordOf } from "./lease-record.ts";

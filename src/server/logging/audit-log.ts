@@ -1,3 +1,8 @@
+/**
+ * The output side of the audit log, which records client requests and the users who made them. The API layer
+ * produces the records.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { LogFile } from "../../lib/log-file.ts";

@@ -1,3 +1,5 @@
+/** Keeps the counts behind the Prometheus metric that shows which API versions clients use. */
+
 import { limits } from "../../lib/limits.ts";
 import type { CounterCell } from "../../lib/metrics/registry.ts";
 

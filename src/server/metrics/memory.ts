@@ -1,3 +1,5 @@
+/** The memory section of the server's Prometheus metrics. */
+
 import { getHeapStatistics } from "node:v8";
 import type { MetricsRegistry } from "../../lib/metrics/registry.ts";
 import { availableMemory } from "../config/index.ts";

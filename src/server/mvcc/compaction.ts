@@ -1,3 +1,8 @@
+/**
+ * Carries out compaction of the key-value store, which frees the space of key versions that were overwritten
+ * or deleted up to a given revision.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";

@@ -1,3 +1,5 @@
+/** Rebuilds the mapping between keys and leases when the key-value store is restored from a snapshot. */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import type { RecordPage } from "./range/pagination.ts";
 import type { LeaseDirectory } from "./types.ts";

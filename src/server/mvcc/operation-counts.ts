@@ -1,3 +1,8 @@
+/**
+ * The key-value store's counters of reads, writes and transactions, which the server exports as Prometheus
+ * metrics.
+ */
+
 import type { PutRequest } from "../../codec/index.ts";
 import type { ChosenTxn } from "./txn/txn.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * Constructors for the records that the key-value store keeps. A record is one version of a key: either a
+ * value or a tombstone, which marks a deletion.
+ */
+
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 

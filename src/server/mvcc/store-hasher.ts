@@ -1,3 +1,8 @@
+/**
+ * Provides hashes of the key-value store's history. Comparing the hashes of different members reveals whether
+ * their data has diverged.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { Engine } from "../storage/index.ts";
 import type { Compactor } from "./compaction.ts";

@@ -1,3 +1,9 @@
+/**
+ * The central class of multi-version concurrency control (MVCC). Every change to the keys creates a new
+ * revision, and older revisions stay readable until they are compacted. A storage engine (memory or RocksDB)
+ * holds the data.
+ */
+
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,

@@ -1,3 +1,8 @@
+/**
+ * Lets a member that stores its keys in RocksDB recover the rest of its replicated state from the same
+ * database after a restart.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import { EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";

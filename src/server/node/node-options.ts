@@ -1,3 +1,8 @@
+/**
+ * Defines what the caller must supply to create a running member. The disk and the network are passed in, so
+ * that tests can simulate them.
+ */
+
 import type { Clock } from "../../lib/clock.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { Prng } from "../../lib/prng.ts";

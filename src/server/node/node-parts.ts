@@ -1,3 +1,8 @@
+/**
+ * The wiring of a running member. Read this file to see how Raft, the log, the state machine and the peer
+ * transport work together.
+ */
+
 import { andThen, type MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { limits } from "../../lib/limits.ts";

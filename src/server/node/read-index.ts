@@ -1,3 +1,8 @@
+/**
+ * Makes a read wait until this member has applied every write that was committed before the read began. Reads
+ * therefore see current data without adding entries to the Raft log.
+ */
+
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
 import type { Clock, Timer } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";

@@ -1,3 +1,8 @@
+/**
+ * Protects the port on which a member listens for other members from being exhausted by idle or hostile
+ * connections.
+ */
+
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 

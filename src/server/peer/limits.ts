@@ -1,3 +1,5 @@
+/** Collects the tuning constants for communication between members in one place. */
+
 import { assert } from "../../lib/assert.ts";
 import { limits } from "../../lib/limits.ts";
 

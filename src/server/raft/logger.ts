@@ -1,3 +1,5 @@
+/** The logging interface of the Raft implementation, and its adapter to the server's logger. */
+
 import type { Logger } from "../../lib/logger.ts";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * The centre of the Raft consensus algorithm. The rest of the server uses it through raw-node.ts, and the
+ * behaviour of each role is in `protocol/`.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import { restoreMembership } from "./confchange/changer.ts";
 import { type ConfChange, type ConfChangeV2, encodeConfChange } from "./confchange/conf-change.ts";

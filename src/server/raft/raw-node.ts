@@ -1,3 +1,8 @@
+/**
+ * The boundary between the Raft algorithm and the rest of the server. The algorithm is kept free of disk and
+ * network access, so that it can be tested deterministically.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import {
   type ConfChange,

@@ -1,3 +1,8 @@
+/**
+ * Defines the variables of the Raft algorithm, such as the current term, vote, role and log (compare figure 2
+ * of the Raft paper).
+ */
+
 import { AssertionError } from "../../lib/assert.ts";
 import { type RaftConfig, type RaftSettings, resolveConfig } from "./config.ts";
 import { describeMessageType } from "./describe.ts";

@@ -1,3 +1,8 @@
+/**
+ * Remembers across restarts that a member's storage quota was full, so that the member can clear its NOSPACE
+ * alarm automatically once there is space again.
+ */
+
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
 

@@ -1,3 +1,5 @@
+/** Loads the keys for signing and verifying JSON Web Tokens from disk when a member starts. */
+
 import { UsageError } from "../../lib/errors.ts";
 import { readWhole } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";

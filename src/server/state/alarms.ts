@@ -1,3 +1,8 @@
+/**
+ * The part of the replicated state that records alarms. An alarm makes the cluster reject certain writes,
+ * because a member is out of space or its data is corrupt.
+ */
+
 import { type AlarmMember, type AlarmRequest, alarmAction, alarmType } from "../../codec/index.ts";
 
 /**

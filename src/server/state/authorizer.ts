@@ -1,3 +1,8 @@
+/**
+ * Enforces role-based access control. It decides whether an authenticated user may perform an operation, both
+ * when a write is applied and before a read is served.
+ */
+
 import { alarmAction, type PutRequest, type RequestOp, type TxnRequest } from "../../codec/index.ts";
 import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";

@@ -1,3 +1,8 @@
+/**
+ * Gives each cluster an identity in addition to its cluster id. Members compare fingerprints when they
+ * connect, so that data from unrelated clusters is never mixed.
+ */
+
 import type { CommandId } from "./command-codec.ts";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * Makes it safe for a member to retry a Raft proposal. The state machine consults this module before it
+ * applies a command.
+ */
+
 import type { CommandId } from "./command-codec.ts";
 
 /**

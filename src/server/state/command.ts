@@ -1,3 +1,8 @@
+/**
+ * Defines the commands, such as put and lease grant, that Raft log entries carry. command-codec.ts defines
+ * their binary encoding.
+ */
+
 import type {
   AlarmRequest,
   CompactionRequest,

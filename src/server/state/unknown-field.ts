@@ -1,3 +1,8 @@
+/**
+ * The error with which the decoders of log entries distinguish an entry that may come from a newer version of
+ * MetaStore from a malformed entry.
+ */
+
 import { DecodeError } from "../../lib/errors.ts";
 
 /** Thrown if a log entry has a field that this build does not know. */

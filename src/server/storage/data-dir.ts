@@ -1,3 +1,5 @@
+/** Creates, opens and validates the directory (--data-dir) in which a member keeps its persistent state. */
+
 import { dirname, join, resolve } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";

@@ -1,3 +1,8 @@
+/**
+ * The per-key data structure of the in-memory storage engine. It finds the version that a key had at a given
+ * revision.
+ */
+
 import type { VersionedRecord } from "./engine.ts";
 
 /**

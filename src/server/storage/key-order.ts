@@ -1,3 +1,8 @@
+/**
+ * Sorts the keys when the in-memory storage engine loads a snapshot, whose records are ordered by revision
+ * and not by key.
+ */
+
 import { type ByteString, compare } from "../../lib/bytes.ts";
 import { type SortedMap, SortedMapBuilder } from "../../lib/collections/sorted-map.ts";
 import type { VersionedRecord } from "./engine.ts";

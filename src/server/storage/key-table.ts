@@ -1,3 +1,8 @@
+/**
+ * The index with which the in-memory storage engine looks up a single key. Range reads use a separate, sorted
+ * index.
+ */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import type { KeyHistory } from "./key-history.ts";
 

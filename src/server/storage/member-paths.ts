@@ -1,3 +1,5 @@
+/** Defines the names of the files and folders in a member's data directory. */
+
 import { basename, join } from "node:path";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { parseSegmentName } from "./wal/index.ts";

@@ -1,3 +1,8 @@
+/**
+ * The default storage engine beneath the key-value store (--storage memory). The alternative, for data that
+ * does not fit in memory, is the RocksDB engine in `disk/`.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import { runSync, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";

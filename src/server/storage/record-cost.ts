@@ -1,3 +1,8 @@
+/**
+ * Defines how much one stored version of a key counts towards the storage quota. Both storage engines use the
+ * same measure.
+ */
+
 import type { EngineStats, VersionedRecord } from "./engine.ts";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * The in-memory storage engine's index by revision. It lists the changes to all keys in the order in which
+ * they were made.
+ */
+
 import { assert } from "../../lib/assert.ts";
 import type { RecordCursor, VersionedRecord } from "./engine.ts";
 import type { KeyHistory } from "./key-history.ts";

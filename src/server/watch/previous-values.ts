@@ -1,3 +1,8 @@
+/**
+ * Supports the watch option `prev_kv`, with which each event also carries the value that the key had before
+ * the change.
+ */
+
 import type { ByteString } from "../../lib/bytes.ts";
 import type { PreviousSource } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";

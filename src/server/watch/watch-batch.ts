@@ -1,3 +1,7 @@
+/**
+ * Buffers events for watchers that are behind the current revision and are catching up from the key history.
+ */
+
 import type { WatchEvent } from "../mvcc/index.ts";
 
 /** Estimated memory of an event in addition to its keys and values, in bytes. */

@@ -1,3 +1,5 @@
+/** The layout that the terminal dashboard falls back to when the window is too small for its full view. */
+
 import type { ClusterModel } from "../../monitor/index.ts";
 import { formatShortCount } from "../../monitor/index.ts";
 import { fitLine, type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";

@@ -1,3 +1,5 @@
+/** The panel of the terminal dashboard that opens when the user selects a member and presses Enter. */
+
 import type { MemberModel, MemberStatus } from "../../monitor/index.ts";
 import { formatAge, formatCount, formatMs, formatSize, sparkline } from "../../monitor/index.ts";
 import { type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";

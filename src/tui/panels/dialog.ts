@@ -1,3 +1,5 @@
+/** The prompt that the terminal dashboard shows before it moves leadership to the selected member. */
+
 import type { ClusterModel } from "../../monitor/index.ts";
 import type { MoveDialog } from "../screen-state.ts";
 import { plain, type StyledLine } from "../styled-line.ts";

@@ -1,3 +1,5 @@
+/** The status bar at the bottom of the terminal dashboard. */
+
 import type { ScreenAbilities } from "../screen-state.ts";
 import { fitLine, type Segment, type StyledLine } from "../styled-line.ts";
 

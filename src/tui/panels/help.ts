@@ -1,3 +1,5 @@
+/** The panel of the terminal dashboard that opens when the user presses "?". */
+
 import type { ScreenAbilities } from "../screen-state.ts";
 import { plain, type StyledLine, toWidth } from "../styled-line.ts";
 

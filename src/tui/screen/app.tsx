@@ -1,3 +1,8 @@
+/**
+ * Connects the terminal dashboard's state and keyboard handling to Ink, a library that renders React
+ * components in a terminal.
+ */
+
 import { useInput } from "ink";
 import { useSyncExternalStore } from "react";
 import type { KeyPress } from "../screen-state.ts";

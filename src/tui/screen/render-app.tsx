@@ -1,3 +1,5 @@
+/** Mounts the terminal dashboard's React component. dashboard.ts calls it when the dashboard opens. */
+
 import type { EventEmitter } from "node:events";
 import type { ReadStream, WriteStream } from "node:tty";
 import { type Instance, render } from "ink";

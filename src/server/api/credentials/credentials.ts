@@ -1,3 +1,8 @@
+/**
+ * The authentication step of request handling. It determines which user sent a client request, so that the
+ * user's permissions can be checked.
+ */
+
 import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, fromBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";

@@ -1,3 +1,8 @@
+/**
+ * The JSON Web Token implementation of authentication tokens, which clients send in place of a password.
+ * simple-tokens.ts is the default alternative.
+ */
+
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import type { Clock } from "../../../lib/clock.ts";
 import { grpcCode, StatusError, UsageError } from "../../../lib/errors.ts";

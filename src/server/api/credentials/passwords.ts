@@ -1,3 +1,8 @@
+/**
+ * Hashes and verifies user passwords for the authentication API. bcrypt is deliberately slow, so the work is
+ * queued for a worker thread (password-worker.js).
+ */
+
 import { createHmac } from "node:crypto";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

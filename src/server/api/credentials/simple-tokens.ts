@@ -1,3 +1,8 @@
+/**
+ * The default implementation of authentication tokens, which clients send in place of a password.
+ * jwt-tokens.ts is the alternative.
+ */
+
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { type ByteString, EMPTY, toBytes } from "../../../lib/bytes.ts";
 import type { Clock } from "../../../lib/clock.ts";

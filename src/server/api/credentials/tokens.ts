@@ -1,3 +1,5 @@
+/** The interface and the cache that the two kinds of authentication token (simple and JWT) share. */
+
 import { limits } from "../../../lib/limits.ts";
 import type { Caller } from "../../auth/index.ts";
 

@@ -1,3 +1,5 @@
+/** Collects what the audit log (--audit-log) records about a client request while the request runs. */
+
 import type { TxnRequest, TxnResponse } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { LogFields } from "../../../lib/logger.ts";

@@ -1,3 +1,8 @@
+/**
+ * The network entry point for gRPC clients. It accepts HTTP/2 connections and routes each call to the handler
+ * of its etcd API method.
+ */
+
 import type { Duplex } from "node:stream";
 import { createDeferred } from "../../../lib/async/deferred.ts";
 import type { Timer } from "../../../lib/clock.ts";

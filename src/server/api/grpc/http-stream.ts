@@ -1,3 +1,8 @@
+/**
+ * Lets clients reach the server's ordinary HTTP endpoints over HTTP/2. The gRPC server passes requests that
+ * are not gRPC calls to this module.
+ */
+
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { type Duplex, duplexPair } from "node:stream";
 import type { Clock, Timer } from "../../../lib/clock.ts";

@@ -1,3 +1,8 @@
+/**
+ * Entry point of the gRPC transport, which carries etcd API calls over HTTP/2. The API's handlers are defined
+ * elsewhere and passed in.
+ */
+
 import type { TransportFactory } from "../transport/transport.ts";
 import { GrpcServer } from "./grpc-server.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * Implements gRPC's message framing for requests. It sits between HTTP/2, which delivers a request body in
+ * arbitrary pieces, and the handlers, which need whole messages.
+ */
+
 import { readUint32 } from "./http2/frames.ts";
 import { MESSAGE_PREFIX_BYTES } from "./http2/sender.ts";
 

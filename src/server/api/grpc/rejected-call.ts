@@ -1,3 +1,8 @@
+/**
+ * Sends the error response when the gRPC server rejects a request from its headers alone, without running a
+ * handler.
+ */
+
 import type { CallStatus } from "../transport/status.ts";
 import { trailersOnly } from "./grpc-status.ts";
 import type { RequestHead } from "./http2/request-head.ts";

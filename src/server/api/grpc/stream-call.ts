@@ -1,3 +1,5 @@
+/** Connects an HTTP/2 stream to the handler of a streaming gRPC method, such as Watch or LeaseKeepAlive. */
+
 import { grpcCode } from "../../../lib/errors.ts";
 import { SendBacklog } from "../transport/send-backlog.ts";
 import { okStatus } from "../transport/status.ts";

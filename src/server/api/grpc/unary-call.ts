@@ -1,3 +1,8 @@
+/**
+ * Connects an HTTP/2 stream to the handler of a gRPC method with one request and one response, such as Put or
+ * Range.
+ */
+
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { Pending, type PendingListener } from "../../../lib/async/pending.ts";
 import type { TransportOptions, UnaryHandler } from "../transport/transport.ts";

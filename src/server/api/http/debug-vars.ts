@@ -1,3 +1,8 @@
+/**
+ * Supplies the process information for the /debug/vars HTTP endpoint, which exists for compatibility with
+ * etcd.
+ */
+
 import { memoryUsage } from "node:process";
 import { descriptorsMax } from "../../../lib/fs/fd-limit.ts";
 import type { ServerNode } from "../../node/index.ts";

@@ -1,3 +1,5 @@
+/** Defers loading the server's HTTP application until it is needed, to shorten the startup of a member. */
+
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
 /** An HTTP request listener that is created on first use, so that loading Express does not delay startup. */

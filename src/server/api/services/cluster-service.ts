@@ -1,3 +1,5 @@
+/** The server side of etcd's Cluster API, which `metastore member` and `etcdctl member` call. */
+
 import {
   decodeMemberAddRequest,
   decodeMemberListRequest,

@@ -1,3 +1,8 @@
+/**
+ * Limits the memory that clients can tie up by sending requests and not reading the responses. The gRPC and
+ * HTTP servers share the limit.
+ */
+
 import { limits } from "../../../lib/limits.ts";
 
 /** Memory budget for responses that clients have not read yet, shared by all connections of the process. */

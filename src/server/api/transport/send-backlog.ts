@@ -1,3 +1,8 @@
+/**
+ * Backpressure for streaming gRPC calls. It tells a handler, such as that of Watch, when to stop sending to a
+ * slow client and when to resume.
+ */
+
 import { sendQueueLimits } from "./transport.ts";
 
 /**

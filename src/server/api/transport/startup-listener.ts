@@ -1,3 +1,8 @@
+/**
+ * A placeholder listener for the time between the start of the process and the moment when the member can
+ * serve clients.
+ */
+
 import { createServer, type Server, type Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { limits } from "../../../lib/limits.ts";

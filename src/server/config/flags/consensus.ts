@@ -1,3 +1,8 @@
+/**
+ * Declares the `metastore serve` flags that tune Raft's behaviour. flags.ts merges them into the full flag
+ * table.
+ */
+
 import type { FlagSpec } from "./flag-spec.ts";
 
 /** Flags for Raft elections, membership changes and log retention. */

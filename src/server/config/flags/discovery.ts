@@ -1,3 +1,7 @@
+/**
+ * Declares the `metastore serve` flags for cluster discovery. flags.ts merges them into the full flag table.
+ */
+
 import type { FlagSpec } from "./flag-spec.ts";
 
 /** Flags for finding the members of a new cluster through a discovery service or DNS. */

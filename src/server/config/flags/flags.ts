@@ -1,3 +1,5 @@
+/** Combines the flag groups of this folder into the single table that defines the server's settings. */
+
 import { compatibilityFlags } from "./compatibility-flags.ts";
 import { consensusFlags } from "./consensus.ts";
 import { discoveryFlags } from "./discovery.ts";

@@ -1,3 +1,8 @@
+/**
+ * Declares the `metastore serve` flags for resource limits and storage maintenance. flags.ts merges them into
+ * the full flag table.
+ */
+
 import { limits } from "../../../lib/limits.ts";
 import type { FlagSpec } from "./flag-spec.ts";
 

@@ -1,3 +1,5 @@
+/** Declares the `metastore serve` flags for observability. flags.ts merges them into the full flag table. */
+
 import type { FlagSpec } from "./flag-spec.ts";
 
 /** Flags for logs, metrics and tracing. */

@@ -1,3 +1,8 @@
+/**
+ * Declares the basic `metastore serve` flags, which identify a member and its cluster. flags.ts merges them
+ * into the full flag table.
+ */
+
 import type { FlagSpec } from "./flag-spec.ts";
 
 /** Default of --initial-cluster-token, the same as etcd's. */

@@ -1,3 +1,5 @@
+/** Declares the `metastore serve` flags for access control. The TLS flags are in tls.ts. */
+
 import type { FlagSpec } from "./flag-spec.ts";
 
 /** Flags for authentication and for access to the HTTP endpoints. */

@@ -1,3 +1,8 @@
+/**
+ * Declares `metastore serve` flags that etcd does not have, such as --id and --cluster. flags.ts merges them
+ * into the full flag table.
+ */
+
 import { limits } from "../../../lib/limits.ts";
 import type { FlagSpec } from "./flag-spec.ts";
 

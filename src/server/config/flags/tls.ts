@@ -1,3 +1,8 @@
+/**
+ * Declares the `metastore serve` flags for certificates and encryption. flags.ts merges them into the full
+ * flag table.
+ */
+
 import type { FlagSpec } from "./flag-spec.ts";
 
 /** Flags for TLS on client and peer connections. */

@@ -1,3 +1,8 @@
+/**
+ * Converts the text of the server's settings to typed values. This step follows reading the command line, the
+ * environment and the config file, and precedes building the configuration.
+ */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { FlagSpec } from "../flags/flag-spec.ts";
 import { serveFlags } from "../flags/flags.ts";

@@ -1,3 +1,8 @@
+/**
+ * Reads the configuration of failpoints, which are named places in the server where a test can inject a
+ * fault.
+ */
+
 import { UsageError } from "../../../lib/errors.ts";
 
 /**

@@ -1,3 +1,5 @@
+/** Builds the distributed tracing section of the server's configuration from the flags. */
+
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * Implements reads of a key or a range of keys in the key-value store, both for Range requests and within
+ * transactions.
+ */
+
 import { type RangeRequest, type RangeResponse, sortOrder, sortTarget } from "../../../codec/index.ts";
 import type { Steps } from "../../../lib/async/time-slicing.ts";
 import type { EngineView, KeyInterval, RangeRead, VersionedRecord } from "../../storage/index.ts";

@@ -1,3 +1,8 @@
+/**
+ * Bounds the memory that a very large transaction needs when the keys are stored on disk and must be loaded
+ * before they are used.
+ */
+
 import type {
   Compare,
   DeleteRangeRequest,

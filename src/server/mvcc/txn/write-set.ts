@@ -1,3 +1,7 @@
+/**
+ * The part of request validation that looks for conflicting writes to the same key within one transaction.
+ */
+
 import type { RequestOp, TxnRequest } from "../../../codec/index.ts";
 import { type ByteString, compare, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";

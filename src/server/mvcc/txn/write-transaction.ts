@@ -1,3 +1,8 @@
+/**
+ * The write path of the key-value store. Puts and deletes, alone or within a transaction, become new versions
+ * of keys here.
+ */
+
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,

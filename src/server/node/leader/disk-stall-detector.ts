@@ -1,3 +1,8 @@
+/**
+ * Keeps a leader with a hung disk from holding up the cluster. Such a leader can still send heartbeats, so
+ * Raft alone would not replace it.
+ */
+
 import type { RawNode } from "../../raft/index.ts";
 
 /**

@@ -1,3 +1,5 @@
+/** Shortens the time for which the cluster has no leader after the leader's process exits or crashes. */
+
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { type RawNode, role } from "../../raft/index.ts";
 

@@ -1,3 +1,5 @@
+/** Lets a client send a leader-only request, such as a lease renewal, to any member of the cluster. */
+
 import type { Clock } from "../../../lib/clock.ts";
 import { type ErrorName, RequestError } from "../../../lib/errors.ts";
 import type { RawNode } from "../../raft/index.ts";

@@ -1,3 +1,8 @@
+/**
+ * Ties together the components of a member that handle leases, membership changes and leadership transfer,
+ * and routes requests to them.
+ */
+
 import type { LeaseTimeToLiveResponse, Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";

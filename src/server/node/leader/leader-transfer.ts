@@ -1,3 +1,8 @@
+/**
+ * Turns Raft's leadership transfer, which reports no result by itself, into an operation that a caller can
+ * await.
+ */
+
 import type { Clock } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { NONE, type RawNode } from "../../raft/index.ts";

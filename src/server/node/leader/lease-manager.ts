@@ -1,3 +1,8 @@
+/**
+ * Connects leases to Raft. Only the leader decides that a lease has expired, and it replicates the decision
+ * through the log so that all members delete the same keys.
+ */
+
 import type { LeaseGrantResponse, LeaseTimeToLiveResponse } from "../../../codec/index.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { runSliced } from "../../../lib/async/time-slicing.ts";

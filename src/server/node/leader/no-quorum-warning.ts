@@ -1,3 +1,8 @@
+/**
+ * Explains in the server's log why a member cannot serve requests when too many of the other members are
+ * unreachable.
+ */
+
 import type { Member } from "../../../codec/index.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";

@@ -1,3 +1,8 @@
+/**
+ * The background task behind --auto-compaction-retention. It discards old revisions so that the key history
+ * does not grow without limit.
+ */
+
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";

@@ -1,3 +1,5 @@
+/** The background task that verifies that the members of the cluster hold the same key-value data. */
+
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import { RequestError, StorageFailure } from "../../../lib/errors.ts";

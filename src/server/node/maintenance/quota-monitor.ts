@@ -1,3 +1,8 @@
+/**
+ * The background task that compares a member's data size with its storage quota. The NOSPACE alarm that it
+ * manages makes the cluster reject writes that add data.
+ */
+
 import { alarmAction, alarmType } from "../../../codec/index.ts";
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";

@@ -1,3 +1,8 @@
+/**
+ * The background task that tracks the cluster version, which determines the features and formats that all
+ * members may use. cluster-version-upgrade.ts decides when the version can rise.
+ */
+
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { Logger } from "../../../lib/logger.ts";
 import { clusterVersionText } from "../../state/index.ts";

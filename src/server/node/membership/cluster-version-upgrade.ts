@@ -1,3 +1,8 @@
+/**
+ * Completes a rolling upgrade. The cluster version determines the features and formats that members may use,
+ * so it must not rise until all members can handle them.
+ */
+
 import type { RawNode } from "../../raft/index.ts";
 import { clusterVersionKnown, hasStarted, type StateMachine } from "../../state/index.ts";
 

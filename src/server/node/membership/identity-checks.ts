@@ -1,3 +1,8 @@
+/**
+ * Supports the handshake in which members verify each other when they connect. Raft is only safe if no member
+ * has forgotten its log or its votes.
+ */
+
 import type { Member } from "../../../codec/index.ts";
 import type { Entry, MemoryLog } from "../../raft/index.ts";
 import {

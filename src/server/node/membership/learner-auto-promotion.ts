@@ -1,3 +1,8 @@
+/**
+ * Makes it safe to grow a cluster from one voting member to two, by giving the new member its vote only after
+ * it has caught up.
+ */
+
 import type { Logger } from "../../../lib/logger.ts";
 import type { RaftStatus, RawNode } from "../../raft/index.ts";
 import type { Membership } from "../../state/index.ts";

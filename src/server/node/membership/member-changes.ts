@@ -1,3 +1,8 @@
+/**
+ * The leader's side of membership requests such as `metastore member add`. It checks each request and
+ * proposes it as a Raft configuration change.
+ */
+
 import type { Member } from "../../../codec/index.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import { type ConfChangeType, confChangeType, type RaftStatus } from "../../raft/index.ts";

@@ -1,3 +1,8 @@
+/**
+ * The check on writes that arrive through another member. In Raft, a follower forwards its proposals to the
+ * leader, and this check runs before they can enter the log.
+ */
+
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError, RequestError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";

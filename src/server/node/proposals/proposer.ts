@@ -1,3 +1,8 @@
+/**
+ * The start of the write path within a member. A client's write becomes a Raft proposal here, and its result
+ * is delivered once the entry has been committed and applied.
+ */
+
 import type { Member } from "../../../codec/index.ts";
 import type { Pending } from "../../../lib/async/pending.ts";
 import { RequestError } from "../../../lib/errors.ts";

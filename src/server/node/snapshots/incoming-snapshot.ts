@@ -1,3 +1,8 @@
+/**
+ * Lets a follower abandon the download of the leader's snapshot partway through. snapshot-transfer.ts creates
+ * one instance for each download.
+ */
+
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 
 /** A snapshot that is being received. Reading it stops as soon as the member no longer needs it. */

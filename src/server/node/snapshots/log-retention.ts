@@ -1,3 +1,5 @@
+/** Delays the truncation of the leader's Raft log while a follower is catching up from a snapshot. */
+
 import type { Clock } from "../../../lib/clock.ts";
 
 /** Maximum time for which the leader retains log entries for a follower that catches up from a snapshot. */

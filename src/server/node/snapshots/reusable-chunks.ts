@@ -1,3 +1,8 @@
+/**
+ * An optimization for taking local snapshots (snapshotter.ts). Key versions that are already in the previous
+ * snapshot file do not have to be serialized again.
+ */
+
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * A member's side of Raft's InstallSnapshot exchange. It connects the state machine and the snapshot files to
+ * the peer transport, which moves the bytes.
+ */
+
 import { AssertionError } from "../../../lib/assert.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";

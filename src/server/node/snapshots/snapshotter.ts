@@ -1,3 +1,8 @@
+/**
+ * Implements Raft log compaction for a member. Saving the state to a file from time to time bounds both the
+ * size of the write-ahead log and the replay time after a restart.
+ */
+
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 import { pauseAfterWork, type Throttle } from "../../../lib/async/throttle.ts";
 import { type Clock, yieldToEventLoop } from "../../../lib/clock.ts";

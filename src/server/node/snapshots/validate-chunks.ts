@@ -1,3 +1,8 @@
+/**
+ * Checks the contents of a snapshot while a follower downloads it from the leader, before the follower
+ * commits to using it.
+ */
+
 import type { ByteString } from "../../../lib/bytes.ts";
 import { DecodeError } from "../../../lib/errors.ts";
 import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta } from "../../state/index.ts";

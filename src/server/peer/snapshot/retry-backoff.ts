@@ -1,3 +1,7 @@
+/**
+ * Keeps the leader from sending one snapshot after another to a follower that keeps failing to store them.
+ */
+
 import type { Clock, Timer } from "../../../lib/clock.ts";
 import type { PeerLimits } from "../limits.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * The sending side of snapshot transfers between members. It takes over when Raft decides that a follower
+ * needs a snapshot.
+ */
+
 import type { OutgoingHttpHeaders } from "node:http";
 import type { Clock } from "../../../lib/clock.ts";
 import type { LogFields, Logger } from "../../../lib/logger.ts";

@@ -1,3 +1,8 @@
+/**
+ * The HTTP endpoint at which a follower receives a snapshot from the leader. snapshot-receiver.ts parses the
+ * request body.
+ */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { AssertionError } from "../../../lib/assert.ts";
 import type { Clock } from "../../../lib/clock.ts";

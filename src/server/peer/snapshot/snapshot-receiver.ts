@@ -1,3 +1,8 @@
+/**
+ * Parses the body of a snapshot transfer between members into the Raft message and the snapshot data. The
+ * HTTP endpoint (snapshot-handler.ts) calls it.
+ */
+
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../../lib/clock.ts";
 import { DecodeError } from "../../../lib/errors.ts";

@@ -1,3 +1,8 @@
+/**
+ * The first step in processing data from another member. It is used both for connections that carry Raft
+ * messages and for snapshot transfers.
+ */
+
 import { DecodeError } from "../../../lib/errors.ts";
 import { crc32 } from "../../../lib/hash/crc32.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";

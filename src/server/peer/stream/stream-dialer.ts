@@ -1,3 +1,7 @@
+/**
+ * Establishes the long-lived connection over which this member exchanges Raft messages with another member.
+ */
+
 import type { ClientRequest, OutgoingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";

@@ -1,3 +1,5 @@
+/** Queues and writes the outgoing messages on the long-lived connection to another member. */
+
 import type { Duplex } from "node:stream";
 import type { Message } from "../../raft/index.ts";
 import type { PeerLimits } from "../limits.ts";

@@ -1,3 +1,8 @@
+/**
+ * The rules for changing the set of voters and learners in a Raft cluster. Raft uses them when it applies a
+ * configuration change or restores a snapshot.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import type { Progress } from "../tracker/progress.ts";
 import {

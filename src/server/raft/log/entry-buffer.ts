@@ -1,3 +1,8 @@
+/**
+ * The container in which Raft keeps log entries in memory, and the functions that measure the size of
+ * entries.
+ */
+
 import type { Entry } from "../types.ts";
 
 /**

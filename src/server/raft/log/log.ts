@@ -1,3 +1,8 @@
+/**
+ * The replicated log as the Raft algorithm sees it (Raft paper, section 5.3). It hides whether an entry is
+ * already on disk, and tracks how far the log is committed and applied.
+ */
+
 import { AssertionError, assert } from "../../../lib/assert.ts";
 import type { RaftLogger } from "../logger.ts";
 import { type Entry, entryType, type Snapshot } from "../types.ts";

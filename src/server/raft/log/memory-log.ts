@@ -1,3 +1,5 @@
+/** Lets Raft read persisted log entries without disk I/O, for example to send them to a follower. */
+
 import { assert } from "../../../lib/assert.ts";
 import type { Entry, Snapshot } from "../types.ts";
 import { EntryBuffer } from "./entry-buffer.ts";

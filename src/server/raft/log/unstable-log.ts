@@ -1,3 +1,7 @@
+/**
+ * The part of the Raft log that is waiting to be written to disk. log.ts combines it with the persisted part.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import type { RaftLogger } from "../logger.ts";
 import type { Entry, Snapshot } from "../types.ts";

@@ -1,3 +1,8 @@
+/**
+ * The behaviour of a member that is campaigning for leadership. It counts votes until it wins, loses or hears
+ * from a leader.
+ */
+
 import { describeRole, hex } from "../describe.ts";
 import type { RaftState } from "../state.ts";
 import { type Message, messageType, role } from "../types.ts";

@@ -1,3 +1,8 @@
+/**
+ * The leader's bookkeeping for linearizable reads. Before a read may proceed, a majority must confirm through
+ * heartbeats that the leader has not been replaced.
+ */
+
 import { type ReadOnlyOption, readOnlyOption } from "../config.ts";
 import { jointIndex } from "../tracker/quorum.ts";
 import type { TrackerConfig } from "../tracker/tracker.ts";

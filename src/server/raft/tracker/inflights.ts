@@ -1,3 +1,8 @@
+/**
+ * Flow control for log replication. It limits how much the leader sends to a follower before the follower
+ * acknowledges it.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 
 /**

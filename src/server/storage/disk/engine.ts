@@ -1,3 +1,8 @@
+/**
+ * The top level of the disk engine (--storage rocksdb), which lets the key-value store hold more data than
+ * fits in memory. The alternative is memory-engine.ts.
+ */
+
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { isDiskFull } from "../../../lib/errors.ts";
 import {

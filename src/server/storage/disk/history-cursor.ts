@@ -1,3 +1,8 @@
+/**
+ * Sequential access to the history of changes in the disk (RocksDB) engine, for readers such as watches that
+ * start at an old revision.
+ */
+
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { RequestError } from "../../../lib/errors.ts";
 import type { RecordCursor, VersionedRecord } from "../engine.ts";

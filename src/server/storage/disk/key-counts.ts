@@ -1,3 +1,8 @@
+/**
+ * An index that lets the disk (RocksDB) engine report the number of keys in a range quickly. etcd's Range
+ * response includes that number even if the request has a limit.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * The write buffer of the disk (RocksDB) engine. New versions of keys are collected here, so that applying a
+ * write does not have to wait for the database.
+ */
+
 import type { ByteString } from "../../../lib/bytes.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";
 import { isBeforeEnd, type KeyInterval, type VersionedRecord } from "../engine.ts";

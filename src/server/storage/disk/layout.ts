@@ -1,3 +1,8 @@
+/**
+ * Defines how the disk engine represents its data as keys and values in RocksDB. This is an on-disk format,
+ * so changes affect existing data directories.
+ */
+
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { VersionedRecord } from "../engine.ts";

@@ -1,3 +1,8 @@
+/**
+ * Bridges the disk (RocksDB) engine's asynchronous reads and the key-value store's synchronous execution of
+ * requests. The data that a request needs is loaded first and then read from here.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { SortedMap } from "../../../lib/collections/sorted-map.ts";

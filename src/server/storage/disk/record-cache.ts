@@ -1,3 +1,5 @@
+/** The read cache of the disk (RocksDB) engine. It saves a database lookup for keys that are used often. */
+
 import type { ByteString } from "../../../lib/bytes.ts";
 import type { VersionedRecord } from "../engine.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * The core of the disk (RocksDB) engine. It coordinates the write buffers, the cache and the database, so
+ * that readers see them as one collection of key versions.
+ */
+
 import { assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";

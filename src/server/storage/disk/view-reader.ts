@@ -1,3 +1,8 @@
+/**
+ * The asynchronous read path of the disk (RocksDB) engine. It loads the data that a request needs before the
+ * request is executed.
+ */
+
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import {

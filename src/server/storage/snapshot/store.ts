@@ -1,3 +1,8 @@
+/**
+ * The on-disk storage of Raft snapshots. A snapshot holds a member's state at one log index, so that the log
+ * entries up to that index can be discarded.
+ */
+
 import { join } from "node:path";
 import type { Throttle } from "../../../lib/async/throttle.ts";
 import { StorageFailure } from "../../../lib/errors.ts";

@@ -1,3 +1,8 @@
+/**
+ * Produces the error message and the advice that an operator sees when the write-ahead log cannot be opened
+ * or written.
+ */
+
 import { StorageFailure } from "../../../lib/errors.ts";
 import { errorCode } from "../../../lib/fs/fs.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * A step in reading the write-ahead log, for example after a restart. The files are append-only, so they can
+ * contain entries that a later leader overwrote, and this step works out which entries remain.
+ */
+
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { Entry, HardState, SnapshotMetadata } from "../../raft/index.ts";
 import { recoveryHint } from "../recovery-hint.ts";

@@ -1,3 +1,8 @@
+/**
+ * Keeps file creation out of the write path. The write-ahead log is a series of files called segments, and
+ * needs a new segment whenever the current one is full.
+ */
+
 import { join } from "node:path";
 import { writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";

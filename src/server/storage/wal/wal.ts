@@ -1,3 +1,8 @@
+/**
+ * The writing side of the write-ahead log (WAL). Raft requires a member to persist its log entries and its
+ * vote before it acknowledges them to other members.
+ */
+
 import { AssertionError, assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import type { Throttle } from "../../../lib/async/throttle.ts";

@@ -1,3 +1,8 @@
+/**
+ * An optimization for the decoder of HPACK, HTTP/2's header compression. It avoids decoding the same request
+ * headers again for every gRPC call.
+ */
+
 const SLOTS = 8;
 const BLOCK_BYTES_MAX = 64;
 

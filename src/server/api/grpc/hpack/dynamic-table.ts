@@ -1,3 +1,8 @@
+/**
+ * The table in which the decoder of HPACK, HTTP/2's header compression, remembers header fields that a client
+ * can later refer to by index.
+ */
+
 import { ENTRY_OVERHEAD_BYTES } from "./static-table.ts";
 
 /** The result of a lookup in the HPACK dynamic table if the requested entry does not exist. */

@@ -1,3 +1,8 @@
+/**
+ * The core of the server's HTTP/2 implementation. The gRPC server creates one `Connection` for each HTTP/2
+ * client socket, and the other files of this folder implement parts of the protocol for it.
+ */
+
 import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 import { AssertionError } from "../../../../lib/assert.ts";

@@ -1,3 +1,8 @@
+/**
+ * The part of an HTTP/2 connection that reacts to a client's settings, pings, stream cancellations and
+ * flow-control updates.
+ */
+
 import type { Clock } from "../../../../lib/clock.ts";
 import type { ConnectionShare } from "./fair-scheduler.ts";
 import {

@@ -1,3 +1,8 @@
+/**
+ * Shares processing time between the gRPC server's HTTP/2 connections, so that a flood of input from some
+ * clients cannot monopolize the event loop.
+ */
+
 import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * The first step in processing the input of an HTTP/2 connection. It turns the bytes from the socket into
+ * frames, which connection.ts then dispatches.
+ */
+
 import { assert } from "../../../../lib/assert.ts";
 import {
   ConnectionError,

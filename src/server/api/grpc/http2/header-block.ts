@@ -1,3 +1,7 @@
+/**
+ * Buffers HTTP/2 request headers that arrive in several frames, until they are complete and can be decoded.
+ */
+
 import { ConnectionError, http2Error } from "./frames.ts";
 
 /**

@@ -1,3 +1,8 @@
+/**
+ * The part of an HTTP/2 connection that receives request headers. Every new request, and so every gRPC call,
+ * starts here.
+ */
+
 import { streamWeightOf } from "../../stream-limit.ts";
 import { HpackDecoder } from "../hpack/hpack-decoder.ts";
 import {

@@ -1,3 +1,8 @@
+/**
+ * Health checks for the client of an HTTP/2 connection, so that the server can free the resources held by
+ * dead or stalled clients.
+ */
+
 import { afterIdleTimeout, type Clock, type Timer } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 

@@ -1,3 +1,5 @@
+/** Protects the gRPC server from clients that send HTTP/2 keepalive pings too often. */
+
 const STRIKES_MAX = 2;
 /** Minimum interval between the PINGs of a client without open calls (the same as grpc-go's). */
 const IDLE_PING_MIN_MS = 7_200_000;

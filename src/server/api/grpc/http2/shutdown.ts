@@ -1,3 +1,7 @@
+/**
+ * The last stage in the life of an HTTP/2 connection: sending GOAWAY to the client and closing the socket.
+ */
+
 import type { Duplex } from "node:stream";
 import type { Clock } from "../../../../lib/clock.ts";
 import { type Http2ErrorCode, http2Error } from "./frames.ts";

@@ -1,3 +1,8 @@
+/**
+ * The last step in the output of an HTTP/2 connection. It batches frames so that many responses share one
+ * socket write.
+ */
+
 import type { Duplex } from "node:stream";
 import { responseBudget } from "../../transport/response-budget.ts";
 

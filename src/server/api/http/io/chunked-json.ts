@@ -1,3 +1,8 @@
+/**
+ * Lets the JSON gateway (the etcd API as JSON over HTTP) convert large responses without blocking the event
+ * loop.
+ */
+
 import { jsonChunks } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { responseYieldQueue } from "./yield-queue.ts";

@@ -1,3 +1,8 @@
+/**
+ * Supports graceful shutdown of the HTTP server for clients, so that responses that are still being sent are
+ * not cut off.
+ */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";

@@ -1,3 +1,8 @@
+/**
+ * Makes HTTP/1.1 pipelining safe, in which a client sends several requests on one connection without waiting
+ * for the responses.
+ */
+
 import type { RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { limits } from "../../../../lib/limits.ts";

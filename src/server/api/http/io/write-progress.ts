@@ -1,3 +1,8 @@
+/**
+ * A workaround for the way Node measures idle time on TLS sockets. The HTTP server uses it to avoid
+ * disconnecting slow HTTPS clients in the middle of a response.
+ */
+
 import type { Duplex } from "node:stream";
 
 /** Node's undocumented socket handle. A TLS handle refers to the underlying TCP handle as `_parent`. */

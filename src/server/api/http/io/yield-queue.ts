@@ -1,3 +1,8 @@
+/**
+ * Spreads the JSON gateway's expensive parsing and conversion work over event-loop iterations, so that other
+ * requests and Raft messages are handled in between.
+ */
+
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 
 /**

@@ -1,3 +1,5 @@
+/** Builds the start command that the HTTP API returns to an operator who has added a member. */
+
 import type { Member } from "../../../../codec/index.ts";
 import { clientFlags } from "../../../../lib/client-flags.ts";
 

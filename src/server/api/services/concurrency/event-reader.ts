@@ -1,3 +1,8 @@
+/**
+ * Lets the Lock and Election services wait for changes to keys, such as the deletion of the key that holds a
+ * lock.
+ */
+
 import type { Event, WatchCreateRequest } from "../../../../codec/index.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";

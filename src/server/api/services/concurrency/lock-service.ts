@@ -1,3 +1,5 @@
+/** The server side of etcd's Lock API, with its Lock and Unlock methods. */
+
 import {
   decodeLockRequest,
   decodeUnlockRequest,

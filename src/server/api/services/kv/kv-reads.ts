@@ -1,3 +1,8 @@
+/**
+ * The read path of etcd's KV API. The KV service (kv-service.ts) uses it for requests that change nothing and
+ * so need no Raft log entry.
+ */
+
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../../../../codec/index.ts";
 import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";

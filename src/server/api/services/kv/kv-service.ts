@@ -1,3 +1,8 @@
+/**
+ * The server side of etcd's KV API, through which clients read, write and delete keys, run transactions and
+ * compact the history.
+ */
+
 import {
   decodeCompactionRequest,
   decodeDeleteRangeRequest,

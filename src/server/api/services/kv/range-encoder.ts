@@ -1,3 +1,8 @@
+/**
+ * Serializes the results of KV requests to protobuf, in a way that keeps one very large response from
+ * stalling the member.
+ */
+
 import {
   type DeleteRangeResponse,
   encodeDeleteRangeResponse,

@@ -1,3 +1,8 @@
+/**
+ * The server side of the KV API's RangeStream method, with which a client reads a large range of keys as a
+ * series of messages.
+ */
+
 import {
   decodeRangeRequest,
   encodeRangeStreamResponse,

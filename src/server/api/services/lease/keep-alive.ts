@@ -1,3 +1,7 @@
+/**
+ * The server side of the Lease API's LeaseKeepAlive method, the stream on which clients renew their leases.
+ */
+
 import {
   decodeLeaseKeepAliveRequest,
   encodeLeaseKeepAliveResponse,

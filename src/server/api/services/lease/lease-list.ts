@@ -1,3 +1,8 @@
+/**
+ * Builds the response of the Lease API's LeaseLeases method. The response lists every lease in the cluster,
+ * so it can be very large.
+ */
+
 import { encodeLeaseLeasesResponse, type ResponseHeader } from "../../../../codec/index.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import type { ResponseParts } from "../shared/chunked-encoder.ts";

@@ -1,3 +1,8 @@
+/**
+ * The server side of etcd's Lease API. A lease has a time to live (TTL), and the keys attached to it are
+ * deleted when it expires or is revoked.
+ */
+
 import {
   decodeLeaseGrantRequest,
   decodeLeaseRevokeRequest,

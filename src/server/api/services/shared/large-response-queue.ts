@@ -1,3 +1,8 @@
+/**
+ * The queue through which the KV and Lease services limit the CPU time and memory that very large responses
+ * take.
+ */
+
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { responseBudget } from "../../transport/response-budget.ts";

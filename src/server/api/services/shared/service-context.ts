@@ -1,3 +1,5 @@
+/** Defines the object through which the gRPC service handlers reach the rest of the member. */
+
 import type { Clock } from "../../../../lib/clock.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import type { ServerNode } from "../../../node/index.ts";

@@ -1,3 +1,8 @@
+/**
+ * Temporary disk space for backup downloads (the Maintenance API's Snapshot method), used when the client
+ * reads more slowly than the member produces the backup.
+ */
+
 import { join } from "node:path";
 import type { Fs, FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";

@@ -1,3 +1,5 @@
+/** Lets offline tools open a stopped member's RocksDB database without modifying it, by working on a copy. */
+
 import { join, resolve } from "node:path";
 import { StorageFailure } from "../../../../lib/errors.ts";
 import { copyOrLink, type Fs } from "../../../../lib/fs/fs.ts";

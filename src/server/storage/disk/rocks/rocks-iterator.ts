@@ -1,3 +1,8 @@
+/**
+ * Adapts the iterators of the RocksDB binding to the interface through which the disk engine scans ranges of
+ * keys.
+ */
+
 import type { DiskIterator, DiskPair, DiskRange } from "../database.ts";
 import { type RocksRange, type RocksSession, type RocksStream, readFailure } from "./rocks-binding.ts";
 

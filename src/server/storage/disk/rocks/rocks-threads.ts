@@ -1,3 +1,5 @@
+/** Keeps RocksDB's background work from taking CPU time away from client requests on a busy host. */
+
 import { setPriority } from "node:os";
 import { join } from "node:path";
 import type { Fs } from "../../../../lib/fs/fs.ts";

@@ -1,3 +1,5 @@
+/** Prepares the next write to the write-ahead log, so that several appends can share one disk sync. */
+
 import type { Entry, HardState, SnapshotMetadata } from "../../../raft/index.ts";
 import { dataFrameBytes, frameHeaderBytes, sealFrame } from "./frame.ts";
 import {

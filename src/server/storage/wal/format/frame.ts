@@ -1,3 +1,8 @@
+/**
+ * Encodes and decodes the frames of the write-ahead log. Their checksums let recovery detect incomplete
+ * writes and corruption.
+ */
+
 import { crc32 } from "../../../../lib/hash/crc32.ts";
 import { sectorBytes, writeUint64 } from "./layout.ts";
 

@@ -1,3 +1,8 @@
+/**
+ * Encodes and decodes the contents of the write-ahead log: Raft entries, hard state (term, vote and commit
+ * index) and references to snapshots. frame.ts wraps these records for writing.
+ */
+
 import { DecodeError } from "../../../../lib/errors.ts";
 import type { ConfState, Entry, EntryType, HardState, SnapshotMetadata } from "../../../raft/index.ts";
 import { readUint64, writeUint64 } from "./layout.ts";
