@@ -1,4 +1,5 @@
-// Checks the size of folders and files, the file names that comments and documents cite, and Markdown links.
+// Checks the size of folders and files, the opening comments of source files, the file names that comments
+// and documents cite, and Markdown links.
 // `npm run check` runs it. It prints one line per problem and exits with 1 if there are any.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -31,6 +32,12 @@ function checkLength(path, text) {
   const lines = text.trimEnd().split("\n").length;
   if (!isSource(path) || path.includes(".generated.") || lines <= FILE_LINES_MAX) return [];
   return [`${path}: has ${lines} lines (limit ${FILE_LINES_MAX}); split it by subject`];
+}
+
+function checkOpeningComment(path, text) {
+  const needsComment = /^src\/.*\.(tsx?|js)$/.test(path) && !path.includes(".generated.");
+  if (!needsComment || /^\/[/*]/.test(text)) return [];
+  return [`${path}: does not start with a comment; say what the module is for and how it fits in`];
 }
 
 /** Returns the prose of a file: the comments of source code, or Markdown without its code blocks. */
@@ -97,6 +104,7 @@ export function findProblems(files) {
   }
   const fileProblems = [...files].flatMap(([path, text]) => [
     ...checkLength(path, text),
+    ...checkOpeningComment(path, text),
     ...checkCitations(path, text, knownPaths),
     ...checkLinks(path, text, files),
   ]);

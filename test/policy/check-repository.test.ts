@@ -6,7 +6,9 @@ async function problemsIn(files: Record<string, string>): Promise<string> {
 }
 
 const folderWith = (folder: string, count: number) =>
-  Object.fromEntries(Array.from({ length: count }, (_, index) => [`${folder}/file${index}.ts`, ""]));
+  Object.fromEntries(
+    Array.from({ length: count }, (_, index) => [`${folder}/file${index}.ts`, "// A module."]),
+  );
 
 describe("The repository check", () => {
   it("reports a source folder with more than 16 files, and src/server with more than 3", async () => {
@@ -23,9 +25,21 @@ describe("The repository check", () => {
     assert.match(await problemsIn({ "a.ts": "f();\n".repeat(601) }), /^a\.ts: has 601 lines/);
   });
 
+  it("reports a hand-written file in src/ that does not start with a comment", async () => {
+    assert.equal(await problemsIn({ "src/a.ts": "/** A module. */", "src/b.js": "// A module." }), "");
+    assert.equal(
+      await problemsIn({ "src/a.generated.ts": "f();", "src/a.md": "Text", "test/a.ts": "f();" }),
+      "",
+    );
+    for (const path of ["src/a.ts", "src/a/b.tsx", "src/a.js"]) {
+      const problems = await problemsIn({ [path]: 'import "b";\n/** A module. */' });
+      assert.match(problems, /^src\/\S+: does not start with a comment/);
+    }
+  });
+
   it("reports a comment or document that cites a missing file", async () => {
     assert.equal(
-      await problemsIn({ "src/wal/scan.ts": "", "a.ts": "/** See wal/scan.ts and src/wal. */" }),
+      await problemsIn({ "src/wal/scan.ts": "// A module.", "a.ts": "/** See wal/scan.ts and src/wal. */" }),
       "",
     );
     assert.match(await problemsIn({ "a.ts": "/** See notes.md. */" }), /^a\.ts: cites notes\.md/);
