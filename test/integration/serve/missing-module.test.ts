@@ -19,7 +19,7 @@ const moduleOf = (source: string): string => `data:text/javascript,${encodeURICo
 const hooks = `import { register } from "node:module"; register(${JSON.stringify(moduleOf(resolve))});`;
 const env = { NODE_OPTIONS: `--import ${moduleOf(hooks)}` };
 
-describe("serve without rocksdb-native", function () {
+describe("serve --storage rocksdb without rocksdb-native", function () {
   this.timeout(60_000);
   let server: TestServer | undefined;
 

@@ -218,7 +218,7 @@ describe("The last voter", () => {
 
 describe("A membership change while another is in progress", () => {
   for (const origin of ["leader", "follower"] as const) {
-    it(`is rejected immediately by the ${origin}, and succeeds when retried later`, async () => {
+    it(`is rejected immediately if it is sent to the ${origin}, and succeeds when retried later`, async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n]);
       await cluster.begin();
       const { leader } = cluster;

@@ -151,7 +151,7 @@ describe("A leader whose disk stalls", () => {
     await cluster.settle(write);
   });
 
-  it("keeps leadership for a minimum time, so that intermittent stalls do not cause constant transfers", async () => {
+  it("does not cause constant leader changes if all disks stall intermittently: at most 4 in 20 seconds", async () => {
     const { cluster, leader } = await setUp();
     const leaders = [leader];
     for (let passedMs = 0; passedMs < 20_000; passedMs += 50) {

@@ -55,7 +55,7 @@ async function setUp() {
   return { cluster, next, grant };
 }
 
-describe("A lease that is granted during a leadership transfer", () => {
+describe("A lease that is granted during a leader change", () => {
   it("has no more than the requested TTL", async () => {
     const { cluster, next, grant } = await setUp();
     await cluster.settle(grant);

@@ -115,7 +115,7 @@ describe("A member whose disk crashes", function () {
   const commands = randomCommands(createPrng(SEED), COMMANDS);
 
   for (const mode of ["clean", "torn", "dropped"] satisfies CrashMode[]) {
-    it(`keeps every acknowledged command, whichever disk operation it crashes at (${mode}, seed ${SEED})`, async () => {
+    it(`keeps every acknowledged command after crashes at many different disk operations (${mode}, seed ${SEED})`, async () => {
       const whole = await runWorkload(new SimFs({ seed: SEED }), commands, SEED);
       assert.equal(whole.acknowledged, COMMANDS);
       assert.deepEqual(whole.failures, []);
@@ -134,7 +134,7 @@ describe("A member whose disk crashes", function () {
     });
   }
 
-  it(`acknowledges nothing after a failed write or sync, and keeps what it acknowledged before (seed ${SEED})`, async () => {
+  it(`keeps every acknowledged command if a disk operation fails with EIO or ENOSPC (seed ${SEED})`, async () => {
     const whole = await runWorkload(new SimFs({ seed: SEED }), commands, SEED);
     let stopped = 0;
     for (let operation = 1; operation <= whole.operations; operation += STEP) {

@@ -117,12 +117,12 @@ async function runAll(seeds: number, hasManyKeys: boolean): Promise<void> {
 }
 
 describe("A random log", () => {
-  it("produces the same state and results on a crashing disk engine as on the memory engine", async function () {
+  it("produces the same state and results on a crashing disk engine as on the memory engine, except for oversized responses", async function () {
     this.timeout(0);
     await runAll(SEEDS, false);
   });
 
-  it("produces the same state and results on both engines when transactions examine very many keys", async function () {
+  it("produces the same state and results on both engines when transactions examine very many keys, except for oversized responses", async function () {
     this.timeout(0);
     await runAll(Math.ceil(SEEDS / MANY_KEYS_SHARE), true);
   });

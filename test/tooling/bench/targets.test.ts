@@ -48,7 +48,7 @@ describe("The benchmark's selection of workloads", () => {
     assert.equal(onThree(planOf({ ...all, only: ["range", "txn"], members: 3 })), 4);
   });
 
-  it("uses the client count from --clients for every workload", () => {
+  it("uses the client count from --clients for the put and watch workloads", () => {
     const plan = planOf({ ...all, only: ["put", "watch"], clients: [7], members: 1 });
     assert.deepEqual(
       plan.map(({ workload, clients }) => [workload, clients]),

@@ -192,7 +192,7 @@ describe("The linearizability checker for key-value histories", () => {
     assert.equal(kindOf(operations.filter((_, i) => i !== 3)), "violation");
   });
 
-  it("accepts a lease expiry that deletes the lease's keys in one revision", () => {
+  it("accepts a lease expiry that deletes the lease's key in a new revision", () => {
     const leased = (key: string, value: string, revision: number): ModelResponse => ({
       kind: "range",
       revision,

@@ -193,7 +193,7 @@ describe("The checker of recorded watch responses", () => {
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 2)).problems, []);
   });
 
-  it("accepts random correct watches, and detects a dropped response", () => {
+  it("accepts random correct watches, and detects a dropped response if later events arrived without a resumption", () => {
     const size = fc.record({ seed: fc.integer(), operations: fc.integer({ min: 5, max: 60 }) });
     fc.assert(
       fc.property(size, ({ seed, operations }) => {

@@ -96,7 +96,7 @@ describe("EventLog", () => {
     assert.deepEqual(seen, [5]);
   });
 
-  it("findHistoryDifference names the first revision at which a member's history differs from the recorded events", () => {
+  it("is compared with a member's history by findHistoryDifference, which names the first revision that differs", () => {
     const log = [
       { revision: 2, events: [put("a", 2)] },
       { revision: 3, events: [put("b", 3)] },

@@ -66,7 +66,7 @@ describe("SimFs (the simulated file system)", () => {
     assert.ok(found.includes("ab>ab"), `expected data that is readable and durable: ${found}`);
   });
 
-  it("does not persist a rename after a failed directory sync until the directory changes again", async () => {
+  it("may lose a rename on power loss after a failed directory sync, until the directory is changed and synced again", async () => {
     const namesAfter = async (fs: SimFs): Promise<string> =>
       (await fs.copy({ seed: 1 }).reboot("dropped", { seed: 1 }).readDirectory("/data")).join();
     const found = await outcomes(async (seed) => {

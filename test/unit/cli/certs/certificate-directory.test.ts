@@ -22,7 +22,7 @@ import { certificatesIn } from "../../../../src/tls/index.ts";
 const usageError = (message: RegExp) => (error: unknown) =>
   error instanceof UsageError && message.test(error.message);
 
-describe("makeCertificates", () => {
+describe("Certificate creation", () => {
   let root: string;
   let folder: string;
   beforeEach(() => {

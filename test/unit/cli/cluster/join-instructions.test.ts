@@ -59,7 +59,7 @@ describe("joinInstructions", () => {
     );
   });
 
-  it("quotes each value as a single shell word", () => {
+  it("relies on shellWord, which turns a value into a single shell word and quotes it if necessary", () => {
     assert.equal(shellWord("n1=http://a:1,n2=http://b:1"), "n1=http://a:1,n2=http://b:1");
     assert.equal(shellWord("it's a name"), `'it'\\''s a name'`);
     assert.equal(shellWord("http://[::1]:1"), "'http://[::1]:1'");

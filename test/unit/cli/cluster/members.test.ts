@@ -20,7 +20,7 @@ const members = [
   member(0xccn, "aa"),
 ];
 
-describe("findMember", () => {
+describe("Member lookup and formatting", () => {
   it("finds a member by name or by hexadecimal id in any notation", () => {
     assert.equal(findMember(members, "n1"), members[0]);
     for (const text of ["62b0a90d1dbf05e", "062B0A90D1DBF05E", "0x62b0a90d1dbf05e"]) {
