@@ -1,9 +1,9 @@
 /**
  * The messages of the etcd v3 API as the server and the client represent them. They are defined in proto/.
  *
- * Field names are in camelCase, bytes are byte strings, and 64-bit ids are bigints. Integers that stay below
- * 2^53 (revisions, counts, TTLs, terms) are numbers. Scalar fields are always present, and the proto3 default
- * value means "not set".
+ * Field names are in camelCase. Unless noted otherwise, bytes are byte strings and 64-bit ids are bigints.
+ * Integers that stay below 2^53 (revisions, counts, TTLs, terms) are numbers. A scalar field that was not
+ * sent has its proto3 default value.
  */
 
 import type { ByteString } from "../lib/bytes.ts";
@@ -443,7 +443,10 @@ export interface ResignRequest {
 /** The values of the enum authpb.Permission.Type. */
 export const permissionType = { read: 0, write: 1, readWrite: 2 } as const;
 
-/** Grants access to the keys in [key, rangeEnd), or only to `key` if `rangeEnd` is empty. */
+/**
+ * Grants access to the keys in [key, rangeEnd). An empty `rangeEnd` means only `key`, and a single zero byte
+ * means all keys from `key` on.
+ */
 export interface Permission {
   /** Type of access that the permission grants: read (0), write (1) or both (2). */
   permType: number;

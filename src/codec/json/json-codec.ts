@@ -26,8 +26,8 @@ const DEPTH_MAX = 2 * limits.txnDepthMax + 2;
 /**
  * Encodes a parsed JSON value as a protobuf message of the given type.
  *
- * @throws DecodeError if a value is invalid for its field, or if all repeated fields together have more than
- *   `entriesMax` elements.
+ * @throws DecodeError if a value is invalid for its field, two fields conflict, messages are nested too
+ *   deeply, or all repeated fields together have more than `entriesMax` elements.
  */
 export function fromJson(
   type: string,

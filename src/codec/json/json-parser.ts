@@ -27,10 +27,10 @@ const literals = new Map<string, unknown>([
 ]);
 
 /**
- * Parses JSON text. An integer that is too large for a JavaScript number is returned as a string.
+ * Parses JSON text. An integer that a JavaScript number cannot safely hold is returned as a string.
  *
- * @throws DecodeError if the text is malformed or nested too deeply, repeats a property name within an
- *   object, or contains more than `valuesMax` values.
+ * @throws DecodeError if the text is malformed, is nested too deeply or contains more than `valuesMax`
+ *   values, or if an object repeats a property name or has more than 100 properties.
  */
 export function parseJson(text: string, valuesMax: number = limits.httpGatewayRequestValuesMax): unknown {
   const reader = new JsonParser(text, valuesMax);

@@ -44,8 +44,8 @@ export class Writer {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
   #scratch = Buffer.allocUnsafeSlow(0);
   /**
-   * The buffer into which the current message is being encoded. Small messages share one buffer, and a large
-   * message gets a temporary one.
+   * The buffer into which the current message is being encoded. Messages normally share one buffer, but a
+   * large message that does not fit there moves to a temporary one.
    */
   #buffer = this.#slab;
   /** Buffer offset just past the last byte of the message that is being encoded. */

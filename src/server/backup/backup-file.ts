@@ -80,8 +80,8 @@ export class BackupFile {
 
   /**
    * Copies a piped backup to a temporary file in `directory`, because reading a bbolt database needs random
-   * access. Throws StorageFailure if the temporary file cannot be written. Errors of the input stream are
-   * rethrown.
+   * access. Throws StorageFailure on a system error, such as a full disk. Other errors of the input stream
+   * are rethrown.
    */
   static async ofPipe(fs: Fs, directory: string, { name, blocks, signal }: PipedBackup): Promise<BackupFile> {
     const path = join(directory, `metastore-${secretUint32().toString(16).padStart(8, "0")}.tmp`);

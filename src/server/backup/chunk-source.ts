@@ -31,8 +31,8 @@ export interface SourceChunk {
 export interface BackupEnd {
   readonly sizeBytes: number;
   /**
-   * The SHA-256 of the database, stored in the last 32 bytes of a backup. Empty when reading a data directory
-   * restored by etcdutl, which has no such hash.
+   * The SHA-256 of the database, which a backup normally stores in its last 32 bytes. If the hash check is
+   * skipped, it is computed instead. Empty when reading a data directory restored by etcdutl.
    */
   readonly sha256: Buffer;
   /** etcd's storage version of the data. Empty if the backup does not record one. */

@@ -32,8 +32,7 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
   if (!hasHash) {
     throw new StorageFailure(
       `cannot verify the snapshot ${name}: there is no SHA-256 at its end`,
-      "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore with --skip-hash-check. " +
-        "Otherwise the file is truncated: copy it again or use another backup.",
+      "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.",
     );
   }
   return await sourceOf(file, databaseBytes, await checkDigest(blocksOf(file, sizeBytes), name));
@@ -88,8 +87,8 @@ function noteOf({ productVersion, takenAtMs, memberName }: Origin, storageVersio
 }
 
 /**
- * Regroups a backup's records into chunks of about 256 KiB. They are read one bbolt leaf page at a time, and
- * a page holds only a few records.
+ * Regroups a backup's records into chunks of about 256 KiB. The records are read one bbolt leaf at a time,
+ * and a leaf that etcd wrote usually holds only a few.
  */
 async function* inChunks(pages: AsyncIterable<VersionedRecord[]>): AsyncGenerator<VersionedRecord[]> {
   let records: VersionedRecord[] = [];

@@ -20,7 +20,8 @@ const LOG_BYTES_MAX = 1 << 20;
  * Reads the WAL of a data directory that `etcdutl snapshot restore` created, and checks that etcd has never
  * run on the directory. Once etcd has run, the WAL may hold acknowledged writes that the database file lacks.
  *
- * @throws UsageError for any other etcd data directory. File read errors are rethrown.
+ * @throws UsageError for any other etcd data directory, and StorageFailure on a disk error while reading the
+ *   WAL file.
  */
 export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> {
   const { wal } = etcdPathsIn(path);
@@ -29,13 +30,20 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
   // A running etcd preallocates its next segment here, even while it waits for a quorum and has written
   // nothing.
   if ((await withoutFailedSpare(fs, wal, names)).join() !== FIRST_SEGMENT)
-    throw usedByEtcd(path, "etcd is running on it or has run on it");
+    throw usedByEtcd(
+      path,
+      "its WAL directory has unexpected files, probably because etcd is running on it or has run on it",
+    );
   const file = await BackupFile.open(fs, join(wal, FIRST_SEGMENT));
   try {
     const start = Buffer.alloc(Math.min(file.sizeBytes, LOG_BYTES_MAX));
     await file.read(start, 0);
     const log = decodeRestoredLog(start);
-    if (!(await isZeroFrom(file, log.sizeBytes))) throw usedByEtcd(path, "etcd has run on it");
+    if (!(await isZeroFrom(file, log.sizeBytes)))
+      throw usedByEtcd(
+        path,
+        "its WAL has data that a restore does not write, probably because etcd has run on it",
+      );
     return log;
   } catch (error) {
     throw error instanceof DecodeError ? usedByEtcd(path, error.message) : error;

@@ -25,11 +25,12 @@ export interface ImportOptions {
 }
 
 /**
- * Converts a directory restored by etcdutl into a MetaStore data directory, keeping the members and revisions
- * that etcdutl wrote. On failure, etcd's files are left unchanged.
+ * Converts a directory restored by etcdutl into a MetaStore data directory. The peer URLs and revisions are
+ * kept, but the cluster and its members get new ids. etcd's files are moved aside, and are never modified or
+ * deleted.
  *
- * @throws UsageError for any other etcd directory, and StorageFailure if the database is corrupt or the disk
- *   fails.
+ * @throws UsageError if the directory cannot be imported, for example because etcd has run on it.
+ * @throws StorageFailure if the database is corrupt or the disk fails.
  */
 export async function importEtcdDirectory(options: ImportOptions): Promise<void> {
   const { fs, log, path } = options;

@@ -30,10 +30,7 @@ export async function* readStoppedMember(options: {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
-  /**
-   * Opens the member's state from a temporary copy of the database at `path`, so that the original is not
-   * modified.
-   */
+  /** Opens the member's state. It must not modify the database at `path`. */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
 }): AsyncGenerator<Uint8Array> {
   const { fs, clock, path, openState } = options;

@@ -1,6 +1,6 @@
 /**
- * Reads and validates a backup. Saving, inspecting and restoring all use this reader, so they accept the same
- * files.
+ * Reads and validates a backup. This reader is used for saving a backup to a file, inspecting it and
+ * restoring it.
  */
 
 import type { AlarmMember, Member } from "../../codec/index.ts";
@@ -17,8 +17,8 @@ import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 /** Summary of a backup that has been fully validated. */
 export interface BackupReport extends BackupEnd {
   /**
-   * CRC-32C of the backup's key-value records. It is equal for backups from different members that have the
-   * same revision and compaction revision, unless a compaction was running.
+   * CRC-32C of the backup's key-value records. It is equal for backups from members of one cluster that have
+   * the same revision and compaction revision, unless a compaction was running.
    */
   readonly hash: number;
   readonly revision: number;

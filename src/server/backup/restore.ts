@@ -39,9 +39,12 @@ import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./rea
 
 export interface RestoreOptions {
   readonly fs: Fs;
-  /** The backup. It is read twice, so that it is fully validated before anything is created. */
+  /** The backup to restore. It is fully validated before anything is created, and then read again. */
   readonly backup: BackupFile;
-  /** The data directory to restore into. It must be empty or not exist yet. */
+  /**
+   * The data directory to restore into. It must be missing or empty, apart from lock files and the remains of
+   * an interrupted restore.
+   */
   readonly dataDir: string;
   /** The `serve` flags and the environment, which define the members of the new cluster. */
   readonly input: ConfigInput;
@@ -82,13 +85,15 @@ const SEGMENT_BYTES = 65_536;
 
 /**
  * Creates the data directory for one member of a new cluster that starts with the state in a backup. Keys,
- * history, leases and the lease clock are preserved. The members and ids are new, and alarms are cleared.
+ * leases and the lease clock are preserved, and so is the history unless the revision is bumped. The members
+ * and ids are new, and alarms are cleared.
  *
- * The backup is validated before anything is created, and one rename completes the directory. A failure
- * leaves nothing behind.
+ * The backup is validated before anything is created, and one rename completes the directory. After a
+ * failure, the restore tries to remove the files that it wrote.
  *
- * @throws UsageError if the flags or the directory are unsuitable, and StorageFailure if the backup is
- *   corrupt or the disk fails.
+ * @throws UsageError if the flags or the directory are unsuitable, or if the backup is from a newer cluster
+ *   version or changes during the restore.
+ * @throws StorageFailure if the backup is corrupt or the disk fails.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
   const { fs, dataDir, bumpRevision, skipsHashCheck } = options;
@@ -157,8 +162,8 @@ interface RestorePlan extends NewMember {
 
 /**
  * Computes the ids and the initial state of a restored cluster. The ids are derived from the backup's
- * SHA-256, the restored revision and the flags. Members restored from the same backup therefore agree on the
- * ids, and cannot be confused with members of any other cluster.
+ * SHA-256, the restored revision and the flags. Members restored from the same backup with matching flags
+ * therefore agree on the ids, and members restored from different backups do not.
  */
 function planOf(
   { header, meta }: BackupReader,
@@ -330,8 +335,7 @@ function asRestoreFailure(path: string, error: unknown): unknown {
   if (!isSystemError) return error;
   return new StorageFailure(
     `cannot restore into ${path}: ${error.message}`,
-    "Check the free space, health and permissions of that file system, then restore again. The failed " +
-      "restore left nothing behind.",
+    "Check the free space, health and permissions of that file system, then restore again.",
     { cause: error },
   );
 }

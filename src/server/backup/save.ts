@@ -9,8 +9,8 @@ import { BackupFile } from "./backup-file.ts";
 import { type BackupReport, inspectBackup } from "./reader.ts";
 
 /**
- * Maximum number of bytes written between syncs. One large sync at the end would stall the WAL of a member on
- * the same disk.
+ * Limit on the bytes of a backup written between syncs; a single larger block is still written whole. One
+ * large sync at the end would stall the WAL of a member on the same disk.
  */
 const UNSYNCED_BYTES_MAX = 1 << 20;
 

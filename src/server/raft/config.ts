@@ -20,8 +20,8 @@ export type ReadOnlyOption = (typeof readOnlyOption)[keyof typeof readOnlyOption
 export interface RaftConfig {
   readonly id: bigint;
   /**
-   * Election timeout, in ticks. The effective timeout is randomized within [electionTicks, 2 * electionTicks)
-   * each time.
+   * Election timeout, in ticks. A member that hears from no leader starts an election after a random number
+   * of ticks in [electionTicks, 2 * electionTicks).
    */
   readonly electionTicks: number;
   readonly stableLog: StableLog;
@@ -29,13 +29,13 @@ export interface RaftConfig {
   readonly hardState: HardState;
   readonly confState: ConfState;
   /**
-   * Maximum total size, in bytes, of the committed entries that were passed to the application but are not
-   * applied yet.
+   * Limit, in bytes, on the committed entries that were passed to the application but are not applied yet.
+   * One entry may exceed the limit.
    */
   readonly applyBytesMax: number;
   /**
-   * Maximum total size, in bytes, of the proposals that a leader has appended but not applied. Further
-   * proposals are dropped.
+   * Limit, in bytes, on the proposals that a leader has appended but not applied. A proposal that would
+   * exceed the limit is dropped, unless it is empty or no other proposed data is outstanding.
    */
   readonly uncommittedBytesMax: number;
   readonly prng: Prng;
@@ -54,8 +54,9 @@ export interface RaftConfig {
    */
   readonly preVote?: boolean;
   /**
-   * Enables CheckQuorum: a leader steps down if it has not heard from a quorum for an election timeout, and a
-   * member that has recently heard from its leader ignores vote requests. Default: false.
+   * Enables CheckQuorum: a leader steps down if it has not heard from a quorum for an election timeout. In
+   * addition, a member that has recently heard from its leader ignores vote requests for a higher term,
+   * except those of a leadership transfer. Default: false.
    */
   readonly checkQuorum?: boolean;
   readonly readOnly?: ReadOnlyOption;
@@ -75,8 +76,8 @@ export interface RaftConfig {
   /** Makes a follower drop proposals instead of forwarding them to the leader. Default: false. */
   readonly disableProposalForwarding?: boolean;
   /**
-   * Appends every proposed configuration change without validating it, so the caller must ensure that it is
-   * valid. Default: false.
+   * Makes the leader append a proposed configuration change without checking that it is allowed now, so the
+   * caller must ensure that. A change that cannot be decoded is still dropped. Default: false.
    */
   readonly disableConfChangeValidation?: boolean;
   /**
@@ -85,9 +86,9 @@ export interface RaftConfig {
    */
   readonly asyncStorageWrites?: boolean;
   /**
-   * Sends new entries and the commit index to each peer once per Ready, instead of once per proposal and
-   * acknowledgement. Default: true. The trace tests turn this off to get exactly the messages that
-   * etcd-io/raft sends.
+   * Enables batching. A leader waits for the next Ready to broadcast new entries and the commit index, and a
+   * follower combines the proposals that it forwards. Default: true. The trace tests turn this off to get
+   * exactly the messages that etcd-io/raft sends.
    */
   readonly coalesceAppends?: boolean;
   /** A custom logger for the Raft core. By default, Raft writes to the member's ordinary log. */

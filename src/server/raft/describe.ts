@@ -1,6 +1,6 @@
 /**
- * Formats Raft values for log lines, exactly as etcd-io/raft does. The trace tests compare this text byte for
- * byte. Member ids are hexadecimal unless noted otherwise.
+ * Formats Raft values for log lines, in the style of etcd-io/raft. The trace tests compare this text byte for
+ * byte. Member ids are hexadecimal, except in a ConfState or a configuration change.
  */
 
 import {

@@ -3,8 +3,8 @@
 import type { Logger } from "../../lib/logger.ts";
 
 /**
- * Receives the log lines of the Raft core. Each line is passed as a function, so it is only formatted if its
- * level is enabled.
+ * Receives the log lines of the Raft core. Each line is passed as a function, so that a logger need not
+ * format the lines that it discards.
  */
 export interface RaftLogger {
   debug(text: () => string): void;

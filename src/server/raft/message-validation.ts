@@ -30,9 +30,9 @@ function isForwarded({ type }: Message): boolean {
 }
 
 /**
- * Returns the reason to reject a message from another member, or undefined if the message may be stepped. A
- * message is rejected if no correct member would send it and stepping it could crash this member. Messages
- * that Raft merely ignores are not rejected.
+ * Returns the reason to reject a message from another member, or undefined if the message is valid. The
+ * checks catch messages that no correct member would send, such as those with an invalid sender, term or
+ * entries. A message that is merely outdated is valid.
  */
 export function validateMessage(raft: RaftState, message: Message): string | undefined {
   const { type, from, term } = message;

@@ -104,7 +104,10 @@ export class RawNode {
     return this.state.leader === this.state.id;
   }
 
-  /** Whether this member leads, or has heard from its leader within the election timeout. Requires `checkQuorum`. */
+  /**
+   * Whether this member is the leader, or has heard from its leader within the election timeout. Always false
+   * if `checkQuorum` is off.
+   */
   get isInLease(): boolean {
     return this.#raft.isInLease();
   }
@@ -118,7 +121,10 @@ export class RawNode {
     return this.state.log.applied;
   }
 
-  /** Index of the last entry that is durable on this member's disk. */
+  /**
+   * Index of the last log entry that is known to be durable on this member's disk. While a snapshot is being
+   * installed, this is the snapshot's index, which may not be durable yet.
+   */
   get stableIndex(): number {
     return this.state.log.unstable.offset - 1;
   }
@@ -196,7 +202,8 @@ export class RawNode {
   }
 
   /**
-   * Validates and steps an untrusted message from another member. An invalid message is logged and dropped.
+   * Validates an untrusted message from another member and passes it to Raft. An invalid message is counted
+   * and dropped.
    * @throws StorageFailure if the message shows that this member has lost log entries.
    */
   receive(message: Message): void {
@@ -217,8 +224,8 @@ export class RawNode {
   }
 
   /**
-   * Returns the reason why `receive()` would reject the message right now, or undefined if it would accept
-   * it.
+   * Returns the reason why `receive()` would reject the message as invalid right now, or undefined if the
+   * message is valid.
    */
   validateMessage(message: Message): string | undefined {
     return validateMessage(this.state, message);
@@ -246,8 +253,9 @@ export class RawNode {
   }
 
   /**
-   * Passes a message to the Raft state machine. Returns the reason if the message was ignored, and undefined
-   * otherwise.
+   * Passes a message to the Raft state machine. Returns an error for a local message type that does not come
+   * from storage, a response from an unknown member, or a dropped proposal. Otherwise returns undefined, even
+   * if Raft ignores the message.
    */
   tryStep(message: Message): StepError | undefined {
     const { type, from } = message;
@@ -300,7 +308,7 @@ export class RawNode {
 
   /**
    * Makes a follower forget its leader, so that it can grant votes immediately. Call this when the leader is
-   * known to be down.
+   * known to be down. It has no effect with lease-based reads.
    */
   forgetLeader(): void {
     this.#raft.step(makeMessage({ type: messageType.forgetLeader }));
@@ -412,9 +420,9 @@ export class RawNode {
   }
 
   /**
-   * Builds the message that tells Raft that a log write is durable. Returns undefined if there is nothing to
-   * persist. The message names the last entry of the whole log, so that it also confirms earlier writes whose
-   * confirmations were ignored after a term change.
+   * Builds the message that tells Raft that a log write is durable. Returns undefined if there are no
+   * unstable entries and no snapshot. If there are unstable entries, the message names the last entry of the
+   * whole log, so that it also confirms earlier writes whose confirmations were ignored after a term change.
    */
   #storageAppendResp(snapshot: Snapshot | undefined): Message | undefined {
     const { log, id, term } = this.state;

@@ -44,7 +44,7 @@ function hasExplicitTerm(type: MessageType): boolean {
 }
 
 /**
- * Returns true for requests that can be forwarded to the leader. They are valid in any term and therefore
+ * Returns true for proposals and read index requests. These messages are valid in any term and therefore
  * carry none.
  */
 function hasNoTerm(type: MessageType): boolean {
@@ -90,11 +90,11 @@ export class RaftState {
   /** Target of the leadership transfer in progress, or NONE. */
   leadTransferee = NONE;
   /**
-   * An index at or after the last configuration change in the log. New changes are ignored until this index
-   * is applied.
+   * On a leader, a log index at or after the last configuration change in the log. New changes are ignored
+   * until this index is applied. It is 0 in other roles.
    */
   pendingConfIndex = 0;
-  /** Total size, in bytes, of the proposals that this leader has appended but not applied yet. */
+  /** Estimated total size, in bytes, of the proposals that this leader has appended but not applied yet. */
   uncommittedBytes = 0;
   reads: ReadRounds;
   /** Read index requests that are postponed until this leader has committed an entry in its current term. */
@@ -123,8 +123,8 @@ export class RaftState {
   }
 
   /**
-   * Fills in a message's sender and term and queues it. Votes and append responses are held back until the
-   * next write is durable.
+   * Fills in a message's sender and term where needed, and queues it. Responses to vote, pre-vote and append
+   * requests are held back until the next write is durable.
    */
   send(fields: MessageFields): void {
     const message: { -readonly [K in keyof Message]: Message[K] } = makeMessage(fields);

@@ -144,12 +144,13 @@ export interface Message {
 }
 
 /**
- * A batch of work that the Raft core passes to its caller.
+ * A batch of work that the Raft core passes to its caller. The caller always handles `softState` and
+ * `readStates`.
  *
- * With `asyncStorageWrites`, all work is in `messages`: the messages for peers, at most one storageAppend and
- * at most one storageApply. The caller delivers a storage message's responses after completing it. Otherwise
- * the caller persists `hardState`, `snapshot` and `entries`, sends `messages`, applies `committedEntries`,
- * and calls `advance()`.
+ * With `asyncStorageWrites`, the remaining work is in `messages`: the messages for peers, at most one
+ * storageAppend and at most one storageApply. The caller delivers a storage message's responses after
+ * completing it. Without that option, the caller persists `hardState`, `snapshot` and `entries`, sends
+ * `messages`, applies `committedEntries`, and calls `advance()`.
  */
 export interface Ready {
   readonly softState: SoftState | undefined;
@@ -163,6 +164,9 @@ export interface Ready {
   readonly snapshot: Snapshot | undefined;
   /** Committed entries to apply to the state machine. */
   readonly committedEntries: readonly Entry[];
-  /** True if the entries and hard state must be synced to disk before the messages are sent. */
+  /**
+   * True if there are new entries, or if the term or vote changed. With synchronous storage writes, the
+   * caller must then sync them to disk before it sends the messages.
+   */
   readonly mustSync: boolean;
 }

@@ -38,7 +38,10 @@ const NO_FREE_LIST = 2n ** 64n - 1n;
 export interface BoltMeta {
   readonly pageBytes: number;
   readonly rootId: number;
-  /** Number of pages in the file. Every page id is less than this. */
+  /**
+   * Number of pages that the database has allocated. Every page id is less than this. The file itself may be
+   * longer.
+   */
   readonly pageCount: number;
   readonly transaction: number;
 }
@@ -90,7 +93,10 @@ export function encodeMetaPage(id: 0 | 1, { pageBytes, rootId, pageCount, transa
   return page;
 }
 
-/** Returns whether a file starts with bbolt's magic number. The rest of the file may still be corrupt. */
+/**
+ * Returns whether the first page of a file has bbolt's magic number. The rest of the file may still be
+ * corrupt.
+ */
 export function isBolt(start: Buffer): boolean {
   return start.length >= metaPageBytes && start.readUInt32LE(pageHeaderBytes) === MAGIC;
 }

@@ -21,8 +21,8 @@ import {
 const DEPTH_MAX = 32;
 
 /**
- * Number of bytes read from a bbolt file at a time. Reading ahead pays off because the pages of a bucket are
- * usually adjacent.
+ * Size of the read-ahead buffer for a bbolt file, in bytes. Reading ahead pays off because the pages of a
+ * bucket are usually adjacent.
  */
 const WINDOW_BYTES = 1 << 16;
 
@@ -30,9 +30,9 @@ const WINDOW_BYTES = 1 << 16;
 type PageLocation = number | Buffer;
 
 /**
- * Reads a bbolt file that may be corrupt or malicious. A traversal visits each page at most once, so the file
- * size bounds its work. Each page's id, type, size and key order are checked. All methods throw DecodeError
- * for an invalid file, and pass I/O errors on.
+ * Reads a bbolt file that may be corrupt or malicious. It checks the id, type and size of each page that it
+ * loads. While iterating over a bucket, it also checks that the keys ascend and that no page is referenced
+ * twice. A failed check throws DecodeError, and I/O errors are passed on.
  */
 export class BoltReader {
   readonly #file: Pick<FsFile, "read">;

@@ -78,7 +78,7 @@ export class EtcdReader {
       yield pairs.map(({ key, value }) => {
         const lease = decodeLease(value, origin !== undefined);
         if (leaseKey(lease.id) !== key.toString("latin1"))
-          throw new DecodeError("a lease is stored under the id of another lease");
+          throw new DecodeError("a lease is stored under a key that does not match its id");
         return toLeaseRecord(lease, meta.leaseTimeMs);
       });
     }

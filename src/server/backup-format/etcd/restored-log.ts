@@ -19,7 +19,7 @@ const CONF_CHANGE_ENTRY = 1n;
 const LENGTH_BYTES = 8;
 
 /**
- * Decodes the records that `etcdutl snapshot restore` writes at the start of an etcd WAL. They are the
+ * Decodes the records that `etcdutl snapshot restore` writes at the start of an etcd WAL. They include the
  * cluster and member ids, one entry per member, a hard state that commits those entries, and a final snapshot
  * record. That snapshot record distinguishes a restore from a normal bootstrap.
  *
@@ -49,7 +49,7 @@ export function decodeRestoredLog(bytes: Buffer): RestoredLog {
 }
 
 function expect(condition: boolean): void {
-  if (!condition) throw new DecodeError("its WAL was not written by a restore");
+  if (!condition) throw new DecodeError("its WAL was not written by a restore or is corrupt");
 }
 
 /**

@@ -22,10 +22,7 @@ export const bucketName = {
 /** The keys in the "meta" bucket of etcd's database. */
 export const metaKey = {
   confState: "confState",
-  /**
-   * Keys of the applied log index and term. Like all raw numbers in the database, the values are 8 bytes,
-   * big-endian.
-   */
+  /** The keys under which etcd stores the applied log index and term. The values are 8 bytes, big-endian. */
   index: "consistent_index",
   term: "term",
   /**

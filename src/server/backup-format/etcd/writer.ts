@@ -40,7 +40,7 @@ import {
 
 /** Number of leases processed before yielding to the event loop. Sorting one takes about a microsecond. */
 const LEASES_PER_BATCH = 1_000;
-/** Number of backup bytes that are encoded between two yields to the event loop. */
+/** Number of encoded backup bytes after which the encoder yields to the event loop. */
 const BATCH_BYTES = 1 << 18;
 const leaseKeyBytes = 8;
 
@@ -206,9 +206,9 @@ function keyBucket(
 }
 
 /**
- * Yields the entries of etcd's "key" bucket. etcdutl reads a backup's revision from the last entry. If no
- * record has the current revision, an empty entry for that revision is therefore appended, as `etcdutl
- * snapshot restore --bump-revision` does.
+ * Yields the entries of etcd's "key" bucket. etcdutl reads a backup's revision from the last entry. If the
+ * current revision is above 1 and no record has it, an empty entry for that revision is therefore appended,
+ * as `etcdutl snapshot restore --bump-revision` does.
  */
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,

@@ -22,7 +22,7 @@ import { type ConfChangeSingle, confChangeType } from "./conf-change.ts";
  * consensus (Raft dissertation, sections 4.1 and 4.3). Corresponds to `confchange.Changer` in etcd-io/raft.
  *
  * Every method returns a new membership and leaves the original unchanged. An invalid change throws
- * AssertionError, because changes are validated before they get here.
+ * AssertionError.
  */
 export class Changer {
   readonly #from: Membership;

@@ -10,8 +10,8 @@ export const confChangeType = { addNode: 0, removeNode: 1, updateNode: 2, addLea
 export type ConfChangeType = (typeof confChangeType)[keyof typeof confChangeType];
 
 /**
- * A configuration change that affects one member (V1). `context` is opaque to Raft; the state machine stores
- * the member's URLs in it.
+ * A configuration change that affects one member (V1). `context` is opaque to Raft; the server uses it for
+ * details such as the member's URLs.
  */
 export interface ConfChange {
   readonly type: ConfChangeType;
@@ -72,7 +72,7 @@ export function decodeConfChange(bytes: Uint8Array): ConfChange {
 /**
  * Encodes a V2 change as transition (1 byte), number of changes (4 bytes, big-endian), the changes, and
  * context. Each change is a type (1 byte) and a node id (8 bytes, big-endian). A change that only leaves the
- * joint configuration is encoded as zero bytes.
+ * joint configuration and has no context is encoded as zero bytes.
  */
 export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   const { transition, changes, context } = change;
@@ -96,7 +96,7 @@ export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
 /** Decodes a V2 configuration change. Throws DecodeError if the bytes are malformed. */
 export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
   if (bytes.length === 0) return { transition: confChangeTransition.auto, changes: [], context: bytes };
-  const malformed = () => new DecodeError(`joint membership change of ${bytes.length} bytes is malformed`);
+  const malformed = () => new DecodeError(`V2 membership change of ${bytes.length} bytes is malformed`);
   const transition = bytes[0]!;
   if (bytes.length < V2_HEADER_BYTES || transition > confChangeTransition.jointExplicit) throw malformed();
   const view = viewOf(bytes);

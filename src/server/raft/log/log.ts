@@ -10,7 +10,10 @@ import { entriesBytes, entryBytes } from "./entry-buffer.ts";
 import type { StableLog } from "./memory-log.ts";
 import { UnstableLog } from "./unstable-log.ts";
 
-/** Maximum size of the entries loaded at a time while scanning the log, in bytes. */
+/**
+ * Size limit, in bytes, for the entries loaded at a time while scanning the log. A single larger entry is
+ * still loaded.
+ */
 const SCAN_BYTES = 1_048_576;
 
 /** Identifies a log entry by its index and term. */
@@ -104,7 +107,8 @@ export class RaftLog {
 
   /**
    * Appends a leader's entries after (prevIndex, prevTerm) and advances the commit index. Returns the index
-   * of the last new entry, or undefined if this log has no entry that matches (prevIndex, prevTerm).
+   * of the last given entry, or `prevIndex` if none is given. Returns undefined if this log has no entry that
+   * matches (prevIndex, prevTerm).
    */
   maybeAppend(
     prevIndex: number,
@@ -204,8 +208,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the committed entries that have not been passed to the application yet. For backpressure, it
-   * returns none while the application is still applying `applyBytesMax` bytes or more.
+   * Returns the next batch of committed entries to pass to the application, limited by `applyBytesMax`.
+   * Entries that are not durable yet are included only with `allowUnstable`. Returns none while a snapshot is
+   * being installed or the application still has too much to apply.
    */
   nextCommitted(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return [];
@@ -266,7 +271,10 @@ export class RaftLog {
     return entries.concat(tail);
   }
 
-  /** Returns the entries from index `from` to the end of the log, limited to `bytesMax`. */
+  /**
+   * Returns the entries from index `from` to the end of the log, limited to `bytesMax`. The first entry is
+   * returned even if it is larger.
+   */
   entriesFrom(from: number, bytesMax: number): Entry[] {
     return this.slice(from, this.lastIndex() + 1, bytesMax);
   }

@@ -79,8 +79,8 @@ export class MemoryLog implements StableLog {
   }
 
   /**
-   * Appends entries, replacing any existing entries with the same or higher indexes. Throws AssertionError if
-   * this would leave a gap.
+   * Appends entries, replacing any existing entries with the same or higher indexes. Entries at indexes that
+   * are already compacted are skipped. Throws AssertionError if appending would leave a gap.
    */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
@@ -102,7 +102,7 @@ export class MemoryLog implements StableLog {
     }
   }
 
-  /** Drops entries up to and including `index`, which must be in the log. */
+  /** Drops the entries up to and including `index`, which must not be beyond the end of the log. */
   compact(index: number): void {
     if (index < this.firstIndex()) return;
     const term = this.term(index);

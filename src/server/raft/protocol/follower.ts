@@ -10,8 +10,8 @@ import { hup } from "./election.ts";
 import { handleSnapshot } from "./snapshots.ts";
 
 /**
- * Maximum number of proposals that a follower batches into one message to the leader. It limits how many
- * proposals are lost if that message is lost.
+ * Number of proposals at which a follower stops batching further ones into a message to the leader. This
+ * limits how many proposals are lost if that message is lost.
  */
 const FORWARDED_ENTRIES_MAX = 64;
 
@@ -139,7 +139,7 @@ function forward(raft: RaftState, message: Message, name: string): void {
 
 /**
  * Forgets the current leader, so that this follower can grant votes immediately. The election timer is not
- * reset.
+ * reset. With lease-based reads, it only logs an error.
  */
 function forgetLeader(raft: RaftState): void {
   const { logger, leader } = raft;

@@ -147,7 +147,10 @@ function handleSnapshotStatus(raft: RaftState, peer: Progress, succeeded: boolea
   peer.isFlowPaused = true;
 }
 
-/** Starts a leadership transfer. The peer is sent MsgTimeoutNow as soon as its log has caught up. */
+/**
+ * Starts a leadership transfer, unless the peer is a learner or the leader itself. The peer is sent
+ * MsgTimeoutNow as soon as its log has caught up.
+ */
 function transferLeader(raft: RaftState, peer: Progress): void {
   const { id, logger, term } = raft;
   if (peer.isLearner) {

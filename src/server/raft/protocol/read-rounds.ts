@@ -20,8 +20,9 @@ const POSITION_BYTES = 8;
  * Tracks the read index requests that are waiting for a quorum to confirm this member's leadership (Raft
  * dissertation, section 6.4). Corresponds to `readOnly` in etcd-io/raft.
  *
- * Reads are numbered in order of arrival, and every heartbeat carries the position of the latest read. A
- * response acknowledges all reads up to that position, so a later heartbeat makes up for a lost one.
+ * Reads are numbered in order of arrival. While any are waiting, every heartbeat carries the position of the
+ * latest read. A response acknowledges all reads up to that position, so a later heartbeat makes up for a
+ * lost one.
  */
 export class ReadRounds {
   readonly option: ReadOnlyOption;

@@ -21,8 +21,8 @@ export function maybeSendAppend(raft: RaftState, peer: Progress, sendIfEmpty: bo
   const prevTerm = log.term(prevIndex);
   if (prevTerm === undefined) return maybeSendSnapshot(raft, peer);
   let entries: readonly Entry[] = [];
-  // If the in-flight window is full, send an empty append. Its response lets replication recover if all
-  // in-flight appends were lost.
+  // If the in-flight window is full, only an empty append may be sent. Its response lets replication recover
+  // if all in-flight appends were lost.
   if (peer.state !== progressState.replicate || !peer.inflights.isFull) {
     entries = log.entriesFrom(peer.next, settings.maxSizePerMessage);
   }

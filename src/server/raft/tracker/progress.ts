@@ -22,9 +22,15 @@ export interface ProgressView {
   readonly next: number;
   readonly state: ProgressState;
   readonly isLearner: boolean;
-  /** True if the leader is holding back appends until the peer responds. */
+  /**
+   * True if the leader is holding back appends to the peer, because it is waiting for a response or sending a
+   * snapshot.
+   */
   readonly isPaused: boolean;
-  /** True if the peer has responded since the last quorum check. Always true for the leader itself. */
+  /**
+   * True if the peer has responded or was added since the last quorum check. Always true for the leader
+   * itself.
+   */
   readonly isRecentlyActive: boolean;
   /** Index of the snapshot being sent to the peer, or 0 if there is none. */
   readonly pendingSnapshot: number;
@@ -35,7 +41,7 @@ export interface ProgressView {
 /**
  * The leader's view of one member's log. The leader also keeps a Progress for itself.
  *
- * Invariant: match < next. While a snapshot is being sent, next == pendingSnapshot + 1.
+ * Invariant: match < next.
  */
 export class Progress implements ProgressView {
   readonly id: bigint;
@@ -49,7 +55,7 @@ export class Progress implements ProgressView {
   state: ProgressState = progressState.probe;
   /** Index of the snapshot being sent to the peer, or 0 if there is none. */
   pendingSnapshot = 0;
-  /** True if the peer has responded since the last quorum check. */
+  /** True if the peer has responded or was added since the last quorum check. */
   isRecentlyActive = false;
   /** True if appends are paused until the peer responds to an append or a heartbeat. */
   isFlowPaused = false;
@@ -79,8 +85,8 @@ export class Progress implements ProgressView {
   }
 
   /**
-   * Discards what is known about the peer and returns to the probe state. Called when this member's term or
-   * role changes.
+   * Discards what is known about the peer and returns to the probe state. Called when this member becomes a
+   * follower, a candidate or the leader.
    */
   reset(match: number, next: number): void {
     this.#enter(progressState.probe);

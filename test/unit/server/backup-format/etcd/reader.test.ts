@@ -116,6 +116,6 @@ describe("EtcdReader", () => {
   it("rejects a lease stored under another lease's id", async () => {
     const lease = encodeLease({ id: 1n, ttlSeconds: 5, leftMs: undefined });
     const leases = (await open({ lease: [1n, 2n].map((id) => [encodeUint64(id), lease]) })).leases();
-    await assert.rejects(leases.next(), /a lease is stored under the id of another lease/);
+    await assert.rejects(leases.next(), /a lease is stored under a key that does not match its id/);
   });
 });
