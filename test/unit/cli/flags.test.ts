@@ -18,7 +18,7 @@ import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts
 const noFlags = { "insecure-skip-tls-verify": false };
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);
 
-describe("CLI flag parsing", () => {
+describe("The CLI's handling of its command line and environment", () => {
   it("prefers flags to METASTORE_ variables, and those to ETCDCTL_ variables", async () => {
     const environment = {
       METASTORE_ENDPOINTS: "b:1",

@@ -48,7 +48,7 @@ function statusOf(memberId: bigint, leader: bigint): Buffer {
   });
 }
 
-describe("ClusterClient and MaintenanceClient", () => {
+describe("A client connected to a cluster", () => {
   const open = openClients();
 
   it("adds, removes, updates and promotes a member by its 64-bit id", async () => {
@@ -185,7 +185,7 @@ describe("ClusterClient and MaintenanceClient", () => {
     );
   });
 
-  it("endpointStatus queries all endpoints in parallel and does not retry one that is down", async () => {
+  it("endpointStatus promptly returns a result for every endpoint, even if one is down", async () => {
     const server = await startFakeServer({ unary: { "Maintenance/Status": () => statusOf(11n, 11n) } });
     const down = `127.0.0.1:${await unusedPort()}`;
     const startedMs = performance.now();

@@ -129,7 +129,7 @@ describe("Recovery of a client's watch", () => {
     });
   });
 
-  it("resumes after the call ends with any status that is not a permanent rejection", async () => {
+  it("resumes after the call ends with a status that a proxy may cause, such as CANCELLED, UNKNOWN or INTERNAL", async () => {
     const codes = [
       "canceled",
       "unknown",

@@ -176,7 +176,7 @@ describe("MetaStoreClient.watch", () => {
     });
   });
 
-  it("reassembles a fragmented revision before delivering it", async () => {
+  it("requests fragmented responses, and delivers the events of a fragmented revision in order", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {

@@ -198,7 +198,7 @@ describe("toTxnRequest", () => {
 });
 
 describe("YAML and JSON transaction parser", () => {
-  it("detects the format from the first line", async () => {
+  it("detects the format from the content", async () => {
     const yaml = await parseTxn(
       "# change\nif:\n  - {key: a, mod: 3, op: '>'}\nthen:\n  - put: {key: a, value: 7}\n",
       undefined,

@@ -59,7 +59,7 @@ describe("CLI Output", () => {
     }
   });
 
-  it("passes bytes through unchanged and waits for a slow reader", async () => {
+  it("waits for a slow reader when it writes bytes", async () => {
     let drain: (() => void) | undefined;
     const stdout = {
       write: (_chunk: string | Uint8Array, onWritten?: () => void) => {
@@ -126,7 +126,7 @@ describe("table and number formatting", () => {
 });
 
 describe("escaping of bytes", () => {
-  it("toLine never outputs tabs, newlines or other control characters", () => {
+  it("toLine never outputs tabs, newlines or other ASCII control characters", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         // biome-ignore lint/suspicious/noControlCharactersInRegex: the test checks for control characters
@@ -150,7 +150,7 @@ describe("escaping of bytes", () => {
     );
   });
 
-  it("toJsonField uses text for UTF-8, and a base64 field for other bytes", () => {
+  it("toJsonField preserves any bytes, either as text or in a base64 field", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 20 }), (bytes) => {
         const field = toJsonField("value", Buffer.from(bytes));

@@ -8,7 +8,7 @@ const owns = (listen: string, endpoint: string) =>
   isSelfEndpoint(parseEndpoint(endpoint), parseListenAddress(listen));
 
 describe("isSelfEndpoint", () => {
-  it("recognises the listen address in any spelling (CVE-2020-15114)", async () => {
+  it("recognises the listen address in different spellings (CVE-2020-15114)", async () => {
     const local = Object.values(networkInterfaces())
       .flat()
       .filter((each) => each?.family === "IPv4");

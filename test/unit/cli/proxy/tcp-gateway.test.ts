@@ -32,7 +32,7 @@ async function send(port: number, text: string): Promise<string> {
 }
 
 describe("TcpGateway", () => {
-  it("forwards connections round-robin, skips a server that is down, and uses it again when it is back", async () => {
+  it("skips a server that is down, and uses it again once it is back and the other server has stopped", async () => {
     const [a = 0, b = 0] = await freePorts(2);
     const unavailable: GatewayTarget[] = [];
     const targets = [a, b].map((port) => ({ host, port }));

@@ -56,7 +56,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     assert.equal(kv?.lease, 5n);
   });
 
-  it("retries reads and unsent writes on the next endpoint if one is unreachable", async () => {
+  it("completes a write and a read on the next endpoint if the first is unreachable", async () => {
     const server = await startFakeServer({
       unary: { "KV/Put": () => putDone, "KV/Range": () => emptyRange },
     });
@@ -121,7 +121,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     await assert.rejects(open(both).kv.get("a", { signal: abort.signal }), { code: "CANCELLED" });
   });
 
-  it("never retries a write that was sent, and reports its outcome as unknown", async () => {
+  it("does not retry a write that timed out on the server, and reports its outcome as unknown", async () => {
     let calls = 0;
     const reject = (): Buffer => {
       calls += 1;
@@ -163,7 +163,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     });
   });
 
-  it("reports a rejected write as not applied", async () => {
+  it('reports a write that is rejected with "too many requests" as not applied', async () => {
     const server = await startFakeServer({
       unary: {
         "KV/Put": () => {
@@ -244,7 +244,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     }
   });
 
-  it("reports the endpoint and ECONNREFUSED within the timeout if nothing is listening", async () => {
+  it("promptly reports the endpoint and ECONNREFUSED if nothing is listening", async () => {
     const endpoint = `127.0.0.1:${await unusedPort()}`;
     const started = performance.now();
     await assert.rejects(open({ endpoints: endpoint, timeoutMs: 400 }).kv.put("a", "1"), (error: unknown) => {

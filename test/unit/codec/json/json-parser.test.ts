@@ -4,7 +4,7 @@ import { DecodeError } from "../../../../src/lib/errors.ts";
 import { limits } from "../../../../src/lib/limits.ts";
 
 describe("parseJson", () => {
-  it("returns the same values as JSON.parse for valid input", () => {
+  it("returns the same values as JSON.parse for ordinary input, but drops a __proto__ property", () => {
     for (const text of [
       ' {"a" : [1, -0.5, 1e3, 12E-1, true, false, null, "", {}, []] , "b":{"":"x"}}\n',
       '"\\u0041\\n\\"\\\\"',
