@@ -49,7 +49,9 @@ export class BackupFile {
   }
 
   /**
-   * Opens a file. Throws UsageError if the path is not a readable file, and StorageFailure on a disk error.
+   * Opens a backup file. Throws UsageError if the path is missing, is not a regular file or lacks read
+   * permission, and StorageFailure if opening fails in another way. Errors from looking up the path, such as
+   * an inaccessible parent directory, are passed on unchanged.
    */
   static async open(fs: Fs, path: string, signal?: AbortSignal): Promise<BackupFile> {
     const found = await fs.stat(path);
