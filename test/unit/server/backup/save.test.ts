@@ -28,7 +28,7 @@ async function inspect(fs: SimFs, path: string): Promise<BackupReport> {
   return await inspectBackup(await BackupFile.open(fs, path));
 }
 
-describe("saveBackup", () => {
+describe("Saving and inspecting a backup file", () => {
   let bytes: Buffer;
   before(async () => {
     bytes = await backupOf(busyState(1));

@@ -20,7 +20,7 @@ describe("MemoryEngine", () => {
     assert.equal(engine.storedBytes(), engine.stats().sizeBytes);
   });
 
-  it("finds any of 50,000 versions of one key, and removes them in one compaction", () => {
+  it("finds any of 50,000 versions of one key, and removes the old ones in one compaction", () => {
     const engine = new MemoryEngine();
     for (let modRevision = 2; modRevision < 50_002; modRevision++)
       engine.append([put("hot", modRevision, 0)]);

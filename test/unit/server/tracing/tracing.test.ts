@@ -54,7 +54,7 @@ describe("openTracing", () => {
     assert.ok(received.includes(Buffer.from(traceId, "hex")), "the span has the caller's trace id");
   });
 
-  it("starts new traces at the sampling rate, and does not sample for an unsampled or malformed traceparent", async () => {
+  it("starts a new trace at the full sampling rate, and exports nothing at rate 0 if the traceparent header is missing, unsampled or malformed", async () => {
     assert.equal((await exported(0, undefined, grpcCode.ok)).length, 0);
     assert.equal((await exported(0, `00-${traceId}-b7ad6b7169203331-00`, grpcCode.ok)).length, 0);
     assert.equal((await exported(0, "00-none-01", grpcCode.ok)).length, 0);

@@ -354,7 +354,7 @@ describe("WatchHub", () => {
     assert.throws(() => fixture.hub.notify(2, []), /ascending revision order/);
   });
 
-  it("closes all streams and cancels their timers on close()", () => {
+  it("closes all streams on close(), and sends nothing afterwards", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -366,7 +366,7 @@ describe("WatchHub", () => {
     assert.equal(fixture.hub.metrics().streams, 0);
   });
 
-  it("dispatches an event to 1,000 of 10,000 watchers in under 2 ms", () => {
+  it("dispatches an event to 1,000 of 10,000 watchers in under 2 ms in the fastest tenth of 200 runs", () => {
     const fixture = new WatchFixture();
     let received = 0;
     const stream = fixture.hub.openStream({

@@ -179,7 +179,7 @@ describe("HubStream: creating a watcher", () => {
     assert.equal(last.watchId, -1);
   });
 
-  it("rejects a client's watcher while all streams together use watcherBytesMax", () => {
+  it("rejects a client's watcher if the watchers of all streams together would exceed watcherBytesMax", () => {
     const fixture = new WatchFixture({}, undefined, 15_000);
     const request = createRequest({ key: bytes("k".repeat(10_000)), watchId: 1 });
     const fits = (isInternal = false): boolean => {

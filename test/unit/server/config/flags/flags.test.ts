@@ -68,7 +68,7 @@ describe("serveFlags", () => {
     assert.equal(load().concurrentStreamsMax, 65_536);
   });
 
-  it("produces no warnings when flags are set to their defaults, leaving out legacy flags, --grpc-addr and --initial-cluster", () => {
+  it("produces no warnings when flags are set to their defaults, leaving out --grpc-addr, --initial-cluster and flags that etcd ignores or has deprecated", () => {
     const flags = Object.fromEntries(
       serveFlags
         .filter(

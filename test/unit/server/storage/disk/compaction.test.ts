@@ -18,7 +18,7 @@ function countRewrites(database: PlainDiskDatabase): () => number {
 }
 
 describe("DiskEngine compaction", () => {
-  it("does not start a file rewrite if a compaction finishes after close()", async () => {
+  it("reports no failure if a compaction finishes after close()", async () => {
     const failures: Error[] = [];
     const engine = await open(new SimDiskDatabase({ seed: 1 }), (failure) => failures.push(failure));
     await engine.loader.load([{ kind: "key", key: put("a", 2, 0).key, revision: undefined }]);

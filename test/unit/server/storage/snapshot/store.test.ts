@@ -124,7 +124,7 @@ describe("FileSnapshotStore", () => {
     assert.deepEqual(await fs.readDirectory(snapshotDirectory), []);
   });
 
-  it("stops writing rather than use the snapshotSpareBytes reserved for the log", async () => {
+  it("stops writing before it has used 5 MiB of the disk space reserved for the log (snapshotSpareBytes)", async () => {
     const { fs, store } = await newStore();
     fs.capacityBytes = limits.snapshotSpareBytes + (10 << 20);
     let leastFreeBytes = fs.capacityBytes;

@@ -79,7 +79,7 @@ describe("encodeSnapshot and readSnapshot", () => {
     }
   });
 
-  it("allocate no memory for a chunk size that is declared but not delivered", async () => {
+  it("do not allocate the declared size of a chunk whose data does not arrive", async () => {
     const bytes = await encoded([Buffer.from("data")]);
     const at = bytes.indexOf("data") - 8;
     bytes.writeUInt32LE(snapshotChunkBytesMax, at);

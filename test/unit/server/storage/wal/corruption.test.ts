@@ -147,7 +147,7 @@ describe("Corruption of the write-ahead log", function () {
     assert.equal(result.silent, 0);
   });
 
-  it("a zeroed or misplaced sector is detected if a later write proves that it was durable", async () => {
+  it("a zeroed or misplaced sector is detected or loses no entry if a later write proves that it was durable", async () => {
     const { files, expected } = await sampleLog(true);
     const [[path, content]] = [...files] as [[string, Buffer]];
     const result = counts();

@@ -113,7 +113,7 @@ describe("Crash recovery of the write-ahead log and snapshots", function () {
     console.log(`      ${recoveries} recoveries, ${whole.operations} operations in the workload`);
   });
 
-  it("acknowledges nothing after an I/O error, and loses nothing that was acknowledged before it", async () => {
+  it("acknowledges nothing after an I/O error in the log, and loses no acknowledged write after any I/O error", async () => {
     const whole = new SimFs({ seed: 1 });
     await runWorkload(whole, workload);
     let failures = 0;

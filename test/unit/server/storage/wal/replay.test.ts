@@ -67,7 +67,7 @@ describe("LogReplay (reconstruction of the Raft log from WAL records)", () => {
   });
 });
 
-describe("WAL recovery", () => {
+describe("The write-ahead log", () => {
   const first = `${walDirectory}/0000000000000000-0000000000000001.wal`;
 
   it("rejects a segment header that does not match its file name or the previous segment, or has an out-of-range number", async () => {

@@ -440,7 +440,7 @@ describe("Wal", () => {
     }
   });
 
-  it("puts only a hard state that is already durable into a new segment's header", async function () {
+  it("recovers no commit index beyond its last entry after a crash while it starts new segments and removes old ones", async function () {
     // Each simulated crash writes 4 MB.
     this.timeout(60_000);
     let operationsBefore = 0;

@@ -164,7 +164,7 @@ describe("WAL frame", () => {
     );
   });
 
-  it("is classified as torn if a sector or its end is missing, and as corrupt if a bit is flipped", () => {
+  it("is dropped if a sector or its end is missing, and is reported as corrupt if a bit is flipped", () => {
     fc.assert(
       fc.property(run, fc.nat(20), fc.nat(), (from, markers, choice) => {
         const builder = new FrameBuilder(undefined);
@@ -216,7 +216,7 @@ describe("WAL decoders", () => {
     );
   });
 
-  it("reject forged counts and sizes without allocating memory for them (CVE-2020-15106, GHSA-p4g4-wgrh-qrg2)", () => {
+  it("reject forged counts and sizes with DecodeError (CVE-2020-15106, GHSA-p4g4-wgrh-qrg2)", () => {
     const forged = Buffer.alloc(24, 0xff);
     for (const kind of [1, 2, 3]) {
       forged.writeUInt32LE(kind, 0);
