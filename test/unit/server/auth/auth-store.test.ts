@@ -118,7 +118,7 @@ describe("AuthStore", () => {
     });
   }
 
-  it("increments the auth revision for every change except enabling authentication and no-ops", () => {
+  it("increments the auth revision for additions, grants and disabling authentication, but not for enabling it or for repeating a role grant or a disable", () => {
     const store = storeAfter(...rootUser, ...alice);
     assert.equal(store.revision, 7);
     store.apply(enable);

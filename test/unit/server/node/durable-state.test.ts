@@ -116,7 +116,7 @@ describe("DurableState (a member with the disk engine)", function () {
     }
   });
 
-  it("persists users only when they change, and recovers them after a restart", () => {
+  it("keeps users out of the metadata that each database write stores, and recovers them after a restart", () => {
     const side = new Map<string, SideChange>();
     let describe = (): EngineCheckpoint =>
       assert.fail("DurableState did not register its checkpoint callback");

@@ -61,7 +61,7 @@ describe("NodeObserver", () => {
     assert.deepEqual(observer.durationsMs, [1, 1, 1]);
   });
 
-  it("can see in stats() whether a defragmentation is running", async () => {
+  it("is complemented by the member's stats(), which shows whether a defragmentation is running", async () => {
     const running = fixture.node.defragment();
     assert.equal(fixture.node.stats().isDefragmenting, true);
     await fixture.settle(running);

@@ -184,7 +184,7 @@ describe("MemberNode as a single-member cluster", () => {
     assert.deepEqual([member?.name, member?.clientUrls], ["renamed", ["https://a:1", "https://b:2"]]);
   });
 
-  it("accepts writes that fit in the quota, and any write if the quota is unlimited", async () => {
+  it("reports in fitsQuota() whether a write fits in the quota, and that any write fits if the quota is unlimited", async () => {
     assert.equal(fixture.node.fitsQuota(limits.quotaBytes), true);
     await fixture.restart({ quotaBytes: 1_000 });
     const { sizeBytes } = fixture.node.kv.stats();
@@ -404,7 +404,7 @@ describe("MemberNode after a fatal error", () => {
     return fixture.fs.operations;
   };
 
-  it("rejects all requests after a failed WAL write and reports the failure once", async () => {
+  it("rejects pending writes and later requests after a failed WAL write, and reports the failure once", async () => {
     const operation = (await operationsOfStart()) + 1;
     const fixture = new NodeFixture(new SimFs({ seed: 1, failAt: { operation, code: "EIO" } }));
     await fixture.start();

@@ -308,7 +308,7 @@ describe("RaftLoop", () => {
     assert.equal(cycles, 2);
   });
 
-  it("drops applied entries from memory once there are more than 100", () => {
+  it("drops applied entries from memory in batches of about 100", () => {
     const fixture = setUp();
     fixture.lead();
     for (let i = 0; i < 99; i++) fixture.propose("x");

@@ -93,7 +93,7 @@ describe("A member with limited memory", () => {
     assert.equal(reports, 1);
   });
 
-  it("accepts a write after its keys are deleted and compacted, even if the remaining tombstones exceed the quota", async () => {
+  it("has room for a write after its keys are deleted and compacted, even if the remaining tombstones exceed the quota", async () => {
     const fixture = await started({ quotaBytes: 10_000 });
     await putKeys(fixture, 50, "");
     await deleteAll(fixture);

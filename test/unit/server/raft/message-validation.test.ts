@@ -48,7 +48,7 @@ const hostile = fc.record({
 });
 
 describe("Raft message validation", () => {
-  it("keeps a member from crashing on arbitrary peer messages", () => {
+  it("keeps a member from crashing on arbitrary peer messages, except on a heartbeat that shows that it has lost log entries", () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 300);
     const schedule = fc.array(
       fc.oneof({ weight: 4, arbitrary: hostile }, { weight: 1, arbitrary: fc.nat(12) }),

@@ -154,7 +154,7 @@ function runSchedule(
   for (const { texts } of cluster.up) assert.deepEqual(texts, leader.texts);
 }
 
-describe("A three-member Raft cluster under random network and disk faults", () => {
+describe("A three-member Raft cluster under random network faults and crashes", () => {
   it("never diverges, never serves a stale read, and makes progress once the faults stop", () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 60);
     const config = fc.record({

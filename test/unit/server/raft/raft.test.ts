@@ -274,7 +274,7 @@ describe("Raft: timers", () => {
     assert.deepEqual(beats, [3, 6, 9]);
   });
 
-  it("steps down if it has not heard from a quorum for an election timeout", () => {
+  it("steps down if checkQuorum is on and it has not heard from a quorum for an election timeout", () => {
     const { raw, receive, collect, lead } = setUp({ checkQuorum: true });
     lead();
     receive({ type: messageType.heartbeatResp });

@@ -141,7 +141,7 @@ describe("RawNode with one voter", () => {
     assert.deepEqual(caller.appliedData(), ["a", "b", "c"]);
   });
 
-  it("drops a proposal if there is no leader or if it exceeds uncommittedBytesMax", () => {
+  it("drops a proposal if there is no leader, or if earlier uncommitted entries already fill uncommittedBytesMax", () => {
     const caller = new Caller({ uncommittedBytesMax: 10 });
     assert.equal(caller.raw.propose(Buffer.from("early")), false);
     caller.raw.campaign();

@@ -32,7 +32,7 @@ describe("The cluster version", () => {
     assert.throws(() => createState().beginRestore().load(chunk), isVersionError);
   });
 
-  it("has a data directory format for every supported version", () => {
+  it("maps to the first data directory format at its oldest supported value, and to the last format at its newest", () => {
     assert.deepEqual(
       { first: dataFormatOf(clusterVersionBaseline), last: dataFormatOf(clusterVersionKnown) },
       dataDirFormats,

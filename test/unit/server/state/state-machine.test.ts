@@ -126,7 +126,7 @@ describe("StateMachine", () => {
     state.apply(put("b"));
   });
 
-  it("rejects all changes to keys and leases while a CORRUPT alarm is active", () => {
+  it("rejects puts, deletes, transactions, compactions, lease grants and lease revocations while a CORRUPT alarm is active", () => {
     const state = createState();
     state.apply(grant(1n));
     state.apply(put("a"));

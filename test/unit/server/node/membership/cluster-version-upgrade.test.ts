@@ -47,7 +47,7 @@ describe("ClusterVersionUpgrade", () => {
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
-  it("proposes nothing while any member, including a learner, is down or runs an older build", () => {
+  it("proposes nothing while a member, even a learner, is down or supports no version newer than the cluster's current one", () => {
     const { upgrade, proposed, known } = setUp([2n, 3n], { 2: clusterVersionKnown });
     upgrade.proposeIfSupported();
     known.set(3n, clusterVersionKnown - 2);

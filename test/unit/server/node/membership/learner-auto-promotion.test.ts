@@ -78,7 +78,7 @@ describe("LearnerAutoPromotion", () => {
     assert.equal(await runChecks(), 1);
   });
 
-  it("promotes a learner only once its log reaches the commit index that the leader had at the previous periodic check", async () => {
+  it("delays the promotion of a learner until its log has caught up with the leader's advanced commit index", async () => {
     const { fixture, raw, runChecks } = setUp();
     raw.committed = 200;
     assert.equal(await runChecks(), 0);

@@ -105,7 +105,7 @@ describe("Proposer", () => {
     assert.deepEqual([proposals.pending, proposals.failedTotal], [1, 1]);
   });
 
-  it("neither forwards nor queues a leader-only command", async () => {
+  it("rejects a leader-only command that it cannot propose immediately, instead of forwarding or queuing it", async () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.isLeader = false;
     await assert.rejects(proposer.propose(revoke, true), rejection("notLeader"));

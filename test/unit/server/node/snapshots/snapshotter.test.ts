@@ -144,7 +144,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, order);
   });
 
-  it("takes no snapshot until both the entry and the byte minimum are reached", async () => {
+  it("takes no snapshot of a small log that has reached only the minimum entry count or only the minimum size", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(9, 10_000));
     await settle();
@@ -166,7 +166,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("takes a snapshot each time the log has grown by logBytesMax, even if that is small compared with the previous snapshot", async () => {
+  it("takes the next snapshot once the log has grown by logBytesMax, even if that is small compared with the previous snapshot", async () => {
     const { snapshotter, events, settle } = setUp({ logBytesMax: 20_000 });
     for (const count of [10, 10, 10]) {
       snapshotter.onEntriesApplied(entries(count, 500));
@@ -175,7 +175,7 @@ describe("Snapshotter", () => {
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("takes the next snapshot only once the log has grown by twice the size of the previous snapshot", async () => {
+  it("delays the next snapshot until the log has grown by twice the size of the previous snapshot, if logBytesMax is not set", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
@@ -252,7 +252,7 @@ describe("Snapshotter", () => {
     assert.equal(events.at(-1), "pause");
   });
 
-  it("sleeps after each chunk for three times as long as the chunk took to write, except while stopping", async () => {
+  it("sleeps after each chunk for three times as long as the chunk took to write, but not while stopping", async () => {
     const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
     const { clock, snapshotter, events, settle } = setUp({ chunkWritten });
     snapshotter.onEntriesApplied(entries(10, 500));
@@ -283,7 +283,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, []);
   });
 
-  it("takes no snapshot while old files are being removed, and stop() waits for the removal", async () => {
+  it("stop() waits for a removal of old files that is in progress, and no snapshot is taken meanwhile", async () => {
     const removed = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ removed: removed.promise });
     snapshotter.removeBefore(30);

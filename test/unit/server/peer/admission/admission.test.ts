@@ -143,7 +143,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
     });
 
-    it("accepts a known member with a certificate for a new host only while this member has no leader", () => {
+    it("accepts a known, not yet connected member with a certificate for a new host only while this member has no leader", () => {
       const { request, status } = fixture();
       assert.equal(outcome(request({}, "host")), "admitted");
       status.hasLeaderContact = true;
@@ -178,7 +178,7 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("shuts down a member with no data only if a verified member reports that the empty member has run before", () => {
+    it("shuts down a member with no data if a verified member reports that it has run before, but not if the sender has only a host certificate or is unknown and leaderless", () => {
       const { request, response } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       assert.equal(outcome(request({ from: UNKNOWN })), "data-lost");
       assert.equal(outcome(request({}, "host")), "data-lost");
@@ -187,7 +187,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
-    it("shuts down a wiped member on the report of a peer that it does not know, but only if the peer port trusts every sender", () => {
+    it("shuts down a wiped member on the report of an unknown peer that has a leader, but only if the peer port trusts every sender", () => {
       const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");

@@ -50,7 +50,7 @@ describe("DnsCache", () => {
     );
   });
 
-  it("runs at most two lookups at a time and queues the others in order", () => {
+  it("runs two lookups at a time and queues the others in order, as long as no lookup is slow", () => {
     const names = new FakeResolver();
     const cache = new DnsCache(names.lookupAll);
     for (const name of ["a", "b", "c", "d", "c"]) lookUp(cache, name, {});

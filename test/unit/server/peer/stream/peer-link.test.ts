@@ -72,7 +72,7 @@ describe("PeerLink", () => {
     await until(() => b!.handler.messages.length === 26, "all");
   });
 
-  it("stays within bulkQueueBytesMax and urgentQueueBytesMax for a peer that never reads", async () => {
+  it("drops messages and bounds its memory use once a peer that never reads has filled the queues (bulkQueueBytesMax, urgentQueueBytesMax)", async () => {
     const a = await fixture.member(1n, {
       limits: { linkHeartbeatMs: 5_000, bulkQueueBytesMax: 8_000_000, urgentQueueBytesMax: 1_000_000 },
     });
@@ -182,7 +182,7 @@ describe("PeerLink", () => {
     };
   }
 
-  it("dials up to announcedUrlsMax URLs that the peer announces while its member URLs do not respond", async () => {
+  it("dials the first URL that a peer announces if the peer's member URLs do not respond and announcedUrlsMax is 1", async () => {
     const ownUrls: string[] = [];
     const a = await fixture.member(1n, { limits: { announcedUrlsMax: 1 } });
     const b = await fixture.member(2n, { ownUrls });

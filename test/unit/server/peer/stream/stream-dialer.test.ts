@@ -81,7 +81,7 @@ describe("StreamDialer", () => {
     assert.deepEqual(alive.handler.gonePeers, []);
   });
 
-  it("tries every URL, and logs why the others failed", async () => {
+  it("tries the peer's URLs until one works, and logs why the others failed", async () => {
     const member = await open([NOWHERE, "gopher://x", await peer(acceptAndRespond)]);
     await until(() => isConnected(member, 2n), "connected");
     assert.match(
@@ -97,7 +97,7 @@ describe("StreamDialer", () => {
     await until(() => isConnected(member, 2n), "connected");
   });
 
-  it("backs off up to redialMsMax", async () => {
+  it("waits about half of redialMsMax or more between attempts after repeated failures", async () => {
     const timesMs: number[] = [];
     const url = await peer((socket) => {
       timesMs.push(performance.now());

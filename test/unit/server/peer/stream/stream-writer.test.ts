@@ -85,7 +85,7 @@ describe("StreamWriter", () => {
     );
   });
 
-  it("buffers at most its queue and one frame for a peer that does not read", async () => {
+  it("buffers at most its queue, the socket's high-water mark and one frame for a peer that does not read", async () => {
     const { socket, writer } = open();
     socket.isDraining = false;
     let taken = 0;
@@ -116,7 +116,7 @@ describe("StreamWriter", () => {
     assert.equal(taken.length, 10);
   });
 
-  it("accepts a message of any size if the queue is empty", () => {
+  it("accepts a message larger than the queue's size limit if the queue is empty", () => {
     const { writer } = open({}, 1_000);
     assert.ok(writer.enqueue(app(50_000)));
     assert.ok(!writer.enqueue(heartbeat(1)));

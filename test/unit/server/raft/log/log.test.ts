@@ -127,7 +127,7 @@ describe("RaftLog", () => {
     assert.equal(log.maybeCommit(2, 3), false);
   });
 
-  it("returns only entries that are both committed and durable for applying", () => {
+  it("returns only committed, durable entries for applying if the caller does not allow entries that are not durable yet", () => {
     const { log, persist } = setUp(2, 2);
     assert.deepEqual(log.nextCommitted(false), []);
     log.commitTo(4);
