@@ -32,7 +32,7 @@ describe("The files in proto/", () => {
     assert.ok(Object.keys(packages).length > 0);
   });
 
-  it("define exactly the messages and fields of the etcd API", () => {
+  it("define the etcd API's messages and fields exactly as a reference list does", () => {
     assert.deepEqual(definitions(messageFormat), [...messageSpecs.keys()].sort());
     for (const [name, fields] of messageSpecs) {
       const { field } = descriptor(name) as MessageDescriptor;
@@ -40,7 +40,7 @@ describe("The files in proto/", () => {
     }
   });
 
-  it("define exactly the enum values of the etcd API", () => {
+  it("define the etcd API's enum values exactly as a reference list does", () => {
     const loaded = new Map(definitions(enumFormat).map((name) => [name, descriptor(name) as EnumDescriptor]));
     for (const message of definitions(messageFormat)) {
       for (const nested of (descriptor(message) as MessageDescriptor).enumType) {
@@ -58,7 +58,7 @@ describe("The files in proto/", () => {
     }
   });
 
-  it("define exactly the methods of the etcd API", () => {
+  it("define the etcd API's methods exactly as a reference list does", () => {
     const loaded = new Map(services().flatMap(([, service]) => methodsOf(service)));
     assert.deepEqual([...loaded.keys()].sort(), [...methodSpecs.keys()].sort());
     for (const [path, spec] of methodSpecs) {

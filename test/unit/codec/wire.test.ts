@@ -67,7 +67,7 @@ describe("The protobuf wire format", () => {
       assert.deepEqual(decodeHeaderOnlyResponse(encodeHeaderOnlyResponse({ header })), { header });
     });
 
-    it("are rejected if they exceed the safe integer range in a number field", () => {
+    it("are rejected if a key's revision or a header's Raft term exceeds the safe integer range", () => {
       // These messages have a mod_revision of 2^53 and -2^53.
       assert.throws(() => decodeKeyValue(hex("18 80808080808080 10")), /9007199254740992 is out of range/);
       assert.throws(
@@ -87,7 +87,7 @@ describe("The protobuf wire format", () => {
       assert.deepEqual(request, { case: "cancel", watchId: 2n ** 53n });
     });
 
-    it("are clamped to the safe integer range in limits, revisions and TTLs", () => {
+    it("are clamped to the safe integer range in a request's limit, revision or TTL", () => {
       const largest = decodeRangeRequest(hex("18 ffffffffffffffff7f 20 80808080808080808001"));
       assert.equal(largest.limit, Number.MAX_SAFE_INTEGER);
       assert.equal(largest.revision, Number.MIN_SAFE_INTEGER);

@@ -117,7 +117,7 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
     assert.equal(members[1]!.failure, undefined);
   });
 
-  it("is not delayed by a silent member, and reports it as failed only after the timeout", async () => {
+  it("completes a poll before the request to a silent member times out, and reports that member as failed only after the timeout", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
     cluster.behaviour[2] = "silent";

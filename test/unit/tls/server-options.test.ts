@@ -221,7 +221,7 @@ describe("secureServer", () => {
     for (const socket of [old, now, ...held]) socket.destroy();
   });
 
-  it("allows only AEAD cipher suites with forward secrecy unless configured otherwise (GHSA-5x4g-q5rc-36jp)", async () => {
+  it("rejects CBC cipher suites unless they are configured (GHSA-5x4g-q5rc-36jp)", async () => {
     const old = {
       maxVersion: "TLSv1.2",
       ciphers: "ECDHE-ECDSA-AES128-SHA:ECDHE-ECDSA-AES128-SHA256",

@@ -5,7 +5,7 @@ import { divide, dividerColumns, rule, sideBySide } from "../../../src/tui/panel
 import { lineWidth } from "../../../src/tui/styled-line.ts";
 
 describe("Dashboard layout", () => {
-  it("assigns every terminal row to a panel, for any size and number of members", () => {
+  it("assigns every terminal row to a panel for any number of members, if the terminal is at least 80x20", () => {
     const size = fc.tuple(fc.integer({ min: 0, max: 300 }), fc.integer({ min: 0, max: 120 }), fc.nat(20));
     fc.assert(
       fc.property(size, ([columns, rows, members]) => {

@@ -356,7 +356,7 @@ describe("The dashboard's model of rates, latency and storage", () => {
   });
 });
 
-describe("The dashboard's model of the cluster, given random poll results", () => {
+describe("The dashboard's model of the cluster after a series of polls", () => {
   const statuses = fc.record({
     version: fc.constantFrom("3.4.23", "3.6.0"),
     clusterVersion: fc.constantFrom("", "3.6.0"),
@@ -392,7 +392,7 @@ describe("The dashboard's model of the cluster, given random poll results", () =
     { selector: ({ id }) => id },
   );
 
-  it("is deterministic, and has consistent member counts and no negative lag or rate", () => {
+  it("is deterministic, and has consistent member counts and no negative lag or rate, for random poll results", () => {
     fc.assert(
       fc.property(fc.array(members, { minLength: 1, maxLength: 8 }), (steps) => {
         const model = modelOf(...steps);
