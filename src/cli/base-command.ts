@@ -37,8 +37,9 @@ export interface Connected {
 }
 
 /**
- * Base class of every command. It provides the output flags, stops the command on SIGINT, SIGTERM or SIGHUP,
- * and runs `dispose()` afterwards. Errors propagate to `main()`, the only place that prints them.
+ * Base class of every command. It provides the output flags and runs `dispose()` after the command. Unless
+ * `isService` is set, it also stops the command on SIGINT, SIGTERM or SIGHUP. Errors propagate to `main()`,
+ * which prints them.
  */
 export abstract class BaseCommand extends Command {
   static override baseFlags: typeof outputFlags = outputFlags;

@@ -34,7 +34,7 @@ export const outputFlags = {
   }),
 };
 
-/** Connection flags, accepted by every command that connects to a cluster. */
+/** Connection flags, accepted by the commands that send requests to a cluster chosen by the user. */
 export const connectionFlags = {
   endpoints: Flags.string({
     multiple: true,

@@ -82,8 +82,8 @@ function stdoutError(): Error | undefined {
 }
 
 /**
- * Rejects arguments that are not valid UTF-8. Node replaces every invalid byte with U+FFFD, which would make
- * different keys equal.
+ * Rejects arguments that contain U+FFFD. Node replaces invalid UTF-8 in arguments with that character, which
+ * would make different keys equal.
  */
 function assertUtf8Args(argv: readonly string[]): void {
   const broken = argv.find((word) => word.includes("\ufffd"));

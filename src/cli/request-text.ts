@@ -2,7 +2,7 @@
 
 import { toLine } from "./output/escape.ts";
 
-/** Maximum number of bytes of a value that are printed. */
+/** Maximum number of bytes of a value that `wal dump` prints in its text output. */
 const VALUE_BYTES_MAX = 64;
 
 /** The fields that etcd's JSON gateway encodes in base64. */

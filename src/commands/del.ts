@@ -22,7 +22,7 @@ export default class Del extends ConnectedCommand {
   static override description =
     `Each argument is a separate key, never the end of a range. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key or --range-end.
 
-Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. Deleting all keys requires --yes.`;
+Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. An empty key with --prefix or --from-key deletes all keys and requires --yes.`;
   static override hiddenAliases = ["delete", "rm"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color",

@@ -13,7 +13,7 @@ export default class Gateway extends BaseCommand {
   static override readonly isService = true;
   static override summary = "Run a TCP proxy for the cluster.";
   static override description =
-    `Gives a single address to clients that cannot use several endpoints. Connections are forwarded to the endpoints in round-robin order, and an endpoint that fails is tried last for --retry-delay. Traffic is not inspected: the members handle TLS and authentication.
+    `Gives a single address to clients that cannot use several endpoints. Connections are forwarded to the endpoints in round-robin order, and an endpoint that fails is tried last for --retry-delay. Traffic is forwarded unchanged: the members handle TLS and authentication.
 
 For compatibility with etcd, "gateway start" is also accepted.`;
   static override examples = [

@@ -25,7 +25,7 @@ type SortKey = (typeof sortKeys)[number];
 export default class Get extends ConnectedCommand {
   static override summary = "Read a key or a range of keys.";
   static override description =
-    `For a single key, prints the value. In a pipe, the output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key, with tabs, newlines, backslashes and control characters escaped as in C.
+    `For a single key, prints the value. In a pipe, the default output is exactly the stored bytes. On a terminal, control characters are escaped unless --raw is set. For a range, prints a table on a terminal and otherwise one KEY<TAB>VALUE line per key, with tabs, newlines, backslashes and control characters escaped as in C.
 
 Exits with code 3 if a single key does not exist. An empty range is not an error.`;
   static override examples = [

@@ -34,7 +34,7 @@ export default class Playground extends BaseCommand {
   static override readonly isService = true;
   static override summary = "Start a temporary local cluster for experiments.";
   static override description =
-    `Each member runs as a separate process on 127.0.0.1, with its data in a temporary directory. When this command exits or is killed, all members stop and the data is removed.
+    `Each member runs as a separate process on 127.0.0.1, with its data in a temporary directory. When this command exits, all members stop and the data is removed.
 
 On a terminal, you can type these commands: kill n1, start n1, pause n1, continue n1, quit. With --tui, the dashboard opens instead; press x to kill or start the selected member, and p to pause or continue it.`;
   static override examples = [

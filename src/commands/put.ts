@@ -143,7 +143,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
 /** Adds the value's size to a "request too large" error, because the server does not report it. */
 function withSize(error: MetaStoreError, value: Buffer | string): Error {
   if (error.name !== "MetaStoreError" || !isTooLarge(error)) return error;
-  const message = `the value is too large: ${Buffer.byteLength(value)} bytes`;
+  const message = `the request is too large: the value has ${Buffer.byteLength(value)} bytes`;
   return new CommandError(error.code, exitCode.runtime, message, tooLargeHint);
 }
 

@@ -37,7 +37,7 @@ export default class Serve extends BaseCommand {
   static override readonly isService = true;
   static override summary = "Run a server.";
   static override description =
-    `Without flags, serves the etcd API on 127.0.0.1:2379 and stores its data in ./default.metastore. Every flag can also be set in --config-file or as the environment variable METASTORE_<FLAG>. etcd's flags can also be set as ETCD_<FLAG>.
+    `Without flags, serves the etcd API on 127.0.0.1:2379 and stores its data in ./default.metastore. Server settings can also be given in --config-file or as environment variables named METASTORE_<FLAG>. etcd's flags can also be set as ETCD_<FLAG>. With --config-file, etcd's flags are read from the file only.
 
 To form a cluster, start each member with the same --cluster and its own --id, or use etcd's --initial-cluster and --name. To add a member later, run \`member add\` first, then start it with --join.
 
@@ -87,7 +87,8 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // Limit heap growth only after start-up. The data loaded until then stays live, so earlier collections
     // would free nothing.
     limitHeapGrowth(process.execArgv);
-    // With JSON logs, stderr must contain only JSON. The addresses are in the log too.
+    // With `--log-format json` on the command line, stderr must contain only JSON. The addresses are in the
+    // log too.
     if (given.flags["log-format"] !== "json") printAddresses(server);
     const notified = notifySystemdReady((text, level) => server.log[level](text));
     const failure = await Promise.race([stop, server.fatal, uncaught()]);

@@ -115,7 +115,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Fetches the member list from the leader if one is known, otherwise from the first member that responds.
+   * Fetches the member list from the leader if it is known and responding, otherwise from the first member
+   * that responds.
    */
   async #refreshMembers(pollers: readonly MemberPoller[]): Promise<{ readonly failure: string | undefined }> {
     const leader = this.#leader();

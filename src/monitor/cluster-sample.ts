@@ -60,7 +60,8 @@ export interface MemberSample {
   /** Why the status is missing, or undefined if there is a status. */
   readonly failure: string | undefined;
   /**
-   * True if the member has not responded, but has been silent for too short a time to count as unreachable.
+   * True if the request to the member timed out, but the member has been silent for too short a time to count
+   * as unreachable.
    */
   readonly isLate: boolean;
   /** Response time of the status request, in milliseconds. */
@@ -83,7 +84,8 @@ export interface ClusterSample {
   /** The reason why the member list could not be fetched. Undefined once a member list is known. */
   readonly failure: string | undefined;
   /**
-   * True if any member has not responded, but has been silent for too short a time to count as unreachable.
+   * True if the request to any member timed out, but that member has been silent for too short a time to
+   * count as unreachable.
    */
   readonly isLate: boolean;
 }

@@ -27,11 +27,14 @@ export interface PollResult {
 }
 
 /**
- * Minimum interval between requests for a member's /metrics, in milliseconds. Each request takes the member a
- * few milliseconds to serve.
+ * Minimum interval between requests for a member's /metrics while the member keeps responding, in
+ * milliseconds. Each request takes the member a few milliseconds to serve.
  */
 const metricsIntervalMsMin = 900;
-/** Delay before /metrics is requested again after a failure. */
+/**
+ * Delay before a member's /metrics is requested again after that request has failed. A failed status request
+ * cancels the delay.
+ */
 const metricsRetryMs = 10_000;
 
 /** Timeouts for polling a member, in milliseconds. */
@@ -44,7 +47,7 @@ export interface PollTimeouts {
    */
   readonly timeoutMs: number;
   /**
-   * How long a member that does not respond is reported as slow before it is reported as unreachable.
+   * How long a member whose requests time out is reported as slow before it is reported as unreachable.
    * Default: 0.
    */
   readonly graceMs?: number;

@@ -8,7 +8,7 @@ import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { TlsOptions } from "../client/index.ts";
 import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 
-/** Maximum accepted size of a member's /metrics response, in bytes. Real responses are far smaller. */
+/** Maximum accepted length of a member's /metrics response, in characters. Real responses are far smaller. */
 const responseSizeBytesMax = 16 * 1024 * 1024;
 
 /** Fetches /metrics from members over HTTP/1.1, keeping the connections open between requests. */

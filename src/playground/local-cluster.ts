@@ -8,7 +8,7 @@ import { type ExitStatus, MemberProcess, type Program } from "./member-process.t
 
 export interface LocalClusterOptions {
   readonly members: number;
-  /** Client port of the first member, if that port is free. */
+  /** Client port of the first member, if that port and the next one are free. */
   readonly firstPort: number;
   readonly program: Program;
   /** Called when a member's process exits. `isExpected` is true if the playground stopped or killed it. */
@@ -18,9 +18,9 @@ export interface LocalClusterOptions {
 /**
  * A cluster of child processes on this host, with its data in a temporary directory.
  *
- * Nothing outlives this process. `stop()` shuts the members down gracefully and removes the data. An exit
- * without `stop()` kills them and removes the data immediately. If this process is killed with SIGKILL, the
- * members clean up themselves (see lifeline.ts).
+ * `stop()` shuts the members down and removes the data. An exit without `stop()` kills them and removes the
+ * data immediately. If this process is killed with SIGKILL, the members that are not paused stop and remove
+ * their own data (see lifeline.ts).
  */
 export class LocalCluster {
   readonly folder: string;
@@ -82,7 +82,10 @@ export class LocalCluster {
     await member.kill();
   }
 
-  /** Stops all members gracefully and removes their data. */
+  /**
+   * Stops all members and removes their data. A member that does not shut down gracefully within five seconds
+   * is killed.
+   */
   async stop(): Promise<void> {
     for (const { name } of this.members) this.#expectedExits.add(name);
     await Promise.all(this.members.map((member) => member.stop()));

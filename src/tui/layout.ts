@@ -17,8 +17,8 @@ const fullColumnsMin = 80;
 const fullRowsMin = 20;
 const eventRowsMin = 2;
 /**
- * Number of terminal rows that the dashboard always needs: its header, its footer, the member table's heading
- * and five horizontal borders.
+ * Number of terminal rows that the dashboard's full layout needs for its header, its footer, the member
+ * table's heading and five horizontal borders.
  */
 const fixedRows = 8;
 

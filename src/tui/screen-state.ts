@@ -2,7 +2,7 @@
 
 import type { ClusterModel, MemberModel } from "../monitor/index.ts";
 
-/** A key press, named as Ink names it. */
+/** A key press in the dashboard: the typed text, and flags for special keys. */
 export interface KeyPress {
   readonly input: string;
   readonly up: boolean;

@@ -22,7 +22,7 @@ export function toned(text: string, tone: Tone | undefined): Segment {
 
 const wide =
   /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Extended_Pictographic}/u;
-/** Symbols that terminals draw one column wide, even if they are also pictographs. */
+/** Arrows and other symbols that are counted as one column wide, even if they are also pictographs. */
 const narrow = /[\u2190-\u27bf]/u;
 const noWidth = /[\p{Mn}\p{Me}\u200b-\u200d]/u;
 

@@ -28,8 +28,8 @@ export interface TerminalOptions {
 
 /**
  * Controls the terminal while the dashboard runs. It enters the alternate screen, redraws only the lines that
- * changed, and restores the terminal on any exit except SIGKILL. Output to stderr is buffered and printed
- * afterwards, so that it neither corrupts the display nor gets lost.
+ * changed, and restores the terminal when the dashboard closes or the process exits. Output to stderr would
+ * corrupt the display, so its last 65,536 characters are buffered and printed afterwards.
  */
 export class Terminal {
   readonly #options: TerminalOptions;

@@ -72,10 +72,12 @@ export interface IssuedCa extends IssuedCertificate {
 type Issued<Made> = { readonly files: Made; readonly pair: CertifiedKey };
 
 /**
- * Creates the certificates of `owners`. Every owner gets NAME.pem, signed by the client CA in ca.pem. A member also gets NAME-peer.pem,
- * signed by the peer CA in peer-ca.pem, so that no client certificate is valid on a peer port. A missing CA is created.
+ * Creates the certificates of `owners`. Every owner gets NAME.pem, signed by the client CA in ca.pem. A
+ * member also gets NAME-peer.pem, signed by the peer CA in peer-ca.pem, so that no client certificate is
+ * valid on a peer port. A missing CA is created.
  *
- * @throws UsageError, before anything is written, if a file would be overwritten or a CA cannot sign.
+ * @throws UsageError if, for example, a name is repeated, a CA cannot sign, or a file exists and
+ *   `isOverwriting` is false.
  */
 export async function makeCertificates(
   owners: readonly CertificateOwner[],
@@ -233,7 +235,7 @@ function exists(path: string): Promise<boolean> {
  *
  * Both temporary files are written before either is renamed, so a full disk cannot leave a key without its
  * certificate. The key is renamed first; a member that reloads in between waits until the two files match. If
- * the certificate cannot be replaced, the old key is restored.
+ * the certificate cannot be replaced, the function tries to restore the old key.
  */
 async function writePair(
   { certPath, keyPath }: Pick<IssuedCertificate, "certPath" | "keyPath">,

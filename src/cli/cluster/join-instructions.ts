@@ -13,8 +13,8 @@ export interface JoinInstructions {
   readonly environment: Readonly<Record<string, string>>;
   readonly command: string;
   /**
-   * A note about further flags, such as TLS flags, that the operator must add to the new member's start
-   * command. Undefined if none are needed.
+   * A reminder to add the peer certificate flags to the new member's start command. Undefined if none of its
+   * peer URLs uses https.
    */
   readonly note: string | undefined;
 }

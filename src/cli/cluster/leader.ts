@@ -13,9 +13,10 @@ export interface FoundLeader {
 }
 
 /**
- * Returns the leader reported by the endpoint with the highest Raft term.
+ * Returns the cluster's leader. If the endpoints report different leaders, the report with the highest Raft
+ * term wins.
  * @throws CommandError if no endpoint knows a leader.
- * @throws MetaStoreError if no endpoint responds.
+ * @throws MetaStoreError if no endpoint responds or the member list cannot be read.
  */
 export async function findLeader({ client }: Connected): Promise<FoundLeader> {
   const statuses = await client.maintenance.endpointStatus();

@@ -30,7 +30,8 @@ interface Successor {
  * remaining members must form a quorum.
  * @param isRunning - Returns whether a member responds to requests.
  * @throws CommandError if the cluster has no quorum or would lose it.
- * @throws UsageError if the new member could not be added after the removal.
+ * @throws UsageError if another member is a learner or uses one of the new peer URLs, or if `old` appears to
+ *   be the result of an earlier replacement.
  */
 export function assertReplaceable(
   members: readonly Member[],

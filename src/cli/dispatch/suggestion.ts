@@ -6,8 +6,8 @@ const SHORT_CHARS = 3;
  * Returns the candidate closest to `word`, or undefined if none is close.
  *
  * A candidate is close if it is within two edits, or one edit for a short word: "gett" suggests "get", but
- * "kv" does not suggest "rm". Failing that, a candidate matches if either string is a prefix of the other:
- * "revision" suggests "rev".
+ * "kv" does not suggest "rm". Failing that, a candidate matches if either string is a prefix of the other and
+ * has at least three characters: "revision" suggests "rev".
  */
 export function suggest(word: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined;

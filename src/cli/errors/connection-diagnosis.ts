@@ -40,7 +40,9 @@ export interface CallContext {
 
 /**
  * Probes a server that a call could not reach: whether it uses TLS, whether its certificate is valid, and
- * whether the port is a client port. Returns undefined if nothing is listening or no problem is found.
+ * whether the port is a client port. Returns undefined if nothing is listening or no problem is found. Also
+ * returns undefined, without probing, if the error is not a connection failure or the request may have been
+ * applied.
  */
 export async function diagnoseConnection(
   error: MetaStoreError,
@@ -148,7 +150,7 @@ function diagnoseHandshake(
         hint:
           tls?.ca === undefined
             ? "pass the CA that signed the certificate with --cacert FILE"
-            : "pass the CA that signed the certificate with --cacert; the given file contains a different CA",
+            : "pass the CA that signed the certificate with --cacert; the given file may contain a different CA",
       };
   }
 }

@@ -12,7 +12,10 @@ import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
 
 export type Address = { readonly host: string; readonly port: number } | { readonly path: string };
 
-/** How a server responds to a plaintext HTTP/2 preface. "other" means TLS or an unknown protocol. */
+/**
+ * How a server responds to a plaintext HTTP/2 preface. "other" means TLS, an unknown protocol, or no response
+ * on an established connection.
+ */
 export type ProbedProtocol = "http2" | "http1" | "other" | "unreachable";
 
 /** The result of a TLS handshake with a server. */
@@ -21,8 +24,9 @@ export interface Handshake {
   /** The OpenSSL or Node error code if the server's certificate failed verification. */
   readonly verifyError: string | undefined;
   /**
-   * What the server rejected during the TLS connection: "client" for a missing or unacceptable client
-   * certificate, "http2" for the HTTP/2 protocol, or undefined for nothing.
+   * What the server appears to have rejected during the TLS connection. "http2" means the HTTP/2 protocol.
+   * "client" means the client certificate, which is assumed after any other TLS alert or an immediate close.
+   * Undefined if nothing was rejected.
    */
   readonly rejects: "client" | "http2" | undefined;
 }
@@ -67,7 +71,10 @@ export function probeProtocol(address: Address): Promise<ProbedProtocol> {
   });
 }
 
-/** Attempts a TLS handshake. Returns undefined if the server does not speak TLS. */
+/**
+ * Attempts a TLS handshake. Returns undefined if the handshake times out or fails without a TLS alert, for
+ * example because the server does not speak TLS.
+ */
 export function probeTls(address: Address, tls: TlsOptions | undefined): Promise<Handshake | undefined> {
   const { ca, cert, key, insecureSkipVerify } = tls ?? {};
   const servername = "host" in address && isIP(address.host) === 0 ? address.host : undefined;
@@ -112,8 +119,8 @@ export function probeTls(address: Address, tls: TlsOptions | undefined): Promise
 }
 
 /**
- * Fetches /members from a peer port and returns the members' client URLs. Returns undefined if the address is
- * not a peer port or rejects this client.
+ * Fetches /members from a peer port and returns at most one client URL per member. Returns undefined if the
+ * request fails or the address is not a peer port.
  * @param tls - TLS options, or undefined to connect without TLS.
  */
 export function fetchClientUrls(address: Address, tls?: TlsOptions): Promise<readonly string[] | undefined> {

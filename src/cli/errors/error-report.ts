@@ -29,8 +29,8 @@ export interface ErrorReport {
 }
 
 /**
- * Converts any error to a report. Errors are distinguished by `name`, because importing their classes would
- * slow down the start of every command.
+ * Converts any error to a report. Most errors are distinguished by `name`, because importing their classes
+ * would slow down the start of every command.
  */
 export function toErrorReport(error: unknown): ErrorReport {
   if (!(error instanceof Error)) return plainReport(exitCode.runtime, "ERROR", String(error));
@@ -65,7 +65,10 @@ export function toErrorReport(error: unknown): ErrorReport {
   }
 }
 
-/** Formats a report as up to three lines, labelled "Error:", "Why:" and "Try:". */
+/**
+ * Formats an error report as up to three parts, labelled "Error:", "Why:" and "Try:". Each part starts on a
+ * new line.
+ */
 export function formatErrorReport(report: ErrorReport): string {
   const why = report.why === undefined ? "" : `Why:   ${report.why}\n`;
   const hint = report.hint === undefined ? "" : `Try:   ${withProgramName(report.hint)}\n`;
@@ -206,8 +209,8 @@ const quorumHint =
   'check with "metastore cluster status --once" that a majority of the members is running, and start any that are down. If a majority is permanently lost, run "metastore serve --force-new-cluster" on a surviving member';
 
 /**
- * Returns whether the call failed because the cluster has no leader, in which case a longer timeout does not
- * help.
+ * Returns whether the call failed because the contacted member has no leader or lost its connection to the
+ * leader. The CLI does not suggest a longer timeout in that case.
  */
 function isLeaderless({ etcdCode }: MetaStoreError): boolean {
   return etcdCode === "noLeader" || etcdCode === "timeoutConnectionLost";

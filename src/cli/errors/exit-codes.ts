@@ -24,9 +24,9 @@ export type ExitCode = (typeof exitCode)[keyof typeof exitCode];
 export const exitCodeMeanings: readonly (readonly [ExitCode, string])[] = [
   [exitCode.ok, "success"],
   [exitCode.runtime, "general failure that no other code covers"],
-  [exitCode.usage, "invalid flags or arguments; no request was sent"],
+  [exitCode.usage, "invalid flags, arguments or input"],
   [exitCode.notFound, "the key, lease or member does not exist"],
-  [exitCode.unavailable, "no server was reachable, or none responded within --timeout"],
+  [exitCode.unavailable, "the cluster is unreachable or unavailable, or did not respond within --timeout"],
   [exitCode.forbidden, "authentication failed or permission was denied"],
   [
     exitCode.conditionFailed,

@@ -27,7 +27,7 @@ export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: str
     hint: "metastore member list shows which members are learners",
   },
   learnerNotReady: {
-    message: "the learner has not caught up with the leader yet",
+    message: "the learner has not caught up with the leader yet, or too few members are connected",
     hint: "metastore cluster status --once shows the learner's lag; retry when it is small",
   },
   learnerTooMany: {
@@ -55,7 +55,7 @@ export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: str
     hint: "metastore member list",
   },
   leaderTransferTimeout: {
-    message: "the leadership transfer timed out; the leader has not changed",
+    message: "the leadership transfer failed or timed out",
     hint: "metastore cluster status --once shows whether the target member is lagging",
   },
 };

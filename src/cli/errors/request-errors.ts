@@ -30,7 +30,8 @@ export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorT
   },
   noSpace: {
     exitCode: exitCode.noSpace,
-    message: "the storage quota is exceeded: writes are rejected while the NOSPACE alarm is active",
+    message:
+      "the storage quota is exceeded: writes that add data are rejected while the NOSPACE alarm is active",
     hint: 'delete unneeded keys, then run "metastore compact now". The alarm clears a few seconds after 10% of the quota is free; if the servers run with --quota-auto-clear=false, run "metastore alarm disarm". To raise the quota, start the servers with a larger --quota-backend-bytes',
   },
   corrupt: {

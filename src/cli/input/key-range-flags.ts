@@ -29,7 +29,8 @@ export const keyArg = Args.string({
 
 /**
  * Returns the key or range that the arguments and flags select.
- * @throws UsageError if the key is empty or the range is specified in more than one way.
+ * @throws UsageError if the range is specified in more than one way, or if the key is empty without
+ *   `--prefix` or `--from-key`.
  */
 export function toTarget(
   helpers: RangeHelpers,

@@ -21,8 +21,8 @@ export function linesOfStdin(): AsyncIterable<string> {
 }
 
 /**
- * Returns stdin if it is in use. Otherwise returns undefined without accessing `process.stdin`, which would
- * open it.
+ * Returns stdin if it has been reserved for `batch` or for a file argument of "-". Otherwise returns
+ * undefined without accessing `process.stdin`, which would open it.
  */
 export function openedStdin(): Readable | undefined {
   return use === undefined ? undefined : process.stdin;

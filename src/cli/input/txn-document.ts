@@ -26,8 +26,9 @@ export function readTxnText(bytes: Uint8Array): string {
 }
 
 /**
- * Parses a transaction. If `format` is undefined, the input is JSON if it starts with a brace, YAML if it
- * starts with `---`, `if:`, `then:` or `else:`, and etcdctl's text format otherwise.
+ * Parses a transaction. If `format` is undefined, the first line that is neither empty nor a comment decides
+ * the format. A leading brace means JSON, and `---`, `if:`, `then:` or `else:` means YAML. Anything else is
+ * etcdctl's text format.
  * @throws UsageError if the input is invalid.
  */
 export async function parseTxn(source: string, format: TxnFormat | undefined): Promise<TxnSpec> {

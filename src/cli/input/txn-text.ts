@@ -232,7 +232,7 @@ const separators = " \t\n";
 const unquotedWord = /[^ \t\n"'][^ \t\n]*/y;
 
 /**
- * Splits a line into words at white space outside quotes. Double quotes support the escapes \n, \t, \r, \0,
+ * Splits a line into words at unquoted spaces, tabs and newlines. Double quotes support the escapes \n, \t, \r, \0,
  * \\, \", \x1b, \033 and \u00e9. Text in single quotes is literal.
  * @param literalWord - Matches the words whose inner quotes are kept. By default all quotes are removed, as
  *   in a shell.

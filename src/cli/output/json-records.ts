@@ -22,7 +22,7 @@ export function toPutRecord(
     createRevision: kv.createRevision,
     modRevision: kv.modRevision,
     version: kv.version,
-    // The server does not report leases for a keys-only request.
+    // The server usually omits the lease from a keys-only response.
     ...(fields.isKeysOnly ? {} : { lease: toHexId(kv.lease) }),
   };
 }

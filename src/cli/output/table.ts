@@ -38,8 +38,8 @@ function truncate(text: string, widthMax: number): string {
 const sizeUnits = ["B", "kB", "MB", "GB", "TB"];
 
 /**
- * Formats a size in decimal units, such as "20 kB". Values below 10 kB, 10 MB and so on get one decimal
- * place.
+ * Formats a size in decimal units, such as "512 B" or "20 kB". From kB upwards, a number below 10 gets one
+ * decimal place, as in "1.5 MB".
  */
 export function formatSize(sizeBytes: number): string {
   let size = sizeBytes;

@@ -23,11 +23,12 @@ const DIAL_TIMEOUT_MS = 2_000;
 const PING_MS = 6_000;
 const PING_TIMEOUT_MS = 4_000;
 /**
- * How long the proxy prefers other members for new connections after a member has failed, in milliseconds.
+ * How long the proxy prefers other members for new connections after a connected member has proved unable to
+ * serve calls, in milliseconds.
  */
 const AVOIDED_MS = 10_000;
 /**
- * The proxy switches to another member if the current one has responded to nothing for this many milliseconds
+ * The proxy switches to another member if the current one has begun no response for this many milliseconds
  * while clients keep cancelling their calls.
  */
 const UNRESPONSIVE_TIMEOUT_MS = 2_000;
@@ -67,7 +68,10 @@ export class ProxyUpstream {
   readonly #trust: { readonly rules: object; material: Trust };
   #endpoints: readonly Endpoint[];
   #nextIndex = 0;
-  /** For each failed endpoint, the `performance.now()` time until which it is tried last. */
+  /**
+   * For each endpoint whose member proved unable to serve calls, the `performance.now()` time until which the
+   * endpoint is tried last.
+   */
   readonly #avoidedMs = new Map<Endpoint, number>();
 
   /**
@@ -179,7 +183,7 @@ function wrapSession(session: ClientHttp2Session, onDrain: () => void): MemberCo
   session.once("goaway", () => drainStarted.resolve());
   /**
    * When the member apparently stopped responding: the start time of the first call that a client cancelled
-   * without a response. Any response from the member clears it.
+   * without a response. It is cleared when the member sends the response headers of any call.
    */
   let silentSinceMs: number | undefined;
   const drain = (): void => {

@@ -5,7 +5,7 @@ import { ConnectedCommand, printAlarms } from "../../cli/index.ts";
 export default class AlarmList extends ConnectedCommand {
   static override summary = "List active alarms.";
   static override description =
-    "NOSPACE means that a member exceeded its storage quota, and the whole cluster rejects writes. CORRUPT means that the members' data is inconsistent. In a pipe, prints one ALARM<TAB>MEMBER line per alarm, and nothing if there are no alarms.";
+    "NOSPACE means that a member exceeded its storage quota, and the whole cluster rejects writes that add data. CORRUPT means that the members' data is inconsistent. In a pipe, prints one ALARM<TAB>MEMBER line per alarm, and nothing if there are no alarms.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json | jq -e '.alarms == []'",

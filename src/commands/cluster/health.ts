@@ -18,7 +18,7 @@ Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can s
   static override flags = {
     cluster: Flags.boolean({
       description:
-        "Check every member of the cluster at its advertised client URL, instead of only the --endpoints.",
+        "Check every started member of the cluster at its first advertised client URL, instead of the --endpoints.",
     }),
   };
 

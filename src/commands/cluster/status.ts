@@ -23,12 +23,15 @@ import {
 } from "../../tui/index.ts";
 
 const intervalMsMin = 200;
-/** Maximum time that one refresh of the dashboard waits for the members' responses, in milliseconds. */
+/**
+ * How long the dashboard waits for a member's response before it refreshes without that response, in
+ * milliseconds. A shorter --timeout takes precedence.
+ */
 const liveSampleWaitMsMax = 600;
 const liveTimeoutMsMax = 2_000;
 /**
- * How long the dashboard shows a member that does not respond as slow, before showing it as unreachable. This
- * allows for delays on the dashboard's own host.
+ * How long the dashboard shows a member whose requests time out as slow, before showing it as unreachable.
+ * This allows for delays on the dashboard's own host.
  */
 const liveGraceMs = 10_000;
 

@@ -17,7 +17,7 @@ export default class MemberAdd extends ConnectedCommand {
 
 If the cluster has a single voting member, the new member always joins as a learner, so that the cluster stays available even if the new member is unreachable. Without --learner, it is promoted automatically.
 
-Add one member at a time, and only to a healthy cluster. Unsafe changes are rejected.`;
+Add one member at a time, and only to a healthy cluster. By default, the servers reject unsafe changes.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> n4 --peer-urls http://10.0.0.4:2380 --learner",
     "<%= config.bin %> <%= command.id %> n4 --peer-urls http://10.0.0.4:2380 -o json | jq -r .command",

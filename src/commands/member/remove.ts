@@ -5,7 +5,7 @@ import { MemberChangeCommand, memberArg } from "../../cli/index.ts";
 export default class MemberRemove extends MemberChangeCommand {
   static override summary = "Permanently remove a member from the cluster.";
   static override description =
-    "The removed member shuts down, and its id is never reused. To use the host again, empty its data directory and add it as a new member. The removal is rejected if the remaining members could not form a quorum.";
+    "The removed member shuts down, and its id is never reused. To use the host again, empty its data directory and add it as a new member. By default, the removal is rejected if the remaining members could not form a quorum.";
   static override examples = [
     "<%= config.bin %> <%= command.id %> n4",
     "<%= config.bin %> <%= command.id %> f47d65768e3e6222",

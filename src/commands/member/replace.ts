@@ -32,7 +32,7 @@ export default class MemberReplace extends ConnectedCommand {
   static override description =
     `Removes MEMBER, adds the new member as a learner, and prints the command that starts it. If MEMBER was a voting member, the command then waits for the new member to catch up and promotes it. Fails without changing anything if the remaining members could not form a quorum.
 
-Start the new member with an empty data directory while this command is waiting. If the command is interrupted, run it again to resume.`;
+Start the new member with an empty data directory while this command is waiting. If the command is interrupted, run it again to resume; if that fails, use the commands that it printed.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> n3 --name n4 --peer-urls http://10.0.0.4:2380",
     "<%= config.bin %> <%= command.id %> f47d65768e3e6222 --name n3 --peer-urls http://10.0.0.3:2380",

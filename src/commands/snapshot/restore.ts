@@ -59,7 +59,7 @@ const memberFlags = {
 export default class SnapshotRestore extends BaseCommand {
   static override summary = "Create a member's data directory for a new cluster from a snapshot.";
   static override description =
-    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; each lease keeps the time that it had left when the snapshot was taken. Alarms are cleared.
+    `The restored member belongs to a new cluster with new ids, and never joins the cluster that the snapshot came from. Keys and leases are restored; a lease from a MetaStore snapshot keeps the time that it had left when the snapshot was taken. Alarms are cleared.
 
 To restore a cluster of several members, restore the same file once per member with the same MetaStore version. Give each member its own --name and the same --initial-cluster and --bump-revision, then start them all. The member flags and their environment variables are those of serve. To recover a single member of a running cluster, use member remove and member add instead.
 

@@ -9,7 +9,7 @@ export default class SnapshotStatus extends BaseCommand {
   static override description =
     `Reads and verifies the whole file, which can be a MetaStore or etcd snapshot. Exits with code 74 if the file is corrupt. Does not contact a server.
 
-In a pipe, prints one line of names and values; -o json has more fields. The hash covers the keys and their history. Snapshots at the same revision have the same hash on every member, unless one was taken during a compaction.`;
+In a pipe, prints one line of names and values; -o json has more fields. The hash covers the keys and their history. Snapshots at the same revision have the same hash on every member, unless a compaction ran between them or during one of them.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup.snap -o json | jq .revision",

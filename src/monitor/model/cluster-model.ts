@@ -40,7 +40,10 @@ export interface ClusterModel {
   readonly revision: number;
   readonly term: number;
   readonly health: ClusterHealth;
-  /** The id of the leader, according to the member that reports the highest Raft term. */
+  /**
+   * The id of the leader, or undefined if no responding member knows one. If members report different
+   * leaders, the report with the highest Raft term wins.
+   */
   readonly leaderId: string | undefined;
   /** The id of the most recent known leader. It keeps its value while the cluster has no leader. */
   readonly lastLeaderId: string | undefined;

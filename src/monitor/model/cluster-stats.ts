@@ -39,8 +39,9 @@ export function alarmsOf(members: readonly MemberModel[]): string[] {
 }
 
 /**
- * Returns the throughput series. Write rates are the maximum over the members, because every member applies
- * every write. Read rates are summed, because one member serves each read.
+ * Returns the throughput series. The put, txn and delete rates are the maximum over the members, because
+ * every member applies every write. The range rates are summed, because each member serves its own clients'
+ * reads.
  */
 export function throughputOf(
   previous: ClusterModel | undefined,
@@ -80,7 +81,10 @@ function continueSeries(
   });
 }
 
-/** Returns the storage use of the member with the largest database, which reaches the quota first. */
+/**
+ * Returns the figures for the dashboard's storage and data panels. The sizes are those of the member with the
+ * largest database. The quota and the key and watcher counts are combined from all members.
+ */
 export function spaceOf(
   members: readonly MemberModel[],
   histories: ReadonlyMap<string, MemberHistory>,

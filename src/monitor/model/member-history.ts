@@ -39,8 +39,8 @@ export interface MemberHistory {
   readonly slowStreak: number;
   readonly isSlow: boolean;
   /**
-   * True if the member has just joined or become reachable again, and has not caught up with the Raft log
-   * yet.
+   * True if the member is far behind in the Raft log and is expected to catch up, because it is a learner, is
+   * newly seen or has become reachable again.
    */
   readonly isReturning: boolean;
   readonly lag: number | undefined;

@@ -34,8 +34,8 @@ export interface MemberModel {
   /** The last status received, or undefined if the member has never responded. */
   readonly status: MemberStatus | undefined;
   /**
-   * True if the member's status comes from the latest poll, and false if the member did not respond to that
-   * poll.
+   * True if the member responded to the latest poll, or recently enough for its previous response to be
+   * reused. False if its status is stale or missing.
    */
   readonly isCurrent: boolean;
   readonly failure: string | undefined;
@@ -67,7 +67,10 @@ export const highFsyncMs = 25;
 /** The status response time at which a member counts as slow, in milliseconds. */
 export const slowResponseMs = 500;
 const lagEntriesMin = 1_000;
-/** Number of consecutive polls that must agree before a member is marked as slow, or as no longer slow. */
+/**
+ * Number of consecutive polls that must agree before a responding member is marked as slow, or as no longer
+ * slow.
+ */
 export const slowSamplesMin = 3;
 
 /**

@@ -70,8 +70,8 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
 }
 
 /**
- * Returns the previously known members, marked as not responding. Used when a poll could not fetch the member
- * list.
+ * Returns the previously known members, marked as not responding. Used when the result of a poll lists no
+ * members.
  */
 function unresponsiveMembers(
   previous: ClusterModel | undefined,
@@ -91,7 +91,10 @@ function unresponsiveMembers(
 interface Survey {
   readonly leaderTerm: number;
   readonly leaderId: string | undefined;
-  /** The highest Raft index that any member has reported. */
+  /**
+   * The highest Raft commit index in the members' last known statuses, or 0 if no member responded to this
+   * poll.
+   */
   readonly highestIndex: number;
 }
 
@@ -153,7 +156,8 @@ function updateHistory(
 }
 
 /**
- * Decides whether a member counts as slow. The verdict changes only after several consecutive polls agree.
+ * Decides whether a member counts as slow. While the member responds, the verdict changes only after several
+ * consecutive polls agree.
  */
 function slowness(
   known: MemberHistory | undefined,

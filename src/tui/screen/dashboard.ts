@@ -16,7 +16,10 @@ export interface DashboardOptions {
   readonly stdout: WriteStream;
   readonly stderr: NodeJS.WriteStream;
   readonly isColored: boolean;
-  /** Time between the starts of two samples, in milliseconds. */
+  /**
+   * Time between the starts of two polls of the cluster, in milliseconds. Polls can be less frequent while no
+   * member responds.
+   */
   readonly intervalMs: number;
   readonly sample: () => Promise<ClusterSample>;
   /**
@@ -45,9 +48,12 @@ const fatalSignals: readonly NodeJS.Signals[] = [
   ...(["SIGXCPU", "SIGXFSZ", "SIGVTALRM", "SIGSYS", "SIGTRAP"] as const),
 ];
 
-/** How long the footer shows the outcome of an action. */
+/** How long the footer shows the outcome of an action, unless a key press clears it earlier. */
 const noticeMs = 8_000;
-/** Maximum delay between polls while no member responds. */
+/**
+ * Limit on the growing delay between polls while no member responds. A longer polling interval takes
+ * precedence.
+ */
 const retryMsMax = 5_000;
 
 /**

@@ -33,7 +33,7 @@ describe("server with a full storage quota", function () {
     assert.equal(rejected.exitCode, 7);
     assert.match(
       rejected.stderr,
-      /^Error: the storage quota is exceeded: writes are rejected while the NOSPACE alarm is active\n/,
+      /^Error: the storage quota is exceeded: writes that add data are rejected while the NOSPACE alarm is active\n/,
     );
     // The write was definitely rejected, so the error must not call its outcome unknown.
     assert.doesNotMatch(rejected.stderr, /may have been applied|etcdserver/);

@@ -77,7 +77,7 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
     assert.match(unknown.why!, /not trusted: it is self-signed/);
     assert.match(unknown.hint!, /with --cacert FILE$/);
     const wrong = await reportOf(trusted, { ca: pem("other-name.cert") });
-    assert.match(wrong.hint!, /the given file contains a different CA/);
+    assert.match(wrong.hint!, /the given file may contain a different CA/);
     const expired = await reportOf(await secure("expired.cert"), { ca: pem("expired.cert") });
     assert.match(expired.why!, /has expired: it was valid until \w+ .* GMT/);
     const other = await reportOf(await secure("other-name.cert"), { ca: pem("other-name.cert") });
