@@ -61,7 +61,7 @@ export interface AuthStatus {
 /**
  * Manages authentication, users, roles and permissions. Available as {@link MetaStoreClient.auth}.
  *
- * While authentication is enabled, changes require a user with the role `root`. Every method rejects with a
+ * While authentication is enabled, changes require a user with the role `root`. Every method fails with a
  * `TypeError` if an argument has the wrong type or an option is unknown.
  *
  * @example Create a user that can read and write one prefix

@@ -65,11 +65,12 @@ export class MetaStoreClient {
 
   /**
    * Replaces the endpoints, for example after a membership change. Calls in flight on a removed endpoint may
-   * finish there. Watches and keep-alives move to one of the new endpoints.
+   * finish there. Watches and keep-alives on a removed endpoint move to one of the new endpoints.
    *
    * @param endpoints - The new addresses, in the same form as {@link ConnectOptions.endpoints}.
    * @throws {@link UsageError} if an address is invalid or there is none. The previous endpoints then stay in
    *   use.
+   * @throws TypeError if `endpoints` has the wrong type.
    */
   setEndpoints(endpoints: string | readonly string[]): void {
     checkArgument("setEndpoints", "the endpoints", endpoints, kinds.texts);

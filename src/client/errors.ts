@@ -194,8 +194,8 @@ const rejectedBeforeProposal = new Set<ErrorName>([
  */
 const oversizedRequest = /received message larger than max/i;
 /**
- * Status codes that mean that the server examined the request and rejected it. After any other code, such as
- * a timeout or a lost connection, the outcome is unknown.
+ * Status codes that mean that the server examined the request and rejected it. Other codes, such as those for
+ * a timeout or a lost connection, do not prove that a write was not applied.
  */
 const rejectionCodes = new Set<number>([
   grpcCode.invalidArgument,
@@ -218,7 +218,10 @@ export function outcomeOfWrite(grpc: number, message: string): Outcome {
 
 const rejectionNames = new Set<StatusName>([...rejectionCodes].map((code) => statusNames[code as GrpcCode]));
 
-/** Returns true if the server rejected the request permanently, so that retrying cannot help. */
+/**
+ * Returns true if the error's status code means that the server examined the request and rejected it, as
+ * opposed to a timeout or a lost connection.
+ */
 export function isRejection({ code }: MetaStoreError): boolean {
   return rejectionNames.has(code);
 }

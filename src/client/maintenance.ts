@@ -110,18 +110,18 @@ export interface EndpointHealth {
   /** The endpoint as `host:port`. */
   readonly endpoint: string;
   /**
-   * True if the member served a linearizable read and no alarm is active. A learner is healthy if it knows a
-   * leader.
+   * True if the member served a linearizable read, or denied permission for it, and no alarm is active. A
+   * learner is healthy if it knows a leader.
    */
   readonly isHealthy: boolean;
   /** The duration of the test read, in milliseconds. */
   readonly tookMs: number;
   /**
-   * The reason why the check failed, if it did. It is also set for a healthy learner, because learners reject
-   * linearizable reads.
+   * The error of the call that failed during the health check, if any. It is also set for a healthy learner,
+   * because learners reject linearizable reads.
    */
   readonly error: MetaStoreError | undefined;
-  /** The active alarms of all members. */
+  /** The active alarms of all members. The list is empty if `error` is set. */
   readonly alarms: readonly Alarm[];
 }
 
@@ -241,8 +241,8 @@ export class MaintenanceClient {
    *
    * @param target - The id of the new leader.
    * @param options - The leader's endpoint, timeout and cancellation.
-   * @throws {@link MetaStoreError} if the call fails. `etcdCode` is `"notLeader"` if the leader is not among
-   *   the endpoints, and `"badLeaderTransferee"` if the target is not a voting member.
+   * @throws {@link MetaStoreError} if the call fails. `etcdCode` is `"notLeader"` if all endpoints respond
+   *   and none is the leader, and `"badLeaderTransferee"` if the target is not a voting member.
    */
   async moveLeader(target: bigint, options: MemberCallOptions = {}): Promise<void> {
     checkArgument("maintenance.moveLeader", "the target", target, kinds.memberId);
@@ -350,7 +350,8 @@ export class MaintenanceClient {
   }
 
   /**
-   * Returns the space that compaction has freed to the file system, on one member.
+   * Returns the space that compaction has freed to the file system, on one member. A MetaStore member with
+   * the memory engine only waits for its compaction to finish.
    *
    * @param options - The member to call, timeout and cancellation.
    * @returns The response header.

@@ -53,8 +53,8 @@ export interface ConnectOptions {
    */
   readonly user?: User;
   /**
-   * Maximum duration of a call, including retries, in milliseconds. It does not limit the lifetime of watches
-   * and keep-alives.
+   * Maximum duration of a call, including retries, in milliseconds. It does not limit the total duration of
+   * watches, keep-alives and backup downloads.
    *
    * @defaultValue `5000`
    */
@@ -75,7 +75,7 @@ export interface ConnectOptions {
   readonly retryRoundsMax?: number;
 }
 
-/** Options that every call accepts. */
+/** The timeout and cancellation options that most calls accept. */
 export interface CallOptions {
   /**
    * Maximum duration of this call, including retries, in milliseconds.

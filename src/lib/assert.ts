@@ -10,7 +10,7 @@ export class AssertionError extends Error {
 }
 
 /**
- * Throws an AssertionError if `condition` is false. The server never catches the error and exits with code
+ * Throws an AssertionError if `condition` is false. If the error is not caught, the server exits with code
  * 70. On hot paths, pass a message that needs formatting as a function, so that it is built only on failure.
  */
 export function assert(condition: boolean, message: string | (() => string)): asserts condition {

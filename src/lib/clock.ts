@@ -1,6 +1,6 @@
 /**
- * The server's only source of time and timers. The simulator substitutes a virtual clock, so other server
- * code must not read the system clock or set timers directly.
+ * The source of time and timers for the code in src/server. The simulator substitutes a virtual clock, so
+ * that code must not read the system clock or set timers directly.
  */
 
 import { performance } from "node:perf_hooks";

@@ -36,8 +36,8 @@ export function codeNameOf(code: GrpcCode): string {
 }
 
 /**
- * The category of a server error. "request" means that every member would reject the request in the same way.
- * "unavailable" means that this member cannot serve it at the moment.
+ * The category of a server error. "request" means that the request itself is rejected, for example because it
+ * is invalid or exceeds a limit. "unavailable" means that this member cannot serve it at the moment.
  */
 export type ErrorKind = "request" | "unavailable";
 
@@ -56,8 +56,8 @@ function unavailable(grpc: GrpcCode, text: string): ErrorRow {
 }
 
 /**
- * Every error that the server returns to clients, with etcd's status code and exact text. etcd's clients
- * identify errors by their text (see etcd's api/v3rpc/rpctypes/error.go).
+ * The named errors that the server returns to clients. Those that also exist in etcd have its status code and
+ * exact text, because etcd's clients identify errors by their text (see etcd's api/v3rpc/rpctypes/error.go).
  */
 export const errorTable = {
   emptyKey: request(grpcCode.invalidArgument, "etcdserver: key is not provided"),
@@ -155,7 +155,7 @@ export const errorTable = {
     grpcCode.resourceExhausted,
     "etcdserver: too many users, roles and permissions",
   ),
-  // etcd's server sends this error with the status code Unknown, and its clients expect that.
+  // etcd's server also sends the "too many requests" error with the status code Unknown.
   tooManyRequests: unavailable(grpcCode.unknown, "etcdserver: too many requests"),
   noLeader: unavailable(grpcCode.unavailable, "etcdserver: no leader"),
   leaderChanged: unavailable(grpcCode.unavailable, "etcdserver: leader changed"),
@@ -271,7 +271,10 @@ export class UsageError extends Error {
   }
 }
 
-/** Returns the `code` of a system error (ENOENT, EIO, ...), or undefined for other errors. */
+/**
+ * Returns the `code` property of an error, such as ENOENT or EIO, or undefined if the error has no such
+ * string property.
+ */
 export function errorCode(error: unknown): string | undefined {
   if (!(error instanceof Error) || !("code" in error)) return undefined;
   return typeof error.code === "string" ? error.code : undefined;

@@ -1,6 +1,6 @@
 /**
- * Every limit that a client or an operator can reach, with its default and unit. If a comment names a flag,
- * the flag overrides the value.
+ * The main limits that a client or an operator can reach, with their defaults and units. A flag in
+ * parentheses overrides the value. The limits for traffic between members are in server/peer/limits.ts.
  */
 
 import { assert } from "./assert.ts";
@@ -24,8 +24,8 @@ export const limits = {
    */
   txnOpsNestedMax: 16_384,
   /**
-   * Maximum size of the previous key-value pairs (prev_kv) in one delete response, or in the watch events of
-   * one revision, in bytes.
+   * Maximum size of the previous key-value pairs (prev_kv) in the response to a delete outside a transaction,
+   * or in the watch events of one revision, in bytes.
    */
   previousBytesMax: 33_554_432,
   /**
@@ -78,22 +78,23 @@ export const limits = {
   storageCacheBytes: 268_435_456,
   storageCacheBytesMin: 8_388_608,
   /**
-   * Disk space that must stay free for the WAL while a snapshot is written, in bytes (two WAL segments). A
-   * snapshot that would leave less is aborted.
+   * Disk space that must stay free for the WAL, in bytes (two WAL segments). A snapshot that would leave less
+   * is aborted. The disk engine includes this amount in its own reserve of free space.
    */
   snapshotSpareBytes: 33_554_432,
-  /** Maximum number of committed entries that are not applied yet. Further proposals are rejected. */
+  /** A member rejects new proposals while more than this many committed entries are waiting to be applied. */
   applyLagEntriesMax: 5_000,
   /** Maximum number of proposals that are waiting for their result. Further proposals are rejected. */
   proposalsInFlightMax: 50_000,
   /**
    * Maximum total size of the proposals that are not applied yet, in bytes. Further proposals are rejected.
+   * The limit is lower on a member with little memory.
    */
   proposalBytesInFlightMax: 268_435_456,
   /**
-   * Maximum size of the applied entries that stay in memory for followers that lag slightly, in bytes. A
-   * snapshot is also due once the log has grown by this much since the last snapshot, regardless of the
-   * number of entries.
+   * Size of the in-memory log, in bytes, above which applied entries are dropped, unless a follower needs
+   * them after a snapshot. Once the log has grown by this much, the next snapshot no longer waits for a
+   * minimum number of entries. The value is lower on a member with little memory.
    */
   appliedLogBytesMax: 134_217_728,
   /**
@@ -121,13 +122,17 @@ export const limits = {
   streamsMin: 4_096,
   /** Maximum number of watchers on one stream. */
   watchersPerStreamMax: 100_000,
-  /** Size of each message of a backup stream (Maintenance.Snapshot), in bytes. It is the same as etcd's. */
+  /**
+   * Bytes of data in each message of a backup stream (Maintenance.Snapshot), as in etcd. The last two
+   * messages can be smaller.
+   */
   backupMessageBytes: 32_768,
   /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
   /**
-   * Maximum total time that a backup waits for a slow client, in milliseconds. The rest of the backup is then
-   * written to a temporary file, because compaction cannot free anything while a backup reads the store.
+   * Total time that a backup waits for a slow client, in milliseconds, before the rest of it is written to a
+   * temporary file. Compaction cannot free anything while a backup reads the store. If the file cannot be
+   * created, the backup keeps waiting.
    */
   backupHoldMsMax: 1_000,
   /**
@@ -148,7 +153,10 @@ export const limits = {
    * always have some. At most half of the process's descriptor limit is reserved.
    */
   descriptorsReserved: 1_024,
-  /** Maximum number of connections to the metrics URLs, counted apart from clients. At the limit, a new connection replaces the oldest. */
+  /**
+   * Maximum number of connections to the metrics URLs, counted apart from clients. At the limit, a new
+   * connection replaces the oldest. The limit is lower if the process has few file descriptors.
+   */
   metricsConnectionsMax: 256,
   /**
    * Time limit for the TLS handshake of a new connection, and again for detecting its protocol, in
@@ -166,13 +174,13 @@ export const limits = {
    */
   livenessCheckIntervalMsMax: 60_000,
   /**
-   * Maximum time that one HTTP/2 connection may use in one event-loop iteration before other connections are
-   * served, in milliseconds.
+   * Once an HTTP/2 connection has used this much time in one event-loop iteration, the server moves on to
+   * other connections. The value is in milliseconds.
    */
   http2TimeSliceMsMax: 0.25,
   /**
-   * Maximum total time that the server spends on busy HTTP/2 connections in one event-loop iteration, in
-   * milliseconds. A connection is busy if it sends more than a few frames at a time.
+   * Time budget that all busy HTTP/2 connections share in one event-loop iteration, in milliseconds. A
+   * connection is busy if it sends more than a few frames at a time.
    */
   http2TimeSliceTotalMsMax: 4,
   /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
@@ -199,21 +207,26 @@ export const limits = {
    * connection wait.
    */
   http2QueuedBytesMax: 67_108_864,
-  /** Maximum size of the partially received messages on one HTTP/2 connection, in bytes. */
+  /**
+   * Maximum size of the partially received messages on one HTTP/2 connection, in bytes. Twice the maximum
+   * message size applies instead if that is larger.
+   */
   http2PartialMessageBytesMax: 67_108_864,
   /**
-   * Maximum total size of the partially received gRPC messages on all connections, in bytes. Beyond it, the
-   * server closes the connection that holds the most, or rejects its message.
+   * Maximum total size of the partially received gRPC messages on all connections, in bytes. Twice the
+   * maximum message size applies instead if that is larger. Beyond the limit, the server closes the
+   * connection that holds the most, or rejects its message.
    */
   unfinishedRequestBytesMax: 134_217_728,
   /**
    * Maximum total memory for decompressing gRPC requests on all connections, in bytes. Further compressed
-   * requests wait until memory is free.
+   * requests wait until memory is free. A request that needs more than the limit is decompressed alone.
    */
   decompressedRequestBytesMax: 33_554_432,
   /**
-   * Maximum memory for data that read requests are loading from disk, across all clients, in bytes. Further
-   * reads wait. The limit applies separately to single-key reads and to range reads.
+   * Memory budget for data that read requests are loading from disk, across all clients, in bytes. Further
+   * reads wait. Single-key reads and range reads each have such a budget. Reads with very large results run
+   * one at a time, outside the budget.
    */
   loadedResponseBytesMax: 134_217_728,
   /**
@@ -259,12 +272,13 @@ export const limits = {
   httpWriteOverheadBytes: 128,
   /**
    * Maximum size of the partially received HTTP request bodies on all connections, in bytes. Beyond it, the
-   * oldest of the larger requests is rejected.
+   * oldest of the larger requests is rejected, unless it is the only one.
    */
   httpUnfinishedBytesMax: 134_217_728,
   /**
    * Maximum size of the complete HTTP responses that clients have not read, on all connections, in bytes.
-   * Beyond it, the connection with the oldest of the larger responses is closed.
+   * Beyond it, the connection with the oldest of the larger responses is closed, unless that response is the
+   * only one.
    */
   httpUnreadBytesMax: 134_217_728,
   /**
@@ -273,8 +287,8 @@ export const limits = {
    */
   httpGatewayResponseBytesMax: 4 << 20,
   /**
-   * Maximum number of key-value pairs and other messages in a JSON gateway response. Each takes about 10
-   * microseconds to encode.
+   * Maximum number of key-value pairs and other messages in the response to a read through the JSON gateway.
+   * Each takes about 10 microseconds to encode.
    */
   httpGatewayResponseMessagesMax: 10_000,
   /**
@@ -299,7 +313,8 @@ export const limits = {
   httpKeepAliveTimeoutMs: 75_000,
   /**
    * An HTTP connection with no traffic in either direction, such as that of a stalled reader, is closed after
-   * this time, in milliseconds.
+   * this time, in milliseconds. JSON gateway streams, and gateway calls that await their response, use TCP
+   * keepalive instead.
    */
   httpSocketIdleTimeoutMs: 120_000,
 } as const;

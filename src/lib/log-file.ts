@@ -13,8 +13,8 @@ const standardStreams = new Map([
 
 export interface LogFileObserver {
   /**
-   * Called when writing a line to the log file fails. The line stays in memory, and the write is retried
-   * later.
+   * Called when writing to the log file or closing it fails, except when a pipe is merely full. While the
+   * file is open, an unwritten line stays in memory and the write is retried later.
    */
   writeFailed(error: Error): void;
   /** Called when lines are discarded because the buffer is full or the file is closed. */
@@ -22,10 +22,12 @@ export interface LogFileObserver {
 }
 
 /**
- * An append-only file of lines that only its owner can read.
+ * An append-only output of lines: stdout, stderr or a file. A regular file that is opened by path is readable
+ * only by its owner.
  *
- * Lines are written synchronously, so they survive a crash of the process. While the file accepts no data (a full disk, a slow
- * pipe), up to `limits.auditBufferBytesMax` wait in memory and further lines are dropped. Nothing waits for the file to recover.
+ * Lines are written synchronously, so they survive a crash of the process. While the file accepts no data (a
+ * full disk, a slow pipe), up to `limits.auditBufferBytesMax` wait in memory and further lines are dropped.
+ * Nothing waits for the file to recover.
  */
 export class LogFile {
   readonly #output: string;
@@ -117,7 +119,10 @@ export class LogFile {
   }
 }
 
-/** Opens a file for appending and restricts it to mode 0600. O_NONBLOCK keeps a named pipe from blocking the process. */
+/**
+ * Opens a file for appending and, if it is a regular file, restricts it to mode 0600. O_NONBLOCK keeps a
+ * named pipe from blocking the process.
+ */
 function openPrivate(path: string): number {
   mkdirSync(dirname(path), { recursive: true });
   const { O_WRONLY, O_CREAT, O_APPEND, O_NONBLOCK } = constants;

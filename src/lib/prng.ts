@@ -7,10 +7,7 @@ export interface Prng {
   below(bound: number): number;
 }
 
-/**
- * Creates a splitmix32 generator. A draw costs one addition and two multiplications, and the quality is
- * sufficient for jitter and tests.
- */
+/** Creates a splitmix32 generator. It is fast, and its quality is sufficient for jitter and tests. */
 export function createPrng(seed: number): Prng {
   let state = seed >>> 0;
   const next = (): number => {

@@ -36,7 +36,8 @@ export function validateChain(
 }
 
 /**
- * Returns the certificate followed by all of its direct and indirect issuers whose signatures verify.
+ * Returns the certificate followed by its direct and indirect issuers. An issuer is included only if it is
+ * currently valid and its signature verifies.
  *
  * Node does not expose the chain that OpenSSL has verified. It only matches the presented certificates by
  * issuer name, so any issuer that it reports may be forged.

@@ -13,7 +13,7 @@ const PARSE_OPTIONS = { berOptions: { maxNodes: Number.POSITIVE_INFINITY } };
  * the CRL's issuer, signature and dates are not checked.
  *
  * @param file one CRL in DER, or one or more in PEM
- * @throws Error if the file contains anything else.
+ * @throws Error if the file contains no CRL, or a malformed one.
  */
 export async function readRevocationList(file: Buffer): Promise<ReadonlySet<string>> {
   const { X509Crl } = await import("./x509.ts");

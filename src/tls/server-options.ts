@@ -61,9 +61,9 @@ export interface SecureOptions {
 }
 
 /**
- * Makes a server use the current certificates of `source` for each new connection, start one handshake at a
- * time (handshake-queue.ts), and emit "secureConnection" only for accepted connections. Rejected connections
- * are logged and closed. Call this before the server listens.
+ * Makes a server use the current certificates of `source` for each new connection, start one handshake per
+ * event-loop iteration (handshake-queue.ts), and emit "secureConnection" only for accepted connections.
+ * Rejected connections are logged and closed. Call this before the server listens.
  */
 export function secureServer<S extends Server>(server: S, options: SecureOptions): S {
   const { source, endpoint, sendRejection = (socket) => socket.destroy(), clock, log } = options;

@@ -133,7 +133,7 @@ export interface Header {
 
 const absentHeader: Header = { clusterId: 0n, memberId: 0n, revision: 0, raftTerm: 0 };
 
-/** Converts a response header. Servers always send a header; if a proxy drops it, all fields are zero. */
+/** Converts a response header. If the response has no header, all fields of the result are zero. */
 export function toHeader(header: ResponseHeader | undefined): Header {
   return jsonable(header ?? { ...absentHeader });
 }

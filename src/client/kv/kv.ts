@@ -32,8 +32,8 @@ import { isReadOnlyTxn, TxnBuilder } from "./txn.ts";
 /**
  * Reads and writes keys. Available as {@link MetaStoreClient.kv}.
  *
- * Reads are linearizable by default. Writes resolve once they are durable on a majority of the members. The
- * client retries a write only if it is certain that the write was not applied.
+ * Reads are linearizable by default. Writes resolve once they are durable on a majority of the voting
+ * members. The client retries a write only if it is certain that the write was not applied.
  */
 export class KvClient {
   readonly #caller: UnaryCaller;

@@ -21,8 +21,8 @@ import { LeaseKeepAlive } from "./keep-alive.ts";
  */
 const firstRenewalMsMax = 6_000;
 /**
- * Maximum time to wait for the response to a lease renewal, in milliseconds. After that, the renewal is also
- * sent to another member.
+ * Maximum time to wait for the response to a lease renewal, in milliseconds. After that, the renewal is sent
+ * again, to another member if possible.
  */
 const renewalTimeoutMsMax = 5_000;
 /** Maximum number of leases whose expiry time the client remembers although it is not renewing them. */

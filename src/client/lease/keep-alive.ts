@@ -10,7 +10,10 @@ import { checkOnRead } from "../transport/abort.ts";
 export interface LeaseKeepAliveEvents {
   /** The server renewed the lease for `ttl` seconds. */
   renewed: [ttl: number];
-  /** The connection was lost. Renewals continue on another connection until the TTL runs out. */
+  /**
+   * The connection was lost or could not be established, or the server was too slow to respond. The client
+   * reconnects and keeps trying to renew the lease until its TTL runs out.
+   */
   disconnected: [error: MetaStoreError];
   /**
    * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or the server rejected
@@ -55,7 +58,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   readonly #feed: LeaseKeepAliveFeed;
   readonly #abort = new AbortController();
   #signal: AbortSignal | undefined;
-  /** The earliest `performance.now()` time at which the server may expire the lease. */
+  /** The `performance.now()` time at which the lease is reported as lost unless a renewal succeeds first. */
   #expiresMs: number;
   #expiryTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
@@ -73,7 +76,8 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
 
   /**
    * A signal that is aborted when the lease is lost, and no later than the earliest time at which the server
-   * could expire it. Its `reason` is a {@link MetaStoreError}.
+   * could expire it. Its `reason` is a {@link MetaStoreError}. If the client does not know that time, for
+   * example because another client granted the lease, it allows 6 seconds for the first renewal.
    *
    * The signal keeps working after `stop()` and `client.close()`. `aborted` and `throwIfAborted()` check the
    * clock, so they are accurate even while the event loop is blocked.

@@ -35,7 +35,7 @@ export interface DuplexHandlers {
 }
 
 const channelOptions = {
-  // Range responses and snapshots have no size limit, and the server enforces the limit on requests.
+  // x
   "grpc.max_receive_message_length": -1,
   "grpc.max_send_message_length": -1,
   "grpc.initial_reconnect_backoff_ms": 50,
@@ -65,7 +65,10 @@ function wallMs(timeMs: number): number {
   return Date.now() + timeMs - performance.now();
 }
 
-/** One HTTP/2 channel to one server. It connects on first use and reconnects after every loss. */
+/**
+ * One HTTP/2 channel to one server. It connects on first use, and reconnects when it is used after losing its
+ * connection.
+ */
 export class Connection {
   readonly endpoint: Endpoint;
   readonly #credentials: ObservedCredentials;
@@ -120,7 +123,8 @@ export class Connection {
    * Waits until the gRPC channel has connected or has failed to connect. A failure is not thrown here,
    * because the next call on the channel reports it with its cause.
    *
-   * @throws CallFailure if neither happens within `timeoutMs`, for example because packets are dropped.
+   * @throws CallFailure if neither happens within `timeoutMs`, for example because packets are dropped, or if
+   *   the connection has been closed or taken out of use.
    */
   async waitForConnect(timeoutMs: number): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs;

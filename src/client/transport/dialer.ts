@@ -35,7 +35,7 @@ const { connect: makeReady, tcpConnect } = connector;
 
 /**
  * Adds a timeout to the connection attempts of grpc-js. Without it, an attempt whose packets are dropped
- * would wait forever and block all later calls.
+ * could wait indefinitely and block later calls.
  */
 connector.connect = async function (address, secureConnector, options) {
   const settings: DialSettings | undefined = options[dialSettingsOption];

@@ -28,7 +28,7 @@ export interface ProbeTarget {
 /**
  * Detects a dead connection by sending a test request when the server has been silent for a while. This finds
  * a paused or partitioned server within the default call timeout of 5 s. HTTP/2 pings would be too slow,
- * because etcd allows at most one ping every 5 s.
+ * because by default etcd allows at most one ping every 5 s.
  */
 export class LivenessProbe {
   readonly #target: ProbeTarget;

@@ -4,7 +4,7 @@
 
 import { ChannelCredentials } from "@grpc/grpc-js";
 
-/** Node's error codes for an untrusted certificate. Other TLS errors say nothing about the certificate. */
+/** The TLS error codes of Node that the client takes to mean that the server's certificate is untrusted. */
 const untrustedCodes = new Set([
   "CERT_HAS_EXPIRED",
   "CERT_NOT_YET_VALID",

@@ -12,9 +12,9 @@ import type { Connection, DuplexCall } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
 
 /**
- * Maximum time for a stream to connect to a member and obtain an auth token, even if the call timeout is
- * longer, in milliseconds. A partitioned member issues no token, and the stream reports nothing while it
- * waits.
+ * Maximum time for a stream to obtain an auth token, counted from when it starts connecting, in milliseconds.
+ * It applies even if the call timeout is longer, because a partitioned member issues no token and the stream
+ * reports nothing while it waits.
  */
 const tokenTimeoutMsMax = 4_000;
 /**

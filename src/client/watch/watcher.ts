@@ -50,7 +50,10 @@ export interface WatcherEvents {
   created: [revision: number];
   /** All events up to `revision` have been passed to the listeners or consumed by an iterator. */
   progress: [revision: number];
-  /** The connection was lost. The watch resumes automatically where it left off. */
+  /**
+   * The connection was lost or could not be established, or the member could not serve a watch. The watch
+   * resumes automatically where it left off.
+   */
   disconnected: [error: MetaStoreError];
   /**
    * The watch has failed. If there is an `event` listener but no `error` listener, the error becomes an
@@ -88,7 +91,7 @@ export interface WatcherFeed {
  * - {@link CompactedError} if the revisions that it needs have been compacted.
  * - {@link MetaStoreError} with the code `"DATA_LOSS"` if the store was replaced, for example by an older
  *   backup.
- * - {@link MetaStoreError} if the server rejects the watch, or if no endpoint has a trusted certificate.
+ * - {@link MetaStoreError} if the server rejects the watch or sends a malformed response, or if no endpoint has a trusted certificate.
  */
 export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<WatchEvent> {
   /**
@@ -110,7 +113,8 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     super();
     this.#feed = feed;
     this.created = this.#created.promise;
-    // An unawaited rejection is harmless, because the iteration ends with the same error.
+    // Callers need not await this promise, because the watcher also reports a failure to its iterators and
+    // listeners.
     this.created.catch(() => undefined);
     const listeners: EventEmitter = this as unknown as EventEmitter;
     listeners.on("newListener", (name) => {
@@ -125,7 +129,10 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     this.finish(undefined);
   }
 
-  /** Requests a `progress` event with the current revision, even if the watched keys have not changed. */
+  /**
+   * Requests a `progress` event with the current revision, even if the watched keys have not changed. It is
+   * emitted only while the watcher is being iterated or has an `event` listener.
+   */
   requestProgress(): void {
     this.#feed.requestProgress();
   }
@@ -212,8 +219,8 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   }
 
   /**
-   * Passes buffered watch events to the application. An `event` listener receives all of them. Without a
-   * listener, each pending `next()` call of an iterator receives one.
+   * Passes buffered watch events to the application. An `event` listener receives all of them, unless the
+   * watch was cancelled. Otherwise, each pending `next()` call of an iterator receives one.
    */
   #dispatch(): void {
     while (!this.#queue.isEmpty) {

@@ -9,14 +9,15 @@ import type { Clock } from "../clock.ts";
 export interface Throttle {
   readonly clock: Clock;
   /**
-   * Returns true if a caller is waiting for the background work to finish. The work then runs without pauses.
+   * Returns true if the background work must finish soon, for example during shutdown. The work then runs
+   * without pauses.
    */
   readonly isUrgent: () => boolean;
 }
 
 /**
- * Pauses background work in proportion to how long it has just run. The pause is `factor` times the time
- * since `fromMs` (a `Clock.nowMs()` value), and at most `pauseMsMax`.
+ * Pauses background work in proportion to how long it has just run, unless the work is urgent. The pause is
+ * `factor` times the time since `fromMs` (a `Clock.nowMs()` value), and at most `pauseMsMax`.
  */
 export async function pauseAfterWork(
   { clock, isUrgent }: Throttle,

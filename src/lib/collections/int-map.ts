@@ -5,8 +5,8 @@
 
 const CAPACITY_MIN = 8;
 /**
- * The hash table never shrinks below this number of slots once it has reached it. This avoids resizing the
- * table for every burst of requests.
+ * Deleting entries shrinks the hash table only if it has more than this number of slots. This avoids resizing
+ * the table for every burst of requests.
  */
 const SHRINK_CAPACITY_MIN = 1_024;
 /**

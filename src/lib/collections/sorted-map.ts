@@ -8,13 +8,13 @@ import type { ByteString } from "../bytes.ts";
 const LEAF_ENTRIES_MAX = 64;
 const INNER_CHILDREN_MAX = 64;
 /**
- * A B+tree node with fewer entries than this is merged or rebalanced with a sibling, so that no node becomes
- * empty.
+ * If a deletion leaves a B+tree node other than the root with fewer entries than this, the node is merged or
+ * rebalanced with a sibling.
  */
 const NODE_ENTRIES_MIN = 16;
 /**
- * Two sibling B+tree nodes are merged only if they have at most this many entries together. This is below a
- * node's capacity, so that the merged node does not split again soon.
+ * Maximum number of entries in a B+tree node that is created by merging two siblings or by bulk loading. This
+ * is below a node's capacity, so that the node does not split again soon.
  */
 const MERGED_NODE_ENTRIES_MAX = 48;
 
@@ -345,8 +345,8 @@ function splitEvenly(count: number, most: number): [from: number, to: number][] 
 }
 
 /**
- * Merges two sibling leaves if they fit in one, and otherwise redistributes their entries evenly. Returns
- * true if they were merged.
+ * Merges two sibling leaves if together they have at most `MERGED_NODE_ENTRIES_MAX` entries, and otherwise
+ * redistributes their entries evenly. Returns true if they were merged.
  */
 function rebalanceLeaves<V>(parent: Inner<V>, index: number): boolean {
   const left = parent.children[index] as Leaf<V>;
@@ -377,8 +377,8 @@ function shareEvenly<V>(left: Leaf<V>, right: Leaf<V>): void {
 }
 
 /**
- * Merges two sibling inner nodes if they fit in one, and otherwise redistributes their children evenly.
- * Returns true if they were merged.
+ * Merges two sibling inner nodes if together they have at most `MERGED_NODE_ENTRIES_MAX` children, and
+ * otherwise redistributes their children evenly. Returns true if they were merged.
  */
 function rebalanceInners<V>(parent: Inner<V>, index: number): boolean {
   const left = parent.children[index] as Inner<V>;

@@ -215,7 +215,10 @@ function processExists(pid: number): boolean {
   }
 }
 
-/** Returns a hash of the boot id and the start time of a process, which distinguishes processes with the same id. */
+/**
+ * Returns a hash of the boot id and the start time of a process, which distinguishes processes with the same
+ * id. Returns "zombie" for a zombie process, and `UNKNOWN_START` if /proc cannot be read.
+ */
 async function processStart(pid: number): Promise<string> {
   try {
     const bootId = await readFile("/proc/sys/kernel/random/boot_id", "latin1");

@@ -22,8 +22,8 @@ export function writeFully(file: FsFile, buffers: readonly Uint8Array[], positio
 }
 
 /**
- * Writes zeros over bytes [start, end). This allocates real blocks, so that later writes change no file
- * metadata. It writes 256 KiB at a time, because a larger burst would stall the syncs of other files.
+ * Writes zeros over bytes [start, end). This allocates real blocks, so that later writes need not allocate
+ * any. It writes 256 KiB at a time, because a larger burst would stall the syncs of other files.
  */
 export async function writeZeros(file: FsFile, start: number, end: number): Promise<void> {
   let at = start;

@@ -96,7 +96,10 @@ export interface FsLock {
   release(): Promise<void>;
 }
 
-/** Maximum size of a single read or write call, in bytes. Linux transfers at most 2 GiB minus one page. */
+/**
+ * Maximum size of one system call that reads or writes a single buffer, in bytes. Linux transfers at most 2
+ * GiB minus one page.
+ */
 const TRANSFER_BYTES_MAX = 0x4000_0000;
 
 /** The real file system. */
@@ -190,7 +193,7 @@ export class NodeFs implements Fs {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    // Windows cannot open directories, and its file systems make directory entries durable without a sync.
+    // Skip the sync on Windows, where Node cannot sync a directory.
     if (process.platform === "win32") return;
     const directory = new NodeFile(await openDescriptor(path, nodeFs.constants.O_RDONLY), false);
     try {
