@@ -35,7 +35,8 @@ export interface DuplexHandlers {
 }
 
 const channelOptions = {
-  // x
+  // The client sets no message size limits. Range responses can be very large, and the server enforces the
+  // limit on requests.
   "grpc.max_receive_message_length": -1,
   "grpc.max_send_message_length": -1,
   "grpc.initial_reconnect_backoff_ms": 50,
