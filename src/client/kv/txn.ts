@@ -67,7 +67,8 @@ function checked<T>(operand: T, kind: Kind): T {
  * Creates conditions for {@link TxnBuilder.if}.
  *
  * A condition on a range holds if it holds for every key in the range. A key that does not exist has 0 as its
- * version, revisions and lease, and every comparison of its value is false. An empty range counts as such a key.
+ * version, revisions and lease, and every comparison of its value is false. A range without any keys is
+ * treated like a key that does not exist.
  *
  * @example
  * ```ts

@@ -91,7 +91,8 @@ export interface WatcherFeed {
  * - {@link CompactedError} if the revisions that it needs have been compacted.
  * - {@link MetaStoreError} with the code `"DATA_LOSS"` if the store was replaced, for example by an older
  *   backup.
- * - {@link MetaStoreError} if the server rejects the watch or sends a malformed response, or if no endpoint has a trusted certificate.
+ * - {@link MetaStoreError} if the server rejects the watch or sends a malformed response, or if no
+ *   endpoint has a trusted certificate.
  */
 export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<WatchEvent> {
   /**
