@@ -102,7 +102,10 @@ export abstract class BaseCommand extends Command {
     return this._run();
   }
 
-  /** Skips oclif's check for deprecation warnings, because no command or flag is deprecated. */
+  /**
+   * Does nothing. The default `init()` of the oclif CLI framework warns about deprecated commands and flags,
+   * and this CLI has none.
+   */
   protected override async init(): Promise<void> {}
 
   /** Rethrows the error, so that `main()` prints it and chooses the exit code instead of oclif. */
@@ -195,8 +198,8 @@ export abstract class ConnectedCommand extends BaseCommand {
 }
 
 /**
- * Returns the error to report for a command that a signal interrupted. Closing the client has failed any call
- * in flight, and that call's error says whether the request may have been applied.
+ * Returns the error to report for a CLI command that a signal interrupted. If a request was in flight, the
+ * error also says whether the server may have applied that request.
  */
 async function interruptionError(end: ExitWith, work: Promise<void>): Promise<Error> {
   const failed = work.then(

@@ -39,7 +39,7 @@ export type PermissionType = keyof typeof permissionType;
 
 /** A permission of a role, for one key or a range of keys. */
 export interface GrantedPermission {
-  /** The access that is granted. */
+  /** Whether the permission allows reading, writing or both. */
   readonly type: PermissionType;
   /** The key, or the first key of the range. */
   readonly key: Buffer;

@@ -3,10 +3,12 @@
 import { isIP } from "node:net";
 
 /**
- * Checks the Host header of a plain-text HTTP request, so that a web page cannot reach the server by DNS rebinding.
+ * Checks the Host header of a plain-text HTTP request, so that a web page cannot reach the server by DNS
+ * rebinding.
  *
  * @param allowedHosts - Host names without ports. "*" allows every host.
- * @param isAddressAllowed - Also allows an IP address or a missing header, which a page that was loaded by name cannot send.
+ * @param isAddressAllowed - Whether to also allow a Host header that is missing or holds an IP address. A DNS
+ *   rebinding attack always sends a host name.
  * @returns The message for a 421 response, or undefined if the host is allowed.
  */
 export function validateHostHeader(

@@ -63,8 +63,8 @@ export interface WalDump {
   readonly memberId: string;
   readonly commitIndex: number;
   /**
-   * Whether the WAL still has every entry from index 1. If it does not, the dump may miss that a command is
-   * skipped as a duplicate, because detecting this needs the earlier entries.
+   * Whether the WAL still has every entry from index 1. If not, `metastore wal dump` may fail to mark an
+   * entry as a duplicate of an earlier command, because the earlier entry is gone.
    */
   readonly complete: boolean;
   readonly snapshots: readonly LogPosition[];
@@ -114,8 +114,9 @@ export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
 }
 
 /**
- * A state machine that records which commands a running member would skip. It does not execute commands:
- * skipping does not depend on keys, leases or users, and the log may start in the middle of their history.
+ * A state machine for `metastore wal dump` that records which log entries a member would skip, for example as
+ * duplicates. It stores no keys, leases or users. They do not affect which entries are skipped, and the
+ * entries that created them may no longer be in the WAL.
  */
 class SkipRecorder extends StateMachine {
   /** Why each skipped command was skipped, by log index. */

@@ -3,8 +3,8 @@
 import type { Permission } from "../../codec/index.ts";
 
 /**
- * Name of the role that may do everything without explicit permissions, and of the user that cannot be
- * deleted while authentication is enabled.
+ * The name of both the root role and the root user. The root role may do everything without explicit
+ * permissions. The root user cannot be deleted while authentication is enabled.
  */
 export const ROOT = "root";
 
@@ -29,9 +29,9 @@ export interface Role {
 }
 
 /**
- * The user that makes a request, and the auth revision (`checkedAt`) at which its credentials were verified.
- * For a client certificate, `checkedAt` is the largest safe integer, because a password change does not
- * invalidate a certificate.
+ * The authenticated user who makes a request. `checkedAt` is the revision of the auth state (users and roles)
+ * at which the credentials were verified, so that a later password change can invalidate them. A password
+ * change does not affect a client certificate, so its `checkedAt` is Number.MAX_SAFE_INTEGER.
  */
 export interface Caller {
   readonly user: string;

@@ -6,8 +6,8 @@ import type { StateChunk, StateMeta } from "../state/index.ts";
 import { costOf, type VersionedRecord } from "../storage/index.ts";
 
 /**
- * Identifies a key that is attached to a lease that is missing from the backup. etcd keeps such a key and
- * never expires it.
+ * Identifies a key in a backup whose lease is missing from that backup. etcd keeps such a key and never
+ * expires it.
  */
 export type OrphanedKey = Pick<VersionedRecord, "key" | "lease" | "modRevision" | "sub">;
 

@@ -30,7 +30,10 @@ export async function* readStoppedMember(options: {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
-  /** Opens the member's state. It must not modify the database at `path`. */
+  /**
+   * Opens the state machine of the stopped member that is being backed up. This function must not modify the
+   * member's database, which is at `path`.
+   */
   readonly openState: (path: string, engine: EngineKind) => Promise<MemberState>;
 }): AsyncGenerator<Uint8Array> {
   const { fs, clock, path, openState } = options;

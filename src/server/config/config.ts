@@ -54,7 +54,10 @@ export interface Config extends Topology {
   /** Defragment at startup if that would free at least this many bytes. Undefined disables it. */
   readonly startDefragBytesMin: number | undefined;
   readonly memory: MemoryBudget;
-  /** The effective quota. Number.MAX_SAFE_INTEGER if it is disabled, which only RocksDB allows. */
+  /**
+   * The storage quota in effect, in bytes. It is Number.MAX_SAFE_INTEGER if the quota is disabled, which is
+   * possible only with the RocksDB engine.
+   */
   readonly quotaBytes: number;
   /**
    * Whether a NOSPACE alarm caused by the storage quota is cleared automatically once usage has dropped below
@@ -106,8 +109,8 @@ export interface Config extends Topology {
   /** Destinations of the audit log: "stderr", "stdout" or file paths. Empty if auditing is disabled. */
   readonly auditOutputs: readonly string[];
   /**
-   * The given or default flag values, by flag name, which are logged at startup if the log format is JSON.
-   * Some flags, such as unsupported ones, are left out.
+   * The value of each server flag, by flag name, including defaults. Some flags, such as unsupported ones,
+   * are left out. The values are logged at startup if the log format is JSON.
    */
   readonly settings: Readonly<Record<string, unknown>>;
   /** Warnings about the settings, for example that a flag has no effect. Logged at startup. */

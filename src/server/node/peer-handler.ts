@@ -1,4 +1,7 @@
-/** Routes the events of the peer network to the components of a member. */
+/**
+ * Passes what arrives from other members, such as Raft messages and snapshots, to the parts of this member
+ * that handle it.
+ */
 
 import type { ContentHash } from "../mvcc/index.ts";
 import { handlePeerCall } from "./leader/peer-rpc.ts";
@@ -47,9 +50,9 @@ export function createPeerHandler(
 }
 
 /**
- * Returns whether this member leads or is connected to its leader. It is then still a member, because a leader closes its
- * connections to removed members. A peer that claims otherwise may have been started with `--force-new-cluster` during a
- * partition.
+ * Returns whether this member is the leader or is connected to the leader. If so, it has not been removed
+ * from the cluster, because a leader disconnects removed members. A peer may still wrongly report this member
+ * as removed, for example if that peer was restarted with `--force-new-cluster` during a partition.
  */
 function isConnectedToLeader({ raw, network }: NodeParts): boolean {
   const { leader, isLeader } = raw;

@@ -16,8 +16,8 @@ import type { AuthChange } from "../auth/index.ts";
 /**
  * An operation that is replicated through the Raft log and applied by the state machine.
  *
- * Lease times are readings of the replicated lease clock (see `lease/DESIGN.md`). They count the milliseconds
- * that leaders have measured, and are never wall-clock times.
+ * Times in lease commands are not wall-clock times. They come from a replicated counter of elapsed
+ * milliseconds, which the current leader advances (see `lease/DESIGN.md`).
  */
 export type Command =
   | { readonly kind: "put"; readonly request: PutRequest }
@@ -27,8 +27,9 @@ export type Command =
   | { readonly kind: "leaseGrant"; readonly id: bigint; readonly ttl: number; readonly leaseTimeMs: number }
   | { readonly kind: "leaseRevoke"; readonly request: LeaseRevokeRequest }
   /**
-   * Advances the replicated clock on which lease deadlines are measured, and stores the deadlines of the
-   * leases listed in `fixed`.
+   * A command that advances the replicated counter of elapsed milliseconds against which leases expire. It
+   * also stores lease deadlines in the replicated state; `fixed` lists the id and deadline of each such
+   * lease.
    */
   | {
       readonly kind: "leaseTick";
@@ -36,8 +37,9 @@ export type Command =
       readonly fixed: readonly { readonly id: bigint; readonly deadlineMs: number }[];
     }
   /**
-   * Makes leases floating: their deadlines are kept only in the leader's memory, and a new leader grants them
-   * their full TTL.
+   * A command that removes the deadlines of the given leases from the replicated state. From then on, only
+   * the leader tracks those deadlines, in memory. After a leader change, these leases start again with their
+   * full TTL.
    */
   | { readonly kind: "leaseFloat"; readonly ids: readonly bigint[] }
   | { readonly kind: "alarm"; readonly request: AlarmRequest }
@@ -48,5 +50,8 @@ export type Command =
       readonly clientUrls: readonly string[];
     }
   | { readonly kind: "auth"; readonly change: AuthChange }
-  /** Raises the cluster version. Its commands and rules apply from this entry on. */
+  /**
+   * A command that raises the cluster version. The features of the new version are enabled from this log
+   * entry on.
+   */
   | { readonly kind: "clusterVersion"; readonly version: number };

@@ -35,7 +35,7 @@ describe("A forwarded write whose leader crashes", () => {
     },
   ];
   for (const { name, passes } of cases) {
-    it(`completes within two election timeouts and is applied once if it ${name}`, async () => {
+    it(`is applied once within two election timeouts if the write ${name}`, async () => {
       const { cluster, leader, origin } = await setUp();
       cluster.passes = (_from, _to, message) => passes(message);
       const writes = ["a", "b", "c"].map((key) => put(origin, key));
@@ -53,7 +53,7 @@ describe("A forwarded write whose leader crashes", () => {
     });
   }
 
-  it("is applied once if the old leader resumes with the write still queued in its socket", async () => {
+  it("is not applied twice if the old leader was only paused and reads the write from its socket later", async () => {
     const { cluster, leader, origin, other } = await setUp();
     leader.pause();
     const write = put(origin, "a");
@@ -76,7 +76,7 @@ describe("A forwarded write whose leader crashes", () => {
 });
 
 describe("A write that a follower forwards while the leader does not change", () => {
-  it("completes within two election timeouts and is applied once after a failed leadership transfer", async () => {
+  it("is applied once within two election timeouts if it is sent during a leadership transfer that fails", async () => {
     const { cluster, leader, origin, other } = await setUp();
     cluster.passes = (_from, _to, { type }) => type !== messageType.timeoutNow;
     const transfer = leader.node.moveLeader(other.id).catch((error: Error) => error.message);
@@ -185,7 +185,7 @@ describe("A leader whose disk stalls", () => {
 });
 
 describe("A membership change forwarded to a leader whose disk then fails", () => {
-  it("times out instead of being rejected because a membership change is already in progress", async () => {
+  it('fails with a timeout, not with a "change already in progress" error', async () => {
     const { cluster, leader, origin } = await setUp();
     leader.holdDisk();
     const added = origin.node.memberAdd([urlOf(4n)], true).then(
@@ -202,7 +202,7 @@ describe("A membership change forwarded to a leader whose disk then fails", () =
 });
 
 describe("Removing the leader", () => {
-  it("succeeds if the successor has not yet applied the entries of the previous term", async () => {
+  it("succeeds even if the next leader has not yet applied the old leader's last entries", async () => {
     const { cluster, leader, origin } = await setUp();
     // The followers receive the write but not its commit index, and the successor cannot commit anything.
     const { raftIndex } = leader.node;

@@ -22,7 +22,7 @@ describe("Renewing a revoked lease", () => {
 });
 
 describe("A lease that reuses the id of an expired lease", () => {
-  it("is not revoked by a late retry of the expired lease's revocation after the followers' disks stalled", async () => {
+  it("survives even if stalled follower disks delayed the revocation of the old lease", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const { leader, followers } = cluster;
@@ -87,7 +87,7 @@ describe("A lease that is granted during a leader change", () => {
     assert.ok(ttl > 50, `${ttl} s remain of 60 s, after 6 s`);
   });
 
-  it("has no more than the requested TTL, even if it is requested from a paused leader just as that leader learns it was replaced", async () => {
+  it("does not exceed its requested TTL if the request goes to a deposed leader that resumes from a pause", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -130,7 +130,7 @@ describe("A lease grant that an isolated leader could not replicate before it wa
     return { cluster, old, next, grant, healedMs };
   }
 
-  it("is completed by the new leader soon after the partition heals, and the lease gets its full TTL", async () => {
+  it("succeeds with the full TTL soon after the network partition heals", async () => {
     const { cluster, next, grant, healedMs } = await deposed();
     const { id, ttl } = await cluster.settle(grant);
     assert.deepEqual([id, ttl], [7n, TTL]);
@@ -142,7 +142,7 @@ describe("A lease grant that an isolated leader could not replicate before it wa
     for (const { state } of cluster.members) assert.equal(state.lessor.has(7n), false);
   });
 
-  it("does not make another lease expire early after the next leader change", async () => {
+  it("does not shorten the TTL of another lease when the leader changes again", async () => {
     const { cluster, old, next, grant } = await deposed();
     await cluster.settle(grant);
     const third = cluster.members.find((each) => each !== old && each !== next) as ScriptedMember;

@@ -91,7 +91,7 @@ describe("A client connected to a cluster", () => {
     ]);
   });
 
-  it("reports a rejected membership change as not applied, even if its status code is ambiguous", async () => {
+  it('reports the outcome "not-applied" if the server rejects the removal of a member', async () => {
     for (const name of ["memberNotEnoughStarted", "unhealthy", "memberNotFound", "peerUrlExists"] as const) {
       const { grpc, text } = errorTable[name];
       const server = await startFakeServer({
@@ -153,7 +153,7 @@ describe("A client connected to a cluster", () => {
     );
   });
 
-  it("completes moveLeader and endpointHealth with the right endpoints if setEndpoints() is called meanwhile", async () => {
+  it("keeps using the old endpoints for a moveLeader() or endpointHealth() call that began before setEndpoints()", async () => {
     const moved: string[] = [];
     const start = (name: string, id: bigint): Promise<FakeServer> =>
       startFakeServer({

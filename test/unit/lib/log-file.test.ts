@@ -19,7 +19,7 @@ import { SystemClock } from "../../../src/lib/clock.ts";
 import { limits } from "../../../src/lib/limits.ts";
 import { LogFile } from "../../../src/lib/log-file.ts";
 
-describe("LogFile", () => {
+describe("The writer of a log file", () => {
   let folder: string;
   let path: string;
   let dropped: number;
@@ -58,7 +58,7 @@ describe("LogFile", () => {
     assert.equal(readFileSync(join(folder, "moved", "audit.log"), "utf8"), "line\n");
   });
 
-  it("buffers auditBufferBytesMax for a stalled pipe, drops the excess, and later delivers whole lines in order", () => {
+  it("drops whole lines once more than auditBufferBytesMax bytes are waiting for a pipe that nobody reads", () => {
     execFileSync("mkfifo", [path]);
     const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
     const file = open();

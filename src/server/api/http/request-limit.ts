@@ -8,7 +8,10 @@ import type { Socket } from "node:net";
 import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-limit.ts";
 import { sendPlainError } from "./errors.ts";
 
-/** An HTTP/1.1 request, with its socket and parser, takes about as much heap as this many gRPC streams. */
+/**
+ * Number of gRPC streams that one HTTP/1.1 request counts as in the limit on open requests. The ratio
+ * reflects their approximate heap use.
+ */
 const REQUEST_WEIGHT = 4;
 /**
  * Overhead counted for each header name and each header value, in bytes. RFC 9113 counts 32 bytes per header
@@ -17,17 +20,18 @@ const REQUEST_WEIGHT = 4;
 const STRING_OVERHEAD_BYTES = 16;
 
 /**
- * Records that the client on this socket has authenticated. When too many requests are open, anonymous
- * connections are closed first, unless they hold only a small share of the requests. For a request proxied
- * from HTTP/2, this also marks the HTTP/2 connection.
+ * Records that the client on this socket has authenticated. When too many requests are open, the server
+ * prefers to close anonymous connections, unless those hold only a small share of the requests. If the socket
+ * carries a request that arrived over HTTP/2, the HTTP/2 connection counts as authenticated too.
  */
 export function markAuthenticated(socket: Socket): void {
   socket.emit("authenticated");
 }
 
 /**
- * Counts each request toward the process-wide limit on streams until its response is closed. At the limit,
- * either busier connections are closed to make room, or the request gets status 503.
+ * Wraps an HTTP listener so that each request counts toward the process-wide limit on open requests until its
+ * response is closed. At the limit, the server either closes busier connections to make room or answers the
+ * new request with status 503.
  */
 export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {
   const accounts = new WeakMap<Socket, StreamAccount>();

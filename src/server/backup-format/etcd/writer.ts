@@ -38,7 +38,10 @@ import {
   toStoredLease,
 } from "./values.ts";
 
-/** Number of leases processed before yielding to the event loop. Sorting one takes about a microsecond. */
+/**
+ * Number of leases that the backup encoder processes before it yields to the event loop. Sorting takes about
+ * a microsecond per lease.
+ */
 const LEASES_PER_BATCH = 1_000;
 /** Number of encoded backup bytes after which the encoder yields to the event loop. */
 const BATCH_BYTES = 1 << 18;
@@ -51,8 +54,8 @@ export interface BackupContent {
 }
 
 /**
- * Encodes the state in the format that `etcdctl snapshot save` receives from etcd 3.7: a database file
- * followed by its SHA-256. The state is read once, as the consumer pulls the bytes.
+ * Encodes a member's state as a backup in the format of etcd 3.7's `etcdctl snapshot save`: a bbolt database
+ * file followed by its SHA-256. The state is read once, while the caller consumes the output.
  */
 export function encodeBackup(content: BackupContent, yieldControl: () => Promise<void>): BoltFile {
   const { header, state } = content;
@@ -206,9 +209,11 @@ function keyBucket(
 }
 
 /**
- * Yields the entries of etcd's "key" bucket. etcdutl reads a backup's revision from the last entry. If the
- * current revision is above 1 and no record has it, an empty entry for that revision is therefore appended,
- * as `etcdutl snapshot restore --bump-revision` does.
+ * Yields the entries of the "key" bucket of an etcd backup.
+ *
+ * etcdutl takes a backup's revision from the last entry. So if the store's current revision is above 1 and
+ * newer than every stored key version, an empty entry with that revision is appended. `etcdutl snapshot
+ * restore --bump-revision` does the same.
  */
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,

@@ -37,7 +37,9 @@ export interface LeaderOperationsOptions {
   readonly log: Logger;
   readonly heartbeatMs: number;
   readonly electionTicks: number;
-  /** Timeout for each operation that runs on the leader. */
+  /**
+   * Timeout in milliseconds for an operation that only the Raft leader can perform, such as a lease renewal.
+   */
   readonly timeoutMs: number;
   readonly requestSizeBytesMax: number;
   readonly propose: ServerNode["propose"];
@@ -45,7 +47,7 @@ export interface LeaderOperationsOptions {
   readonly readBarrier: () => Promise<void>;
   readonly wake: () => void;
   readonly isEnded: () => boolean;
-  /** Failpoint that delays the renewal of an existing lease. */
+  /** Test hook (a failpoint) that runs before an existing lease is renewed and can delay the renewal. */
   readonly beforeRenewal: (() => Promise<void>) | undefined;
 }
 

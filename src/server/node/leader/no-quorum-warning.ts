@@ -29,7 +29,10 @@ export interface NoQuorumWarningOptions {
  */
 export class NoQuorumWarning {
   readonly #options: NoQuorumWarningOptions;
-  /** The time at which this member last had a leader or last checked for a quorum. */
+  /**
+   * Start of the wait for the next "no quorum" warning. It is reset whenever this member has a leader or
+   * counts the reachable voters.
+   */
   #sinceMs: number;
 
   constructor(options: NoQuorumWarningOptions) {

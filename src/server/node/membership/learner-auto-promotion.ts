@@ -16,12 +16,12 @@ export interface LearnerAutoPromotionOptions {
 }
 
 /**
- * Promotes pending voters, which are members that were added as voters but join as learners. Runs on the
- * leader.
+ * Runs on the leader and promotes members that were added as voters but had to join as learners.
  *
- * In a cluster of two voters both are needed for a quorum, so adding an unreachable second voter (for example
- * with a mistyped URL) would stop the cluster permanently. The second voter therefore joins as a learner. It
- * is promoted once it serves clients and has every entry that was committed at the previous check.
+ * A cluster of two voters needs both for a quorum. Adding an unreachable second voter (for example with a
+ * mistyped URL) would stop the cluster permanently, so the second voter joins as a learner. The leader checks
+ * this learner periodically. It promotes the learner once the learner serves clients and has every entry that
+ * was committed at the time of the previous check.
  */
 export class LearnerAutoPromotion {
   readonly #options: LearnerAutoPromotionOptions;

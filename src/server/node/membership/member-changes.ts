@@ -77,11 +77,11 @@ export class MemberChanges {
   }
 
   /**
-   * Validates a membership change on the leader and returns it in the form in which it enters the log. A
-   * cluster's second voter is added as a learner (see `learner-auto-promotion.ts`).
+   * Validates a membership change on the leader and returns the change to propose to Raft. A request to add a
+   * cluster's second voter becomes a request to add a learner, which is promoted automatically later.
    *
-   * The checks of `add` and `remove` run again here, because the member that received the request may not
-   * know about all earlier changes.
+   * The member that received the client's request has already checked it, but may have had an outdated member
+   * list. The leader therefore repeats the checks for adding and removing a member.
    */
   prepareOnLeader<Change extends Omit<MemberChange, "id">>(
     type: ConfChangeType,
@@ -157,8 +157,8 @@ export class MemberChanges {
   }
 
   /**
-   * Validates a change against the current membership and proposes it. A change that is already invalid never
-   * enters the log.
+   * Validates a membership change against the current member list and then proposes it to Raft. A change that
+   * fails this check never enters the log.
    */
   async #change(
     type: ConfChangeType,
@@ -229,7 +229,10 @@ function quorum(voters: number): number {
   return Math.floor(voters / 2) + 1;
 }
 
-/** Returns whether the member has ever started serving clients, which is when it publishes its name. */
+/**
+ * Returns whether the member has ever started serving clients. A member's name in the member list is empty
+ * until then.
+ */
 function isStarted({ name }: Member): boolean {
   return name !== "";
 }

@@ -20,11 +20,11 @@ import {
 /** The changes to one key within a layer (an in-memory batch of records). */
 interface LayerKey {
   /**
-   * The key's newest record before this in-memory batch of records began, or undefined if the key did not
+   * The newest version that the key had before this write buffer was created, or undefined if the key did not
    * exist then.
    */
   readonly base: VersionedRecord | undefined;
-  /** The key's records in this in-memory batch, oldest first. Never empty. */
+  /** The versions of the key that are in this write buffer, oldest first. Never empty. */
   readonly history: VersionedRecord[];
 }
 
@@ -41,18 +41,21 @@ export interface LayerEntry {
 }
 
 /**
- * An in-memory batch of appended records that will be written to the database together. Until then, reads
- * consult the layer before the database.
+ * A write buffer that holds new key versions in memory until they are written to RocksDB together. Until
+ * then, reads look in this buffer before they look in the database.
  */
 export class DiskLayer {
   /** The store's newest revision when this in-memory batch of records was started. */
   readonly baseRevision: number;
   readonly #records: VersionedRecord[] = [];
-  /** For each entry of #records, the live record of the same key that it superseded, if any. */
+  /**
+   * For each buffered key version, the previous version of the same key, or undefined if the key did not
+   * exist. The array has the same order as `#records`.
+   */
   readonly #superseded: (VersionedRecord | undefined)[] = [];
   /**
-   * Maps a tombstone to the put that recreated its key in the same revision, if both are in this in-memory
-   * batch of records.
+   * Tracks keys in this write buffer that were deleted and then put again within one revision. Maps the
+   * tombstone of each such deletion to the put that followed.
    */
   readonly #supersededTombstones = new Map<VersionedRecord, VersionedRecord>();
   readonly #keys = new SortedMap<LayerKey>();
@@ -70,7 +73,10 @@ export class DiskLayer {
     return this.#records;
   }
 
-  /** Adds a record. `previous` is the key's newest record so far, or undefined if the key does not exist. */
+  /**
+   * Adds a new version of a key to this write buffer. `previous` is the version that it replaces, or
+   * undefined if the key does not exist.
+   */
   append(record: VersionedRecord, previous: VersionedRecord | undefined): void {
     const { key } = record;
     this.#records.push(record);
@@ -88,7 +94,8 @@ export class DiskLayer {
   }
 
   /**
-   * Returns the newest record of `key` at or before `revision`, if this in-memory batch of records can tell.
+   * Looks up the version that `key` had at `revision`. Returns undefined if this write buffer does not hold
+   * that information.
    */
   newest(key: ByteString, revision: number): LayerLookup {
     const known = this.#keys.get(key);
@@ -96,8 +103,9 @@ export class DiskLayer {
   }
 
   /**
-   * Yields, in key order, the keys in `interval` whose state at `revision` is known from this in-memory batch
-   * of records. Finish iterating before the next append.
+   * Yields the keys in the range `interval` in order, each with the version that it had at `revision`. Keys
+   * for which this write buffer lacks that information are skipped. Do not append to the buffer while
+   * iterating.
    */
   *entries(interval: KeyInterval, revision: number): Generator<LayerEntry, undefined> {
     const cursor = this.#keys.seek(interval.start);
@@ -120,7 +128,10 @@ export class DiskLayer {
     return undefined;
   }
 
-  /** Adds to `into` the database operations that store `count` records, starting at index `from`. */
+  /**
+   * Encodes up to `count` of the buffered key versions, starting at index `from`, as RocksDB write
+   * operations. Appends the operations to the array `into`.
+   */
   encodeRecords(layout: DiskLayout, from: number, count: number, into: DiskOperation[]): void {
     const end = Math.min(this.#records.length, from + count);
     for (let i = from; i < end; i++) this.#encodeRecord(layout, i, into);
@@ -144,8 +155,8 @@ export class DiskLayer {
   }
 
   /**
-   * Yields the database operations that store, for each key changed in this batch of records, its newest
-   * record and its lease. Call this only once.
+   * Yields the RocksDB write operations that update the latest value and the attached lease of each key in
+   * this write buffer. Call this only once.
    */
   *encodeKeys(layout: DiskLayout): Generator<DiskOperation> {
     const cursor = this.#keys.seek("" as ByteString);

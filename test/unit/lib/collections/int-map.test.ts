@@ -32,7 +32,7 @@ describe("IntMap", () => {
     }
   });
 
-  it("finds every key when ascending keys are added and the oldest are removed, as with request ids", () => {
+  it("keeps finding its keys while increasing integer keys are added and old ones are deleted", () => {
     const map = new IntMap<number>();
     map.set(1, 1);
     for (let key = 3; key < 20_001; key += 2) {
@@ -55,7 +55,7 @@ describe("IntMap", () => {
     assert.notDeepEqual(places(7), places(8));
   });
 
-  it("does not retain deleted values after the map has moved to V8's old generation", () => {
+  it("does not let deleted values pile up in V8's old generation when the map is long-lived", () => {
     const oldBytes = (): number => {
       const spaces = getHeapSpaceStatistics();
       return spaces.find(({ space_name }) => space_name === "old_space")!.space_used_size;

@@ -19,7 +19,7 @@ import { DirectoryLocked, errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts
 import { inPidNamespace, pidNamespaceSkipReason } from "../../../contract/pid-namespace.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
-describe("The directory lock of NodeFs", () => {
+describe("The lock that gives one process exclusive use of a directory", () => {
   const fs = new NodeFs();
   let directory: string;
   let path: string;
@@ -129,7 +129,7 @@ describe("The directory lock of NodeFs", () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  it("is independent of the lock in a copy of the directory that was made with hard links", async () => {
+  it("does not block locking a copy of the directory that was made with hard links", async () => {
     const lock = await fs.lock(path);
     const names = readdirSync(directory);
     mkdirSync(join(directory, "copy"));
@@ -141,7 +141,7 @@ describe("The directory lock of NodeFs", () => {
     await lock.release();
   });
 
-  it("checks the owner's process id and start time to detect a stale lock if the lock file is not a socket", async () => {
+  it("can be taken over if its lock file names a process that is no longer running", async () => {
     const stale: [number, string?][] = [[2 ** 30], [process.pid], [process.pid, "0"]];
     if (process.platform === "linux") stale.push([process.ppid, "1"]);
     for (const [pid, start] of stale) {
@@ -173,7 +173,7 @@ describe("The directory lock of NodeFs", () => {
     });
   }
 
-  it("reports that it is no longer held after its lock file was deleted and the lock was taken again", async () => {
+  it("tells its first holder that it is lost if the lock file is deleted and someone else takes the lock", async () => {
     const lock = await fs.lock(path);
     rmSync(onlyEntry());
     const successor = await fs.lock(path);

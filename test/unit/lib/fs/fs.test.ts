@@ -9,8 +9,8 @@ import { writeFully } from "../../../../src/lib/fs/file-operations.ts";
 import { errorCode, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
-describe("NodeFs with no free file descriptors", () => {
-  it("repeatedly opens, lists and syncs as many files as the WAL and snapshots need, using its reserve", async function () {
+describe("File access when the process has run out of file descriptors", () => {
+  it("can still open, list and sync files by using descriptors that were reserved in advance", async function () {
     skipIf(this, process.platform === "win32" && "does not apply to Windows");
     this.timeout(60_000);
     const directory = mkdtempSync(join(tmpdir(), "metastore-descriptors-"));
@@ -81,7 +81,7 @@ describe("NodeFs.createDirectory", () => {
   });
 });
 
-describe("A durable write", () => {
+describe("A write to a file that was opened for durable writes", () => {
   /** Returns the number of fdatasync calls that had completed when the write was reported as done. */
   async function syncsOn(platform: NodeJS.Platform): Promise<number> {
     const directory = mkdtempSync(join(tmpdir(), "metastore-sync-"));
@@ -110,7 +110,7 @@ describe("A durable write", () => {
     assert.equal(await syncsOn("darwin"), 1);
   });
 
-  it("needs no separate sync on Linux", async () => {
+  it("needs no separate fdatasync call on Linux", async () => {
     assert.equal(await syncsOn("linux"), 0);
   });
 });

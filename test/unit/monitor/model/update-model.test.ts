@@ -215,7 +215,7 @@ describe("The dashboard's measure of member lag", () => {
     member(3, { status: status({ applied: 2_901_337 - entries }), ...change });
   const with3 = (third: MemberSample) => [member(1), member(2), third];
 
-  it("is measured against the most advanced member", () => {
+  it("is the number of log entries by which a member trails the most up-to-date member", () => {
     const model = modelOf(with3(behind(239)));
     assert.deepEqual(
       model.members.map(({ lag }) => lag),
@@ -259,7 +259,7 @@ describe("The dashboard's measure of member lag", () => {
     assert.deepEqual(states(model), ["n1 healthy", "n2 healthy", "n3 healthy"]);
   });
 
-  it("shows a returning member as catching up, with progress and remaining time", () => {
+  it("shows a member as catching up, with its progress and remaining time, if it is far behind after an outage", () => {
     const away = with3(silent(3));
     const model = modelOf(
       healthy,
@@ -294,7 +294,7 @@ describe("The dashboard's model of rates, latency and storage", () => {
     assert.equal(current(model, "range"), 600);
   });
 
-  it("has no request rate after the first poll, and leaves gaps in the rate's history for polls without metrics", () => {
+  it("shows no request rate for a poll unless both that poll and the previous one returned metrics", () => {
     const first = modelOf(counting(1, 1));
     assert.equal(current(first, "put"), undefined);
     const model = modelOf(counting(0, 0), counting(10, 0), healthy, counting(30, 0), counting(40, 0));
@@ -316,7 +316,7 @@ describe("The dashboard's model of rates, latency and storage", () => {
     assert.equal(current(modelOf(counting(1_000, 0), later, later), "put"), 100);
   });
 
-  it("reports the worst member's fsync p99 over the recent window, and marks the member as slow", () => {
+  it("reports the recent p99 fsync latency of the slowest member, and marks that member as slow", () => {
     const writing = (fsync: ReturnType<typeof histogram>) => [
       member(1, { metrics: metrics() }),
       member(2, { metrics: metrics() }),

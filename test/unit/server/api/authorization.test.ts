@@ -222,7 +222,7 @@ describe("Authorization of every RPC (CVE-2026-33413, GHSA-q8m4-xhhv-38mg)", () 
 
   for (const [rpc, cases] of Object.entries(casesOf))
     for (const name of rpc in routes ? clientNames : (["gRPC"] as const))
-      it(`${rpc} over ${name} changes and reveals only what each caller has permission for${advisories[rpc] ?? ""}`, async () => {
+      it(`${rpc}, called over ${name}, lets each user read and change only what that user is permitted to${advisories[rpc] ?? ""}`, async () => {
         const client = fixture.clients[name];
         for (const at of cases(cluster).keys()) {
           const testCase = (): Case => cases(cluster)[at] as Case;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { consoleLine } from "../../../../src/server/logging/console-format.ts";
 
-describe("consoleLine", () => {
+describe("Formatting a JSON log line for the console", () => {
   it("puts time, level, caller, message and fields in columns", () => {
     assert.equal(
       consoleLine('{"level":"info","ts":"T","caller":"wal","n":1,"msg":"opened"}\n'),
@@ -21,7 +21,7 @@ describe("consoleLine", () => {
     assert.equal(consoleLine(line), 'T\tinfo\twal\ta\\x1b[31mb\\x0ac\\x9b\t{"key":"\\u0007"}\n');
   });
 
-  it("returns a line that is not a JSON object unchanged", () => {
+  it("leaves the line unchanged if it is not a JSON object", () => {
     for (const line of ["", "text\n", "[1]\n", "3\n", "null\n"]) assert.equal(consoleLine(line), line);
   });
 });

@@ -32,7 +32,7 @@ async function outcome(promise: Promise<void>): Promise<string> {
   return state;
 }
 
-describe("ReadIndexQueue", () => {
+describe("The queue of linearizable reads that wait for a Raft ReadIndex", () => {
   it("serves all waiting reads with one ReadIndex request", async () => {
     const { clock, fixture, reads } = setUp();
     const waiting = [reads.waitForReadIndex(), reads.waitForReadIndex(), reads.waitForReadIndex()];
@@ -67,7 +67,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(await outcome(read), "done");
   });
 
-  it("retries an unanswered ReadIndex request with a new context, and accepts a late response to the first attempt", async () => {
+  it("accepts a late response to a ReadIndex request even after it has retried that request", async () => {
     const { clock, fixture, reads } = setUp();
     const read = reads.waitForReadIndex();
     clock.advance(600);
@@ -99,7 +99,7 @@ describe("ReadIndexQueue", () => {
     assert.equal(reads.failedTotal, 1);
   });
 
-  it("fails waiting reads when the leader changes, but retries reads that began without a leader as soon as there is one", async () => {
+  it("fails a waiting read when the leader changes, unless the read began while there was no leader", async () => {
     const { clock, fixture, reads } = setUp();
     const lost = reads.waitForReadIndex();
     clock.runDeferred();

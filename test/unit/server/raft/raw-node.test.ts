@@ -95,7 +95,7 @@ class Caller {
   }
 }
 
-describe("RawNode with one voter", () => {
+describe("A Raft node that is the only voter", () => {
   it("elects itself only after its vote is durable", () => {
     const caller = new Caller();
     caller.raw.campaign();
@@ -113,7 +113,7 @@ describe("RawNode with one voter", () => {
     assert.equal(caller.raw.isLeader, true);
   });
 
-  it("applies nothing before it is durable", () => {
+  it("does not apply a log entry before the entry is durable", () => {
     const caller = new Caller();
     caller.raw.campaign();
     caller.drain();
@@ -141,7 +141,7 @@ describe("RawNode with one voter", () => {
     assert.deepEqual(caller.appliedData(), ["a", "b", "c"]);
   });
 
-  it("drops a proposal if there is no leader, or if earlier uncommitted entries already fill uncommittedBytesMax", () => {
+  it("drops a proposal if there is no leader or the uncommitted entries have reached their size limit (uncommittedBytesMax)", () => {
     const caller = new Caller({ uncommittedBytesMax: 10 });
     assert.equal(caller.raw.propose(Buffer.from("early")), false);
     caller.raw.campaign();
@@ -152,7 +152,7 @@ describe("RawNode with one voter", () => {
     assert.equal(caller.raw.propose(Buffer.from("x")), true);
   });
 
-  it("confirms reads only after the first commit of its term", () => {
+  it("answers ReadIndex requests only after it has committed an entry in its current term", () => {
     const caller = new Caller();
     assert.equal(caller.raw.readIndex(Buffer.from("1")), false);
     caller.raw.campaign();
@@ -210,7 +210,7 @@ describe("RawNode with one voter", () => {
     );
   });
 
-  it("limits the committed entries being applied to applyBytesMax", () => {
+  it("passes committed entries to the state machine in batches of limited size (applyBytesMax)", () => {
     const caller = new Caller({ applyBytesMax: 100 });
     caller.raw.campaign();
     caller.drain();

@@ -8,7 +8,7 @@ import { NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { selfSignedPair } from "../../../../src/server/secrets/self-signed.ts";
 import { RecordingLog } from "../peer/peer-fixture.ts";
 
-describe("selfSignedPair", () => {
+describe("Generation of a self-signed TLS certificate", () => {
   const root = mkdtempSync(join(tmpdir(), "metastore-self-signed-"));
   const folder = join(root, "fixtures", "client");
   const log = new RecordingLog();
@@ -38,7 +38,7 @@ describe("selfSignedPair", () => {
     assert.equal(log.lines.length, 1);
   });
 
-  it("reuses the certificate until its last 30 days", async () => {
+  it("reuses the existing certificate unless it expires within 30 days", async () => {
     const { serialNumber } = await make();
     assert.equal((await make()).serialNumber, serialNumber);
     const later = new (class extends SystemClock {

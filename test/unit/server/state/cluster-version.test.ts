@@ -10,7 +10,7 @@ import { dataDirFormats } from "../../../../src/server/storage/index.ts";
 import { createState } from "../../../simulation/members/state-member.ts";
 
 describe("The cluster version", () => {
-  it("starts at the baseline and never decreases", () => {
+  it("starts at the oldest supported version and never decreases", () => {
     const state = createState();
     assert.equal(state.clusterVersion, clusterVersionBaseline);
     state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
@@ -18,7 +18,7 @@ describe("The cluster version", () => {
     assert.equal(state.clusterVersion, clusterVersionKnown);
   });
 
-  it("causes a UsageError if a command, database or snapshot has a version newer than this build", async () => {
+  it("is rejected in a log entry, database or snapshot if it is newer than this release supports", async () => {
     const isVersionError = (error: unknown): boolean =>
       error instanceof UsageError &&
       /later than 3\.7\.0, which is the newest version that this MetaStore build supports/.test(
@@ -32,14 +32,14 @@ describe("The cluster version", () => {
     assert.throws(() => createState().beginRestore().load(chunk), isVersionError);
   });
 
-  it("maps to the first data directory format at its oldest supported value, and to the last format at its newest", () => {
+  it("determines the data directory format: the oldest version uses the oldest format, and the newest uses the newest", () => {
     assert.deepEqual(
       { first: dataFormatOf(clusterVersionBaseline), last: dataFormatOf(clusterVersionKnown) },
       dataDirFormats,
     );
   });
 
-  it("is part of a snapshot", async () => {
+  it("is preserved when a member's state is restored from a Raft snapshot", async () => {
     const state = createState();
     state.apply({ kind: "clusterVersion", version: clusterVersionKnown });
     const snapshot = state.openSnapshot();

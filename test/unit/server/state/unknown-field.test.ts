@@ -4,11 +4,11 @@ import { decodeCommand } from "../../../../src/server/state/command-codec.ts";
 import { decodeMemberChange } from "../../../../src/server/state/member-change.ts";
 import { UnknownFieldError } from "../../../../src/server/state/unknown-field.ts";
 
-describe("UnknownFieldError", () => {
+describe("Decoding a Raft log entry", () => {
   /** An unknown varint field (number 31). */
   const newer = Buffer.from([0xf8, 0x01, 0x01]);
 
-  it("names the field number, and is not thrown for malformed bytes", () => {
+  it("throws UnknownFieldError with the field number for an unknown field, but a different error for malformed bytes", () => {
     for (const decode of [decodeCommand, decodeMemberChange]) {
       assert.throws(
         () => decode(newer),

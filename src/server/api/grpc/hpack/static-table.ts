@@ -71,12 +71,12 @@ const rows = [
 /** Number of static entries. The next index refers to the newest entry of the dynamic table. */
 export const STATIC_COUNT = rows.length;
 /**
- * Bytes that a field counts in addition to its name and value, in the dynamic table (RFC 7541 section 4.1)
- * and in a header list.
+ * Overhead in bytes that is added to the name and value of each HTTP/2 header field when computing the size
+ * of a header list or of the HPACK dynamic table (RFC 7541 section 4.1).
  */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
-/** Field names by index. Indexes start at 1. */
+/** The header names in the HPACK static table, by table index. Indexes start at 1. */
 export const staticNames: readonly string[] = ["", ...rows.map((row) => row.split(" ", 1)[0]!)];
 export const staticValues: readonly string[] = [
   "",

@@ -163,8 +163,8 @@ export class HeaderFrames {
   }
 
   /**
-   * Returns the error code with which a new stream must be rejected even before its header fields are
-   * validated, if any.
+   * Returns the HTTP/2 error code with which to reject a new stream, for example because too many streams are
+   * open. Returns undefined if the stream may go on to have its header fields validated.
    */
   #rejectionCode(block: BlockStart, isTooLarge: boolean): Http2ErrorCode | undefined {
     if (this.#shutdown.isGoingAway) return http2Error.refusedStream;

@@ -5,7 +5,7 @@ import { oversized, trailersOf, trailersOnly } from "../../../../../src/server/a
 const messageOf = (text: string): string => trailersOf({ code: 5, text })[3]!;
 
 describe("gRPC status trailers", () => {
-  it("contain the code and text, preceded by the response headers in a Trailers-Only response", () => {
+  it("contain the status code and message, and also the HTTP status and content type in a Trailers-Only response", () => {
     const trailers = ["grpc-status", "5", "grpc-message", "not here"];
     assert.deepEqual(trailersOf({ code: 5, text: "not here" }), trailers);
     assert.deepEqual(trailersOnly({ code: 5, text: "not here" }), [

@@ -52,7 +52,7 @@ describe("An HTTP server that allows two requests in flight", () => {
     assert.deepEqual(statuses, ["200", "200", "503"]);
   });
 
-  it("closes the connection with the oldest pending request to admit a request from a third connection", async () => {
+  it("makes room for a third client's request by closing the connection whose request has been pending longest", async () => {
     const oldest = send("/wait").resume();
     await until(() => waiting.length === 1);
     send("/wait");

@@ -30,8 +30,8 @@ const fields = {
   [sortTarget.value]: "value",
 } as const;
 
-describe("sortRecords", () => {
-  it("matches a stable sort for every target and order, with up to 9,000 records and with or without a limit", () => {
+describe("Sorting the results of a Range request", () => {
+  it("gives the same order as a stable sort for every sort field and direction, with or without a limit", () => {
     for (const count of [0, 1, 4_096, 9_000]) {
       for (const [target, field] of Object.entries(fields)) {
         for (const order of [sortOrder.ascend, sortOrder.descend]) {
@@ -60,7 +60,7 @@ describe("sortRecords", () => {
     }
   });
 
-  it("pauses at least nine times while sorting 40,000 records", () => {
+  it("yields to other work at least nine times while sorting 40,000 keys", () => {
     const steps = sortRecords(recordsOf(40_000), rangeOf("a", { sortTarget: sortTarget.value }), 8_192);
     let yields = 0;
     while (!steps.next().done) yields++;

@@ -89,8 +89,8 @@ function otherState(): Uint8Array[] {
   return chunks;
 }
 
-describe("SnapshotTransfer", () => {
-  it("sends the current applied state, even if Raft's message names an earlier index", () => {
+describe("Transfer of Raft snapshots between members", () => {
+  it("sends a snapshot of the latest applied state, even if Raft asked for a snapshot at an earlier index", () => {
     const { transfer, sent, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("key", "value") });
     transfer.send(message);
@@ -105,7 +105,7 @@ describe("SnapshotTransfer", () => {
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
-  it("does not store a snapshot at or below the commit index", async () => {
+  it("does not store a received snapshot if the receiver has already committed the snapshot's index", async () => {
     const { transfer, events, fixture } = setUp();
     fixture.committed = 9;
     await transfer.receive(message, stream(otherState()));
@@ -139,7 +139,7 @@ describe("SnapshotTransfer", () => {
     assert.deepEqual(events, ["stepped 9"]);
   });
 
-  it("cancels a silent leader's snapshot when the next leader sends one", async () => {
+  it("abandons a stalled transfer from the old leader when a new leader sends a snapshot", async () => {
     const { transfer, events, fixture } = setUp();
     async function* silent(): AsyncGenerator<Uint8Array> {
       yield otherState()[0]!;
@@ -168,7 +168,7 @@ describe("SnapshotTransfer", () => {
     assert.deepEqual(events, ["stored", "stepped 9"]);
   });
 
-  it("installs a snapshot in this order: record it in the WAL, restore the state, sync, release WAL segments, remove old files", async () => {
+  it("records a received snapshot in the WAL and restores the state from it before deleting old files", async () => {
     const { transfer, events, state } = setUp();
     applyTo(state, { kind: "put", request: putRequest("gone", "1") });
     await transfer.receive(message, stream(otherState()));
@@ -185,7 +185,7 @@ describe("SnapshotTransfer", () => {
     assert.equal(state.store.stats().liveKeys, 1);
   });
 
-  it("logs etcd's messages when it opens and when it has applied a snapshot", async () => {
+  it("logs the same messages as etcd while it installs a received snapshot", async () => {
     const { transfer, logged } = setUp();
     await transfer.receive(message, stream(otherState()));
     await transfer.install(metadata);

@@ -39,13 +39,13 @@ async function readWithFooter(change: (footer: Buffer) => void): Promise<void> {
   for await (const _ of (await openSnapshotFile(fs, "/snapshot")).chunks);
 }
 
-describe("Snapshot file layout", () => {
-  it("round-trips a header", () => {
+describe("The file format of Raft snapshots", () => {
+  it("decodes a file header to the same values that were encoded", () => {
     assert.equal(snapshotHeaderBytes(header, "file"), header.length);
     assert.deepEqual(decodeSnapshotHeader(header, "file"), { ...identity, metadata: metadata(3) });
   });
 
-  it("rejects a header with a valid checksum but no record or the wrong kind of record", () => {
+  it("rejects a file header that does not contain the snapshot's metadata, even if its checksum is valid", () => {
     const hardState = Buffer.alloc(28);
     hardState.writeUInt32LE(1, 0);
     assert.throws(
@@ -67,7 +67,7 @@ describe("Snapshot file layout", () => {
     }
   });
 
-  it("rejects a footer with wrong counts, even if the digest is valid", async () => {
+  it("rejects a file whose footer gives the wrong number of chunks or bytes, even if the file's hash is valid", async () => {
     await readWithFooter(() => undefined);
     await assert.rejects(
       readWithFooter((footer) => footer.writeUInt32LE(2, chunkHeaderBytes)),
@@ -83,7 +83,7 @@ describe("Snapshot file layout", () => {
     );
   });
 
-  it("chains the checksum from one chunk to the next", () => {
+  it("makes the checksum of each data chunk depend on the checksum of the previous chunk", () => {
     const data = Buffer.from("abc");
     const one = encodeChunkHeader(data, 1);
     const two = encodeChunkHeader(data, 2);

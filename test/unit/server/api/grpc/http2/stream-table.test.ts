@@ -12,7 +12,7 @@ import {
 } from "../frame-peer.ts";
 import { assertServes, nothing, opened } from "./connection-fixture.ts";
 
-describe("HTTP/2 StreamTable", () => {
+describe("The HTTP/2 server", () => {
   describe("a frame on a stream that is not open", () => {
     it("is a STREAM_CLOSED stream error if it is DATA or HEADERS and follows the client's RST_STREAM", () => {
       const peer = opened();
@@ -24,7 +24,7 @@ describe("HTTP/2 StreamTable", () => {
       assertServes(peer, 3);
     });
 
-    it("is a connection error if it is DATA or HEADERS and follows END_STREAM in both directions", () => {
+    it("is a connection error if it is a DATA or HEADERS frame and both sides have already ended the stream", () => {
       for (const frame of [dataFrame(1, nothing), headersFrame(1, ["x", "y"], frameFlag.endStream)]) {
         const peer = opened();
         assertServes(peer, 1);
@@ -42,7 +42,7 @@ describe("HTTP/2 StreamTable", () => {
       assertServes(peer, 3);
     });
 
-    it("is ignored if it is DATA for one of a thousand refused streams", () => {
+    it("is ignored if it is a DATA frame for a stream that the server refused, even after 1,000 refusals", () => {
       const peer = opened({ concurrentStreamsMax: 1 });
       peer.send(callOf(1, "Never", nothing));
       const ids = Array.from({ length: 1_000 }, (_, i) => 3 + 2 * i);
@@ -67,7 +67,7 @@ describe("HTTP/2 StreamTable", () => {
       }
     });
 
-    it("has its bytes returned to the connection's flow-control window if it is DATA for a reset stream", () => {
+    it("does not use up the connection's flow-control window if it is a DATA frame for a stream that was reset", () => {
       const peer = opened();
       peer.send(callOf(1, "Never", nothing, 0), resetFrame(1));
       const given = Array.from({ length: 600 }, () => peer.send(dataFrame(1, contentOf(16_384)))).flat();

@@ -15,8 +15,8 @@ const hasStatus =
   (error: unknown): boolean =>
     error instanceof HttpError && error.status === status;
 
-describe("readBody", () => {
-  it("returns the concatenated chunks", async () => {
+describe("Reading the body of an HTTP request", () => {
+  it("returns the whole body if it arrives in several chunks", async () => {
     const { req, res } = exchange();
     const body = readBody(req, res, 10);
     req.push("abc");
@@ -47,7 +47,7 @@ describe("readBody", () => {
     await assert.rejects(body, hasStatus(413));
   });
 
-  it("rejects with 499 if the client disconnects or the stream fails", async () => {
+  it("fails with status 499 (client closed request) if the connection closes or fails before the body is complete", async () => {
     const gone = exchange();
     const body = readBody(gone.req, gone.res, 10);
     gone.req.push("abc");

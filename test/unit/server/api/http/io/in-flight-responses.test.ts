@@ -25,7 +25,7 @@ class StopClock extends SystemClock {
   }
 }
 
-describe("HttpServer's tracking of in-flight responses", () => {
+describe("An HTTP server with responses in flight", () => {
   const clients: Socket[] = [];
   let clock: StopClock;
   let server: HttpServer;
@@ -53,7 +53,7 @@ describe("HttpServer's tracking of in-flight responses", () => {
     await server.close(0);
   });
 
-  it("does not leak pipelined requests whose client disconnected before they started", async () => {
+  it("frees a connection's memory if the client disconnects while its pipelined requests are still queued", async () => {
     let first: WeakRef<Socket> | undefined;
     const closed = createDeferred<void>();
     const client = await startRequest((req, res) => {
@@ -84,7 +84,7 @@ describe("HttpServer's tracking of in-flight responses", () => {
     assert.equal(open.size, 0);
   });
 
-  it("disconnects the oldest slow reader when unread responses exceed httpUnreadBytesMax", async () => {
+  it("disconnects the client that has stalled longest when unread responses exceed httpUnreadBytesMax bytes", async () => {
     const response = Buffer.alloc(LARGE_BYTES);
     const first = await startRequest((_req, res) => res.end(response));
     await once(first, "readable");
@@ -109,7 +109,7 @@ describe("HttpServer's tracking of in-flight responses", () => {
     for (const client of others) assert.ok((await received(client)) >= LARGE_BYTES);
   });
 
-  it("on close, finishes sending an ended response to a slow client even after the grace period", async () => {
+  it("finishes sending a fully generated response to a slow client during shutdown, even after the grace period", async () => {
     const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
     await once(client, "readable");
     const closing = server.close(GRACE_MS);
@@ -120,7 +120,7 @@ describe("HttpServer's tracking of in-flight responses", () => {
     await closing;
   });
 
-  it("on close, responds to writes that are in flight even after the grace period", async () => {
+  it("still answers a pending write request during shutdown, even after the grace period", async () => {
     const begun = createDeferred<void>();
     const written = createDeferred<void>();
     const client = await startRequest((_req, res) => {
@@ -138,7 +138,7 @@ describe("HttpServer's tracking of in-flight responses", () => {
     await closing;
   });
 
-  it("on close, waits at most stopResponsesMsMax for a client that reads nothing", async () => {
+  it("waits at most stopResponsesMsMax milliseconds during shutdown for a client that does not read its response", async () => {
     const client = await startRequest((_req, res) => res.end(Buffer.alloc(LARGE_BYTES)));
     await once(client, "readable");
     const closing = server.close(GRACE_MS);

@@ -36,7 +36,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(responseBudget.bytes, before);
   });
 
-  it("disconnects a client that reads nothing while unread responses exceed unreadResponseBytesMax", () => {
+  it("disconnects a client that has stopped reading if the server holds too much unread data (unreadResponseBytesMax)", () => {
     const { res: small, stream } = open();
     stream.write(Buffer.alloc(10));
     clock.advance(60_000);
@@ -54,7 +54,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     for (const each of [small, reader]) each.destroy();
   });
 
-  it("keeps a client connected while it reads a fifth of its unread data every 10 s, and disconnects it once it stops", () => {
+  it("does not disconnect a slow client as long as it reads 20% of its pending data every 10 s", () => {
     const { res, stream } = open();
     stream.write(Buffer.alloc(limits.unreadResponseBytesMax));
     for (let i = 0; i < 5; i++) {
@@ -66,7 +66,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("disconnects a client that reads less than a tenth of its unread data in 10 s while unreadResponseBytesMax is exceeded", () => {
+  it("disconnects a client that reads under 10% of its pending data in 10 s if the server holds too much unread data (unreadResponseBytesMax)", () => {
     const { res, stream } = open();
     for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
     for (let i = 0; i < 3 && !res.destroyed; i++) {
@@ -76,7 +76,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("keeps a TLS client connected that has read half of a large response, even while unreadResponseBytesMax is exceeded", async () => {
+  it("does not disconnect a TLS client that is still reading a large response when the server holds too much unread data (unreadResponseBytesMax)", async () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });
