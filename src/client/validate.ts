@@ -42,7 +42,7 @@ export const kinds = {
   },
 } as const satisfies Record<string, Kind>;
 
-/** Maps every option of a call to the type of its value. */
+/** Maps each option name of a client method to the run-time type check for that option's value. */
 export type OptionKinds<Options> = { readonly [Name in keyof Options]-?: Kind };
 
 /** Returns a run-time type check that accepts only the given strings. */

@@ -1,4 +1,6 @@
-/** Polls all members of a cluster and combines their responses into a `ClusterSample`. */
+/**
+ * Polls all members of a cluster for their status, and combines the responses into one report on the cluster.
+ */
 
 import { toHexId } from "../cli/index.ts";
 import type { ConnectOptions, Member } from "../client/index.ts";
@@ -28,8 +30,8 @@ export class ClusterObserver {
   readonly #requester: MetricsRequester;
   readonly #configured: readonly MemberPoller[];
   /**
-   * The status pollers of the members that were found in the member list and not among the user's endpoints,
-   * by member id.
+   * The objects that poll the status of discovered members, by member id. A discovered member is in the
+   * cluster's member list, but not among the endpoints that the user specified.
    */
   readonly #discovered = new Map<string, MemberPoller>();
   #members: readonly Member[] = [];
@@ -78,7 +80,10 @@ export class ClusterObserver {
     await leader.client.maintenance.moveLeader(BigInt(`0x${memberId}`));
   }
 
-  /** Returns the object that polls the last known leader, or undefined if that leader is not responding. */
+  /**
+   * Returns the object that polls the leader for its status, or undefined if the last known leader is not
+   * responding.
+   */
   #leader(): MemberPoller | undefined {
     return this.#pollers().find((poller) => poller.memberId === this.#leaderId && poller.isResponding);
   }
@@ -139,7 +144,10 @@ export class ClusterObserver {
     return (await client.cluster.memberList({ serializable: true, timeoutMs })).members;
   }
 
-  /** Sets up polling for newly listed members and stops polling removed members. Returns the new pollers. */
+  /**
+   * Starts tracking members that are new in the member list, and stops tracking removed members. Returns the
+   * objects that will poll the new members for their status.
+   */
   #discover(results: PollResults): MemberPoller[] {
     const fresh: MemberPoller[] = [];
     const ids = new Set(this.#members.map(({ id }) => toHexId(id)));
@@ -164,8 +172,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Returns whether `poller` polls this member. Compares the member id in the poller's latest response or, if
-   * there has been no response, the addresses.
+   * Returns whether the endpoint that `poller` queries for status belongs to `member`. Compares member ids if
+   * the endpoint has ever responded, and addresses otherwise.
    */
   #belongsTo(poller: MemberPoller, member: Member, results: PollResults): boolean {
     const respondingId = results.get(poller)?.memberId ?? poller.memberId;

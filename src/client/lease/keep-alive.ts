@@ -31,8 +31,8 @@ export interface LeaseKeepAliveEvents {
 export interface LeaseKeepAliveFeed {
   stopped(): void;
   /**
-   * Records that the application uses the keep-alive's AbortSignal. Returns the earliest `performance.now()`
-   * time at which the lease may expire, or undefined if that time is unknown.
+   * Records that the application relies on an AbortSignal to learn that the lease is lost. Returns the
+   * earliest `performance.now()` time at which the lease may expire, or undefined if that time is unknown.
    */
   held(): number | undefined;
   /** Returns true if a renewal has been sent and its response has not arrived. */
@@ -51,8 +51,9 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**
-   * @internal The `performance.now()` time at which a server first confirmed that the lease exists. If a
-   *   grant for the same id is sent later and succeeds, the original lease must have ended.
+   * @internal The `performance.now()` time at which a server first confirmed that the lease exists. The
+   *   client uses it to detect a lost lease: if a later request to create a lease with the same id succeeds,
+   *   the original lease must have ended.
    */
   confirmedSinceMs = Number.POSITIVE_INFINITY;
   readonly #feed: LeaseKeepAliveFeed;

@@ -84,11 +84,11 @@ export class EndpointPool {
   }
 
   /**
-   * Waits until `connection` is established. If that is slow, also connects to the other endpoints in
-   * parallel, because a member that is starting accepts connections without responding.
+   * Waits until `connection` is established. If that is slow, also tries the other endpoints in parallel. The
+   * wait could otherwise be long, because a starting member accepts TCP connections but does not respond yet.
    *
-   * @throws CallFailure on timeout, or as soon as another endpoint responds, so that the caller can fail
-   *   over.
+   * @throws CallFailure on timeout, or if another endpoint responds first. The caller can then switch
+   *   endpoints.
    */
   async waitForConnect(connection: Connection, timeoutMs: number): Promise<void> {
     if (this.size === 1 || connection.isReady) return connection.waitForConnect(timeoutMs);

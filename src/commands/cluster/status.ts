@@ -137,8 +137,9 @@ async function showDashboard(connected: Connected, intervalMs: number, isColored
 }
 
 /**
- * Returns an error that waiting cannot fix, such as a wrong password, certificate or port. Returns undefined
- * if the cluster responds or is merely unreachable, because it may come up later.
+ * Sends a test request to the cluster, and returns the error if it is permanent, such as a wrong password,
+ * certificate or port. Returns undefined if the request succeeds, or if the cluster is merely unreachable and
+ * may come up later.
  */
 async function findFatalError(connected: Connected): Promise<Error | undefined> {
   try {

@@ -16,8 +16,8 @@ interface Value {
 }
 
 /**
- * Stores the bucket counts of one series in an array. prom-client's `observe` would hash the labels on every
- * call.
+ * Stores the bucket counts of one histogram time series in an array. This is faster than prom-client's
+ * histogram, which hashes the labels for every observed value.
  */
 class Cell implements HistogramCell {
   readonly labels: Labels;

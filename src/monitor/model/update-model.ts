@@ -156,8 +156,8 @@ function updateHistory(
 }
 
 /**
- * Decides whether a member counts as slow. While the member responds, the verdict changes only after several
- * consecutive polls agree.
+ * Decides whether the dashboard shows a member as slow. To avoid flicker, a responding member switches
+ * between slow and normal only after several consecutive polls agree.
  */
 function slowness(
   known: MemberHistory | undefined,

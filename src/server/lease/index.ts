@@ -1,6 +1,6 @@
 /**
- * Public entry point of the lessor, which tracks leases, their attached keys and their expiry on a replicated
- * lease clock.
+ * Public entry point of the lessor, the component that tracks leases, the keys attached to them, and when
+ * they expire.
  */
 export { ExpiryHeap, type HeapNode, NOT_IN_HEAP } from "./expiry-heap.ts";
 export type { LeaseRecord, LeaseSnapshot } from "./lease-record.ts";

@@ -1,18 +1,22 @@
 /**
- * Relates the leader's monotonic clock to the replicated lease clock. The lease clock continues from the
- * value in the log at the time this member became leader, so time without a leader is not counted.
+ * Relates the leader's monotonic clock to the lease clock, a cluster-wide time that is stored in the Raft log
+ * and used for lease deadlines. A new leader resumes the lease clock from the last value in the log, so time
+ * without a leader does not count against leases.
  */
 export interface LeaderClock {
   readonly promotedAtMs: number;
   readonly leaseTimeAtPromoteMs: number;
 }
 
-/** Converts the monotonic time `nowMs` to lease clock time. The result is not rounded. */
+/**
+ * Converts the leader's monotonic time `nowMs` to the cluster-wide time in which lease deadlines are stored.
+ * The result is not rounded.
+ */
 export function toLeaseTimeMs(clock: LeaderClock, nowMs: number): number {
   return clock.leaseTimeAtPromoteMs + Math.max(0, nowMs - clock.promotedAtMs);
 }
 
-/** Converts a lease clock time to monotonic time. */
+/** Converts from the cluster-wide time in which lease deadlines are stored to the leader's monotonic time. */
 export function toMonotonicMs(clock: LeaderClock, leaseTimeMs: number): number {
   return clock.promotedAtMs + (leaseTimeMs - clock.leaseTimeAtPromoteMs);
 }

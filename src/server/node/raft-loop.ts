@@ -1,9 +1,7 @@
 /**
- * Drives Raft. `RawNode` does no I/O, so this loop takes each Ready from it and sends the messages, appends
- * the entries to the write-ahead log (WAL) and passes committed entries to the applier.
- *
- * A write goes through `runCycle`, `#persistEntries` and `#appendToWal`. Once it is committed, a later cycle
- * passes it through `#applyOrHold` to `RaftLoopSink.applyCommitted`.
+ * The loop that drives Raft. The Raft core (`RawNode`) does no I/O and returns its pending work as Ready
+ * values. For each Ready, this loop sends the messages, appends the new entries to the write-ahead log (WAL),
+ * and hands the committed entries over to be applied to the state machine.
  */
 
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
@@ -45,8 +43,8 @@ export interface LogWriter {
  */
 export interface RaftLoopSink {
   /**
-   * Applies committed entries, in log order and at most once each. If it returns a promise, it is not called
-   * again until that settles.
+   * Applies committed Raft entries to the state machine, in log order and at most once each. If this callback
+   * returns a promise, the Raft loop waits for the promise to settle before the next call.
    */
   applyCommitted(entries: readonly Entry[]): MaybePromise<void>;
   readIndexConfirmed(states: readonly ReadState[]): void;
@@ -56,7 +54,10 @@ export interface RaftLoopSink {
    * passed to Raft together.
    */
   beforeCycle(): void;
-  /** Failpoint before each Ready. Until its promise resolves, the loop is paused and ignores ticks. */
+  /**
+   * A fault-injection hook that runs before each Raft Ready is processed. If the hook returns a promise, the
+   * Raft loop pauses and ignores Raft ticks until the promise resolves.
+   */
   readonly beforeReady?: (() => Promise<void> | undefined) | undefined;
   /** Sends messages to other members. */
   send(messages: readonly Message[]): void;
@@ -89,8 +90,8 @@ export class RaftLoop {
   #isInCycle = false;
   #isStopped = false;
   /**
-   * State of the `beforeReady` failpoint for the next Raft Ready: not run yet, currently pausing the Raft
-   * loop, or finished.
+   * State of the fault-injection hook that runs before each Raft Ready is processed: not run yet, currently
+   * pausing the Raft loop, or finished.
    */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
   #writesInFlight = 0;
@@ -111,7 +112,7 @@ export class RaftLoop {
   #durableCommit: number;
   /** The highest log index at which a membership change has been appended, or 0. */
   #changeIndex: number;
-  /** Whether a write is in flight that makes the commit index of a membership change durable. */
+  /** True while a WAL write is in flight that records on disk that a membership change is committed. */
   #isCommitAwaited = false;
   /**
    * Outgoing messages that would tell peers that a membership change is committed. They are held, in order,
@@ -171,7 +172,9 @@ export class RaftLoop {
     });
   }
 
-  /** Number of ticks for which a WAL write has been in flight and none has completed. */
+  /**
+   * Number of Raft ticks that this member has spent waiting for the disk since a WAL write last completed.
+   */
   get ticksWithoutWrite(): number {
     return this.#ticksWithoutWrite;
   }
@@ -211,7 +214,10 @@ export class RaftLoop {
     this.#isStopped = true;
   }
 
-  /** Processes Ready values until there are none left or the cycle's time budget is used up. */
+  /**
+   * Runs one cycle of the Raft loop: processes Raft's Ready values until none are left or a time limit of a
+   * few milliseconds is reached.
+   */
   runCycle(): void {
     this.#isWoken = false;
     if (this.#isStopped || this.#isInCycle) return;
@@ -301,9 +307,9 @@ export class RaftLoop {
   }
 
   /**
-   * Returns whether a membership change is committed but that commit index is not durable yet. Such a change
-   * is neither announced nor applied. After a crash the member would otherwise restart with the previous
-   * membership, and request the vote of a removed member.
+   * Returns whether a membership change is committed, but the commit index on disk does not cover it yet.
+   * Until it does, this member neither applies the change nor tells peers that it is committed. Otherwise, a
+   * crash could make this member restart with the old membership and request a removed member's vote.
    */
   #isChangeCommitVolatile(): boolean {
     const committed = this.#lastHardState?.commit ?? 0;
@@ -385,8 +391,8 @@ export class RaftLoop {
   }
 
   /**
-   * Writes the entries and hard state of a local append message to the WAL, then delivers the responses that
-   * depend on them.
+   * Handles Raft's request to persist entries and hard state. Writes them to the WAL, then delivers the Raft
+   * responses that had to wait for that write.
    */
   #persistEntries(message: Message): void {
     if (this.#writesAfterSnapshot !== undefined) {
@@ -436,8 +442,8 @@ export class RaftLoop {
   }
 
   /**
-   * Installs a snapshot from the leader. Afterwards, persists the entries and hard state that came with it,
-   * and then any WAL writes that Raft requested meanwhile.
+   * Installs a snapshot from the leader. Then persists the entries and hard state that Raft delivered
+   * together with the snapshot, followed by any WAL writes that Raft requested during the installation.
    *
    * Committed entries that were still waiting to be applied are reported to Raft as applied, because the
    * snapshot includes them.
@@ -510,7 +516,8 @@ export class RaftLoop {
 }
 
 /**
- * Number of applied entries to accumulate before they are dropped from the in-memory log, when none are kept
- * for followers. It is small so that the entries die young, which is cheap for the garbage collector.
+ * Number of applied entries that accumulate before they are dropped from the in-memory Raft log. Applies only
+ * if the member retains no entries for lagging followers. The number is small because short-lived objects are
+ * cheap to garbage-collect.
  */
 const COMPACT_ENTRIES_MIN = 100;

@@ -12,8 +12,8 @@ import type { NodeHost, NodeParts } from "./node-parts.ts";
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
 /**
- * A starting member fast-forwards its first election timeout until this many ticks are left. They give an
- * existing leader time to make contact.
+ * Number of Raft ticks that remain of a starting member's first election timeout after the rest has been
+ * skipped. This short wait gives an existing leader time to contact the member.
  */
 const TICKS_LEFT_AT_START = 2;
 
@@ -70,9 +70,9 @@ export class Startup {
   }
 
   /**
-   * Waits until the cluster's log has at least one applied command, and proposes an empty transaction if it
-   * has none. The fingerprint that identifies the cluster is derived from the first command, and a member
-   * must have it on disk before it publishes its name.
+   * Proposes an empty transaction and waits for it, if the cluster has not applied any command yet. Members
+   * tell clusters apart by a value that is derived from the first command. A member must have that value on
+   * disk before it announces its name to the cluster.
    */
   async #ensureFirstCommand(): Promise<void> {
     if (!this.#options.state.isBeforeFirstCommand) return;

@@ -10,9 +10,9 @@ import type { Duplex } from "node:stream";
 type AcceptedSocket = Duplex & { readonly _parent?: Socket };
 
 /**
- * Limits the number of connections to the peer listeners. At the limit, it closes the oldest connection that
- * has not passed admission. Rejecting the newest connection instead would let an attacker lock members out by
- * holding connections open.
+ * Limits the number of connections to the peer port. At the limit, it closes the oldest connection whose
+ * handshake has not been accepted. Rejecting the newest connection instead would let an attacker lock members
+ * out by holding connections open.
  */
 export class PeerConnectionLimiter {
   readonly #countMax: number;

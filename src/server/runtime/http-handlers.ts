@@ -58,8 +58,8 @@ export class HttpHandlers {
   }
 
   /**
-   * Creates an HTTP server for the address `at`. If `at` is undefined, the server has no port of its own and
-   * handles the HTTP/1.1 connections that arrive on the gRPC port.
+   * Creates an HTTP server for the given listen address. Without an address, the server has no port of its
+   * own and handles the HTTP/1.1 connections that arrive on the gRPC port.
    */
   open(surface: HttpSurface, at: ListenAddress | undefined): HttpServer {
     const { config, tls, connectionLimiter, clock, log } = this.#options;

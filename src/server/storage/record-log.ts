@@ -14,31 +14,34 @@ const CHUNK_RECORDS_MAX = 512;
  * chunk receives new records, until it is full.
  */
 interface Chunk {
-  /** The records, with undefined in the slots of removed ones. */
+  /** The key versions in this chunk of the MVCC history. The slot of a removed version holds undefined. */
   readonly records: (VersionedRecord | undefined)[];
-  /** For each record in this chunk, the object that holds all versions of the record's key. */
+  /**
+   * For each key version in this chunk of the MVCC history, the object that holds all versions of the same
+   * key.
+   */
   readonly histories: (KeyHistory | undefined)[];
   /**
-   * The modRevision of each record in this chunk, including removed records. Searching this array is faster
-   * than reading the records.
+   * The modRevision of each key version in this chunk of the MVCC history, including removed versions.
+   * Searching this array is faster than reading the version objects.
    */
   readonly revisions: Float64Array;
   readonly subs: Uint32Array;
   readonly sizesBytes: Uint32Array;
-  /** Number of records, excluding removed ones. */
+  /** Number of key versions in this chunk of the MVCC history, excluding removed ones. */
   count: number;
 }
 
 /**
- * All records of the memory engine in ascending (modRevision, sub) order. Watches, hashes and snapshots read
- * history from it, and compaction scans it. Each record is stored with its key's history, because looking
- * that up would dominate the cost of a scan.
+ * The MVCC history of the in-memory storage engine: the versions of all keys, sorted by revision and
+ * sub-revision. Watches, hashes, snapshots and compaction scan it. Each version is stored with a reference to
+ * all versions of the same key, which saves a costly lookup during a scan.
  */
 export class RecordLog {
   /**
-   * All records in revision order, divided into chunks. In each chunk, fewer than half of the used slots are
-   * gaps left by removed records. A restore replaces this array, which is how open cursors detect the
-   * restore.
+   * The MVCC history in revision order, divided into chunks. Removing a key version leaves a gap in its
+   * chunk, and a chunk is repacked once half of it is gaps. Restoring a snapshot replaces this array, which
+   * is how open cursors detect the restore.
    */
   #chunks: Chunk[] = [];
   #count = 0;
@@ -48,14 +51,14 @@ export class RecordLog {
     return this.#count;
   }
 
-  /** Sum of the sizes passed to append(), excluding removed records. */
+  /** Total size of the key versions that are currently in the MVCC history, in bytes. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
   /**
-   * The modRevision at the end of the record log, or -1 if the log is empty. The record with that revision
-   * may have been removed.
+   * The modRevision in the last slot of the MVCC history, or -1 if the history is empty. The key version in
+   * that slot may have been removed.
    */
   get newestRevision(): number {
     const last = this.#chunks.at(-1);
@@ -67,7 +70,7 @@ export class RecordLog {
     let last = this.#chunks.at(-1);
     assert(
       last === undefined || isBefore(last, last.records.length - 1, modRevision, sub),
-      "records must be appended in ascending order",
+      "key versions must be appended to the MVCC history in ascending revision order",
     );
     if (last === undefined || last.records.length === last.revisions.length) {
       last = createChunk(CHUNK_RECORDS_MAX);
@@ -105,11 +108,11 @@ export class RecordLog {
   }
 
   /**
-   * Calls `visit` for up to `recordsMax` records with fromRevision <= modRevision <= toRevision, starting
-   * after `after` if given. `visit` must not modify the log.
+   * Calls `visit` for up to `recordsMax` key versions whose modRevision is from `fromRevision` to
+   * `toRevision`, inclusive. The callback must not modify the MVCC history.
    *
-   * @returns The last record visited, or undefined at the end. It is valid as the next `after` even if it has
-   *   been removed by then.
+   * @returns The last version visited, or undefined at the end of the range. To continue the scan, pass that
+   *   version as `after` in the next call. This works even if the version has been removed meanwhile.
    */
   visit(
     fromRevision: number,
@@ -138,7 +141,7 @@ export class RecordLog {
     return after;
   }
 
-  /** Links the stored `record` to `history`, the object that holds all versions of the record's key. */
+  /** Links one version of a key (`record`) to the object that holds all versions of that key (`history`). */
   setHistory(record: VersionedRecord, history: KeyHistory): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     (this.#chunks[chunkIndex] as Chunk).histories[index] = history;

@@ -161,12 +161,12 @@ describe(`Client library under ${reconnects} reconnects and other cluster faults
     rmSync(folder, { recursive: true, force: true });
   });
 
-  it("delivers every watch event once and keeps a lease alive, against MetaStore", async () => {
+  it("delivers every watch event once and keeps a lease alive when the servers are MetaStore", async () => {
     cluster = await Cluster.start({ kind: "metastore", size: 3, folder, isProxied: false });
     await assertWatchAndLeaseSurvive(cluster, {});
   });
 
-  it("delivers every watch event once and keeps a lease alive, against etcd with auth tokens that expire after 3 s", async function () {
+  it("delivers every watch event once and keeps a lease alive when the servers are etcd and auth tokens expire after 3 s", async function () {
     const program = process.env["ETCD_PROGRAM"] ?? findProgram("etcd");
     if (program === undefined) skip(this, "etcd is not on the PATH");
     const flags = ["--auth-token-ttl", "3"];

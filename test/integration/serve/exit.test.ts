@@ -31,7 +31,7 @@ describe("Exit of CLI commands", function () {
     cleanUp();
   });
 
-  it("watch keeps running if the program reading its output is in another PID namespace and cannot be seen", async function () {
+  it('"metastore watch" keeps running when its output is piped to a process in another PID namespace', async function () {
     skipIf(this, pidNamespaceSkipReason);
     const command = [...inPidNamespace, process.execPath, run, "watch", "late"].join(" ");
     const watching = shell(`${command} | head -1`, env);

@@ -58,7 +58,7 @@ describe("A snapshot that starts during a large range deletion", () => {
     );
   });
 
-  it("does not mark the unfinished deletion as applied, so a follower that installs the snapshot matches its peers", async () => {
+  it("leaves a follower that installs the snapshot with the same data as the other members", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ node: { catchUpEntries: 1 } }));
     await cluster.begin();
     await cluster.pass(500);

@@ -42,7 +42,7 @@ async function run(seed: number, rest: Partial<SimulationOptions> = {}): Promise
 describe("The simulation of operator mistakes", function () {
   this.timeout(240_000);
 
-  it("makes every kind of mistake, and each is either rejected with a specific error or harmless", async () => {
+  it("injects every kind of mistake at least once without violating an invariant of the cluster", async () => {
     const total = new FaultCounts();
     const missing = (): string[] => kinds.filter((kind) => total.of(kind) === 0);
     for (let i = 0; i < SEEDS_MAX && missing().length > 0; i++) {

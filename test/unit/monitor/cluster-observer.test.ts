@@ -117,7 +117,7 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
     assert.equal(members[1]!.failure, undefined);
   });
 
-  it("completes a poll before the request to a silent member times out, and reports that member as failed only after the timeout", async () => {
+  it("finishes a poll without waiting for an unresponsive member, and reports the failure once the request times out", async () => {
     const observer = observe(cluster.servers[0]!.endpoint);
     await observer.sample();
     cluster.behaviour[2] = "silent";
@@ -137,7 +137,7 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
     assert.equal(last.members[2]!.failure, undefined);
   });
 
-  it("marks a member that does not respond as late only during a grace period, even if it has never responded", async () => {
+  it('reports an unresponsive member as "late" only until a grace period ends', async () => {
     cluster.behaviour.fill("silent", 1);
     const observer = observe(cluster.servers[0]!.endpoint, 100, 200, 1_000);
     const first = await observer.sample();
@@ -210,7 +210,7 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
   });
 });
 
-describe("MetricsRequester", () => {
+describe("The HTTP client that fetches a member's /metrics page", () => {
   let server: Server;
   let url: string;
   let reply: { status: number; body: string | undefined } = { status: 200, body: "" };
@@ -230,7 +230,7 @@ describe("MetricsRequester", () => {
     server.close();
   });
 
-  it("returns the body, or undefined on an error status, a timeout or a refused connection", async () => {
+  it("returns the response body on success, and undefined on an error status, a timeout or a refused connection", async () => {
     const requester = new MetricsRequester(undefined);
     try {
       reply = { status: 200, body: "etcd_mvcc_put_total 1" };

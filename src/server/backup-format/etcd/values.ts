@@ -9,8 +9,8 @@ import type { LeaseRecord } from "../../lease/index.ts";
 import type { ConfState } from "../../raft/index.ts";
 
 /**
- * Metadata that MetaStore adds to its backups because etcd's buckets have no place for it. etcd preserves it
- * after a restore.
+ * Extra metadata that MetaStore stores in a backup, such as which member created the backup and when. etcd's
+ * backup format has no fields for this metadata, but etcd keeps it when restoring the backup.
  */
 export interface Origin {
   readonly clusterId: bigint;
@@ -64,8 +64,8 @@ export function encodeMember({ id, peerUrls, isLearner, name, clientUrls }: Memb
 }
 
 /**
- * Decodes a member from etcd's JSON. The caller passes `id` from the key, because JSON.parse would round it.
- * Throws DecodeError.
+ * Decodes a cluster member from the JSON that etcd stores in its database. The 64-bit member id is passed
+ * separately, because JSON.parse would round the id in the JSON. Throws DecodeError if the JSON is malformed.
  */
 export function decodeMember(id: bigint, bytes: Buffer): Member {
   const found = objectOf(bytes);

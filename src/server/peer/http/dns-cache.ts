@@ -18,8 +18,8 @@ export type LookupAll = (hostname: string, options: LookupOptions & { all: true 
 /** Maximum number of concurrent DNS lookups, not counting those that are considered hanging. */
 const CONCURRENT_LOOKUPS_MAX = 2;
 /**
- * A DNS lookup that takes longer than this is considered hanging. Other lookups may then start, up to
- * RUNNING_MAX in total.
+ * Time after which a DNS lookup is considered hanging, in milliseconds. A hanging lookup no longer counts
+ * towards the normal limit on concurrent lookups, only towards a higher overall limit.
  */
 const HANGING_MS = 500;
 const RUNNING_MAX = 4;

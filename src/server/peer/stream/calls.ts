@@ -19,9 +19,9 @@ export interface CallsOptions {
    * data.
    */
   readonly write: (frame: CallFrame) => boolean;
-  /** Executes a call received from the peer. */
+  /** Executes a remote procedure call received from another member, and resolves with the response body. */
   readonly execute: (method: string, body: Uint8Array) => Promise<Uint8Array>;
-  /** Reports that `execute` failed with an unexpected error. */
+  /** Called if a remote procedure call received from another member fails with an unexpected error. */
   readonly onFailure: (method: string, error: unknown) => void;
 }
 

@@ -14,9 +14,9 @@ const DROPPED: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
 const DROPPED_MIN = 64;
 
 /**
- * An in-memory sequence of log entries with consecutive indexes, used by both the stable and the unstable
- * log. Appending, dropping from the front and truncating the end take amortized constant time per entry.
- * Slices are copies, so later changes do not affect them.
+ * An in-memory sequence of Raft log entries with consecutive indexes. Appending, dropping from the front and
+ * truncating the end take amortized constant time per entry. Reading a range of entries returns a new array,
+ * which later changes to the sequence do not affect.
  */
 export class EntryBuffer {
   #entries: Entry[] = [];
@@ -30,7 +30,10 @@ export class EntryBuffer {
     this.#firstIndex = firstIndex;
   }
 
-  /** Index of the first entry or, if the buffer is empty, of the next entry to be appended. */
+  /**
+   * Raft log index of the first entry in this buffer. If the buffer is empty, it is the index that the next
+   * appended entry will get.
+   */
   get firstIndex(): number {
     return this.#firstIndex;
   }
@@ -53,7 +56,10 @@ export class EntryBuffer {
     this.#entries.push(entry);
   }
 
-  /** Drops the entries up to and including `index`, which must be in [firstIndex - 1, endIndex). */
+  /**
+   * Drops the log entries up to and including `index`. The index must be that of a stored entry, or the one
+   * just before the first stored entry.
+   */
   dropThrough(index: number): void {
     const start = this.#start + index + 1 - this.#firstIndex;
     this.#entries.fill(DROPPED, this.#start, start);
@@ -81,8 +87,8 @@ export class EntryBuffer {
   }
 
   /**
-   * Returns the entries in [from, to), limited to `bytesMax` in total. Returns at least one entry if the
-   * range is not empty.
+   * Returns the log entries from index `from` (inclusive) to `to` (exclusive), stopping before their total
+   * size exceeds `bytesMax`. The first entry is returned even if it alone exceeds the limit.
    */
   slice(from: number, to: number, bytesMax: number): Entry[] {
     const start = this.#start + from - this.#firstIndex;

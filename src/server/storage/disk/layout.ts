@@ -37,8 +37,8 @@ export const space = {
 export type Space = (typeof space)[keyof typeof space];
 
 /**
- * Key of the root entry (DiskRoot), which names the current generation. It is the only key outside all
- * generations.
+ * The RocksDB key of the database's top-level metadata. All other keys start with a number that identifies
+ * one copy of the data, and this metadata says which copy is current.
  */
 export const rootKey = Buffer.from("\xff\xff\xff\xffroot", "latin1");
 
@@ -59,8 +59,8 @@ export interface RecordPosition {
 }
 
 /**
- * Builds and parses database keys that start with one generation number. Each restored snapshot is stored
- * under a new generation number.
+ * Builds and parses the RocksDB keys of one copy of the member's data. All keys of a copy start with the same
+ * number, called its generation. A restored snapshot is stored as a new copy, with a new number.
  */
 export class DiskLayout {
   readonly generation: number;
@@ -73,7 +73,10 @@ export class DiskLayout {
     this.#prefix = bytes.toString("latin1");
   }
 
-  /** Returns the inclusive lower bound of a key space. end() returns its exclusive upper bound. */
+  /**
+   * Returns the inclusive lower bound of the RocksDB keys that hold one kind of entry, such as lease
+   * attachments.
+   */
   start(name: Space): Buffer {
     return Buffer.from(this.#prefix + name, "latin1");
   }
@@ -109,7 +112,7 @@ export class DiskLayout {
     return bytes;
   }
 
-  /** Returns the lower bound of the entries for `key` in the index of old versions (key space P). */
+  /** Returns the RocksDB key at which to start scanning for the old versions of the user key `key`. */
   oldVersionsStart(key: ByteString): Buffer {
     return Buffer.from(this.#prefix + space.oldVersions + escaped(key), "latin1");
   }
@@ -162,7 +165,10 @@ export class DiskLayout {
   }
 }
 
-/** Returns the lower bound of all database keys of `generation`. */
+/**
+ * Returns the lower bound of the RocksDB keys of one copy of the member's data. `generation` is the number
+ * with which all keys of that copy start.
+ */
 export function generationStart(generation: number): Buffer {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(generation);
@@ -200,8 +206,8 @@ const NEWEST_HEADER_BYTES = 36;
 const RECORD_HEADER_BYTES = 29;
 
 /**
- * Encodes a key's newest record (key space N). Field sizes in bytes: modRevision 8, sub 4, createRevision 8,
- * version 8, lease 8, then the value.
+ * Encodes the current version of a key as a RocksDB value. The fields, with sizes in bytes, are modRevision
+ * (8), sub-revision (4), createRevision (8), version (8), lease id (8), then the key's value.
  */
 export function encodeNewest(record: VersionedRecord): Buffer {
   const bytes = Buffer.allocUnsafe(NEWEST_HEADER_BYTES + record.value.length);
@@ -213,7 +219,9 @@ export function encodeNewest(record: VersionedRecord): Buffer {
   return bytes;
 }
 
-/** Decodes a key's newest record (key space N). Throws StorageFailure if it is corrupt. */
+/**
+ * Decodes the current version of a key from its RocksDB value. Throws StorageFailure if the value is corrupt.
+ */
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return {
@@ -227,15 +235,18 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   };
 }
 
-/** Decodes only the revision and sub-revision of a key's newest record (key space N). */
+/**
+ * Decodes only the revision and sub-revision from the RocksDB value that holds the current version of a key.
+ */
 export function decodeNewestPosition(bytes: Buffer): RecordPosition {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
   return readPosition(bytes, 0);
 }
 
 /**
- * Encodes a record of the history (key space R). Field sizes in bytes: tombstone flag 1, createRevision 8,
- * version 8, lease 8, key length 4, then the key and the value.
+ * Encodes one put or delete in the MVCC history as a RocksDB value. The fields, with sizes in bytes, are
+ * tombstone flag (1), createRevision (8), version (8), lease id (8), key length (4), then the key and its
+ * value.
  */
 export function encodeRecord(record: VersionedRecord): Buffer {
   const { key, value } = record;
@@ -250,7 +261,10 @@ export function encodeRecord(record: VersionedRecord): Buffer {
   return bytes;
 }
 
-/** Decodes a record of the history (key space R). Throws StorageFailure if it is corrupt. */
+/**
+ * Decodes one put or delete in the MVCC history from its RocksDB value. Throws StorageFailure if the value is
+ * corrupt.
+ */
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
   const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
   if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
@@ -269,8 +283,8 @@ export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer
 }
 
 /**
- * Encodes an entry of the index of old versions (key space P): one byte that says whether the record is a
- * tombstone.
+ * Encodes a value for the RocksDB index that lists the old versions of each key. The value is one byte that
+ * says whether the version is a tombstone.
  */
 export function encodeOldVersion(isTombstone: boolean): Buffer {
   return isTombstone ? oldTombstone : oldPut;
@@ -284,8 +298,8 @@ export function isOldVersionTombstone(bytes: Buffer): boolean {
 }
 
 /**
- * Encodes an entry of the compaction index (key space G). Field sizes in bytes: modRevision 8, sub 4, value
- * length 4, then the key.
+ * Encodes a value for the RocksDB index that lists the key versions which a compaction can remove. The
+ * fields, with sizes in bytes, are modRevision (8), sub-revision (4), value length (4), then the key.
  */
 export function encodeGarbage({ key, modRevision, sub, value }: VersionedRecord): Buffer {
   const bytes = Buffer.allocUnsafe(POSITION_BYTES + 4 + key.length);
@@ -309,7 +323,7 @@ export function decodeGarbage(bytes: Buffer): Garbage {
   };
 }
 
-/** Encodes the number of live keys in one key range, as the database stores it (key space C). */
+/** Encodes the number of live keys in one key range as an 8-byte RocksDB value. */
 export function encodeCount(count: number): Buffer {
   const bytes = Buffer.allocUnsafe(8);
   writeNumber(bytes, 0, count);
@@ -322,15 +336,16 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * The formats that the database's top-level metadata entry can declare. `inParts` means that a large command
- * is only partly written, so recovery must roll that command back.
+ * The format numbers that the database's top-level metadata can contain. `whole` is the normal format.
+ * `inParts` marks a database in which a large command is only partly written, so crash recovery must roll
+ * that command back.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
 
 /**
- * The number of stored records, their total and live sizes in bytes, and the position of the last record in
- * the history.
+ * Totals for the MVCC history on disk: the number of stored key versions, their total size and size in use in
+ * bytes, and the revision and sub-revision of the newest version.
  */
 export interface StoreTotals {
   readonly records: number;
@@ -356,15 +371,18 @@ export interface DiskRoot {
   readonly records: number;
   readonly sizeBytes: number;
   readonly sizeInUseBytes: number;
-  /** Revision and sub-revision of the last record that belongs to a completely written command. */
+  /**
+   * Revision and sub-revision of the newest key change whose Raft command has been written to the database in
+   * full.
+   */
   readonly last: RecordPosition;
-  /** The metadata of the state machine's checkpoint, in base64. */
+  /** Metadata that the state machine saves in the database along with the key-value data, in base64. */
   readonly side: string;
 }
 
 /**
- * The database's top-level metadata entry in its stored JSON form, where the field `modRevision` is named
- * `main`.
+ * The database's top-level metadata as it is stored in JSON. It differs from the in-memory form only in that
+ * `last.modRevision` is named `last.main`.
  */
 interface StoredRoot extends Omit<DiskRoot, "last"> {
   readonly last: { readonly main: number; readonly sub: number };

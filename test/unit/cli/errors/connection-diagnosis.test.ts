@@ -34,7 +34,7 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
       ),
     );
 
-  it("leaves the error unchanged if a write may have been applied", async () => {
+  it("adds no explanation to the error if the failed request is a write that may have been applied", async () => {
     const failure = new library.MetaStoreError({
       ...{ grpc: 14, message: "read ECONNRESET", endpoint: await secure("localhost.cert") },
       ...{ outcome: "unknown", retryable: true },

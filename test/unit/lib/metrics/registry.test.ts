@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { exponentialBuckets, MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { skipIf } from "../../../support/harness/skip.ts";
 
-describe("MetricsRegistry", () => {
+describe("The registry of Prometheus metrics", () => {
   let registry: MetricsRegistry;
   beforeEach(() => {
     registry = new MetricsRegistry();
@@ -29,7 +29,7 @@ describe("MetricsRegistry", () => {
     assert.match(await registry.render(), /a_total\{a="1",z="q\\"\\n"\} 7/);
   });
 
-  it("reads pulled metrics on each scrape, and drops series that are no longer returned", async () => {
+  it("calls a metric's callback on each scrape, and exposes only the series that the callback returned", async () => {
     let samples = [{ labels: { id: "1" }, value: 1 }];
     registry.pulledGauge({ name: "g", help: "G.", labelNames: ["id"] }, () => samples);
     let total = 5;
@@ -42,7 +42,7 @@ describe("MetricsRegistry", () => {
     assert.ok(!text.includes('id="1"'));
   });
 
-  it("exposes histograms with zeros, cumulative buckets, sum and count", async () => {
+  it("exposes a histogram's cumulative buckets, sum and count, starting at zero", async () => {
     const family = registry.histogram({ name: "h", help: "H.", labelNames: ["op"], buckets: [1, 2] });
     const cell = family.cell({ op: "put" });
     assert.match(await registry.render(), /h_count\{op="put"\} 0/);
@@ -67,7 +67,7 @@ describe("MetricsRegistry", () => {
     assert.throws(() => family.cell({ x: "1", y: "1" }), /takes the labels x/);
   });
 
-  it("rejects a scrape whose source throws", async () => {
+  it("fails the scrape if the callback that supplies a metric's value throws", async () => {
     registry.pulledGauge({ name: "g", help: "G." }, () => {
       throw new Error("stopped");
     });

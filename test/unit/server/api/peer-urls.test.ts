@@ -11,7 +11,7 @@ describe("parsePeerUrls", () => {
     );
   });
 
-  it("accepts at most peerUrlsMax URLs of at most peerUrlCharactersMax characters", () => {
+  it("limits the number of URLs (peerUrlsMax) and the length of each URL (peerUrlCharactersMax)", () => {
     const many = Array.from({ length: limits.peerUrlsMax }, (_, i) => `http://a${i}:1`);
     const long = `http://${"a".repeat(limits.peerUrlCharactersMax - 9)}:1`;
     assert.equal(parsePeerUrls(many).length, limits.peerUrlsMax);

@@ -101,7 +101,7 @@ describe("BackupReader", function () {
     assert.notEqual(one.hash, changed.hash);
   });
 
-  it("yields the records as encoded chunks and hashes them with CRC-32C", async () => {
+  it("returns a backup's key-value data in encoded chunks, and reports the CRC-32C of that data as the backup's hash", async () => {
     const records = [record("a", 2), record("b", 3)];
     const file = fileOf(await backupWith(...records));
     const found: Buffer[] = [];
@@ -131,7 +131,7 @@ describe("BackupReader", function () {
     );
   });
 
-  it("throws only StorageFailure for random corruption under a valid SHA-256", async () => {
+  it("throws no error other than StorageFailure if a backup is randomly corrupted and its SHA-256 is recomputed to match", async () => {
     const whole = await backupOf(busyState(4, 200));
     const pages = whole.length / 4_096 - 2;
     const prng = createPrng(8);

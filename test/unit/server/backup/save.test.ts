@@ -44,7 +44,7 @@ describe("Saving and inspecting a backup file", () => {
     assert.deepEqual(await inspect(survivor, path), report);
   });
 
-  it("syncs at least once per MiB", async () => {
+  it("calls fsync at least once for every MiB that it writes to the file", async () => {
     const state = createState();
     for (let i = 0; i < 5; i++) state.store.put(putRequest(`k${i}`, "v".repeat(900_000)));
     const fs = await createFs();
@@ -183,8 +183,8 @@ describe("BackupFile.ofPipe", () => {
   });
 });
 
-describe("checkDigest", () => {
-  it("accepts only a stream that ends in its SHA-256, for any block size", async () => {
+describe("Verifying the checksum of a streamed backup", () => {
+  it("accepts the stream only if it ends with the SHA-256 of the preceding bytes, however the stream is split into blocks", async () => {
     const bytes = await backupOf(busyState(1));
     for (const blockBytes of [5, 32, 4_096, bytes.length]) {
       const whole = await checkDigest(blocksOf(bytes, blockBytes), "b");

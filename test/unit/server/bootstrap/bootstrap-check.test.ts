@@ -18,7 +18,7 @@ const old: RemoteCluster = {
 };
 const recreated: RemoteCluster = { clusterId: newClusterOf(initial).identity.clusterId, members: [] };
 
-describe("BootstrapCheck, when a member without data finds its peers still running an old cluster", () => {
+describe("A member that starts a new cluster while its peers still run the previous cluster", () => {
   /**
    * Creates a check whose peers b and c give these responses, one pair per poll. Undefined means unreachable.
    */
@@ -38,7 +38,7 @@ describe("BootstrapCheck, when a member without data finds its peers still runni
     return { cluster, context: { clock, log: silentLogger } };
   }
 
-  it("waits until every peer reports the new cluster, and keeps waiting while a peer is unreachable", async () => {
+  it("waits until every peer is reachable and has switched to the new cluster", async () => {
     const polls = [
       [old, old],
       [recreated, old],
@@ -57,7 +57,7 @@ describe("BootstrapCheck, when a member without data finds its peers still runni
     await assert.rejects(cluster.waitForOldClusterToEnd(context, AbortSignal.abort()), { code: "stopped" });
   });
 
-  it("fails instead of waiting for the old cluster to end if --initial-cluster-token has its default value", async () => {
+  it("fails instead of waiting for the peers if --initial-cluster-token has its default value", async () => {
     const { cluster } = checkWith([[old, old]], { ...initial, token: defaultClusterToken });
     await assert.rejects(cluster.decide(), /already been bootstrapped/);
   });

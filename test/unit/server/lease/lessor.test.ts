@@ -50,7 +50,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(lessor.size, 1);
   });
 
-  it("fails an assertion for a grant with id 0 or TTL 0, which the proposer must have replaced", () => {
+  it("fails an assertion if a lease is granted with id 0 or TTL 0", () => {
     const lessor = new Lessor();
     assert.throws(() => lessor.grant(0n, 5, 0), /non-zero lease id/);
     assert.throws(() => lessor.grant(1n, 0, 0), /positive TTL/);
@@ -81,7 +81,7 @@ describe("Lessor: replicated state", () => {
     assert.throws(() => lessor.attach(1n, key("a")), /I6/);
   });
 
-  it("never moves the lease clock backwards", () => {
+  it("never moves the cluster-wide time that is used for lease deadlines backwards", () => {
     const lessor = new Lessor();
     lessor.tick({ leaseTimeMs: 5_000, fixed: [] });
     lessor.tick({ leaseTimeMs: 4_000, fixed: [{ id: 9n, deadlineMs: 1 }] });
@@ -113,7 +113,7 @@ describe("Lessor: replicated state", () => {
     assert.equal(follower.isPrimary, false);
   });
 
-  it("stores no deadline for a lease granted through a follower, so that the next leader gives the lease its full TTL", () => {
+  it("stores no deadline for a lease granted through a follower, so the lease gets its full TTL under the next leader", () => {
     const follower = new Lessor();
     assert.equal(follower.proposalLeaseTimeMs(5_000), LEASE_TIME_UNKNOWN);
     follower.grant(1n, 10, LEASE_TIME_UNKNOWN);
@@ -139,7 +139,7 @@ describe("Lessor: replicated state", () => {
 });
 
 describe("Lessor: expiry on the leader", () => {
-  it("returns an expired lease once, and again if its revocation failed", () => {
+  it("reports an expired lease for revocation only once, unless the revocation fails", () => {
     const lessor = createLeader();
     assert.equal(lessor.nextWakeMs(), 11_000);
     assert.deepEqual(lessor.dueForRevoke(10_999, 10), []);
@@ -176,7 +176,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.nextWakeMs(), 6_000);
   });
 
-  it("truncates the remaining seconds toward zero, and goes negative until the lease is revoked", () => {
+  it("reports a lease's remaining TTL in whole seconds, and as negative if the lease is overdue but not yet revoked", () => {
     const lessor = createLeader();
     lessor.attach(1n, key("b"));
     lessor.attach(1n, key("a"));
@@ -189,7 +189,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.timeToLive(1n, 13_500, false)?.ttlSeconds, -2);
   });
 
-  it("lets a new leader continue a lease's countdown from the last replicated time, if the lease's deadline is replicated", () => {
+  it("continues a lease's countdown after a leader change if the lease's deadline is in the Raft log", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.nextTick(5_000), { leaseTimeMs: 4_000, fixed: [] });
     lessor.tick({ leaseTimeMs: 4_000, fixed: [] });
@@ -199,7 +199,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(next.proposalLeaseTimeMs(70_500.7), 4_500);
   });
 
-  it("extends an almost expired lease to leaseRemainingSecondsMin after a leader change, but never beyond its TTL", () => {
+  it("gives an almost expired lease a minimum remaining time (leaseRemainingSecondsMin, capped at its TTL) after a leader change", () => {
     const lessor = new Lessor();
     const leastMs = limits.leaseRemainingSecondsMin * 1000;
     lessor.grant(1n, 100, 0);
@@ -213,7 +213,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(200_000 + leastMs, 9), [1n]);
   });
 
-  it("starts expiry timers in batches on a new leader; a lease without a timer yet can be renewed, queried and revoked", () => {
+  it("can renew, query and revoke a lease while a new leader is still setting up the expiry timers", () => {
     const lessor = new Lessor();
     for (const id of [1n, 2n, 3n, 4n]) lessor.grant(id, 10, LEASE_TIME_UNKNOWN);
     lessor.promote(1_000);
@@ -227,7 +227,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.deepEqual(lessor.dueForRevoke(12_000, 9), [3n]);
   });
 
-  it("ignores late failures of commands that it proposed during an earlier term as leader", () => {
+  it("ignores the failure of a lease command that this member proposed in an earlier term", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(6_000)!;
     assert.equal(tick.fixed.length, 1);
@@ -241,7 +241,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.nextWakeMs(), 30_000);
   });
 
-  it("does not include a renewal in a lease's reported TTL until a quorum has confirmed that this member still leads", () => {
+  it("reports a renewed lease's new TTL only after a quorum has confirmed that this member is still the leader", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.renew(1n, 6_000), { kind: "needsFloat" });
     assert.equal(lessor.timeToLive(1n, 6_000, false)?.ttlSeconds, 5);
@@ -273,7 +273,7 @@ describe("Lessor: expiry on the leader", () => {
 });
 
 describe("Lessor: renewals", () => {
-  it("renews a lease through the Raft log if its deadline is replicated, and otherwise in memory", () => {
+  it("renews a lease in the leader's memory alone, unless the lease's current deadline is stored in the Raft log", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.renew(1n, 4_000), { kind: "needsFloat" });
     assert.equal(lessor.nextWakeMs(), 14_000, "the lease must not expire while the renewal is in flight");
@@ -302,7 +302,7 @@ describe("Lessor: renewals", () => {
     assert.deepEqual(lessor.renew(1n, 11_000), { kind: "expiring" });
   });
 
-  it("does not replicate the deadline of a lease that is being revoked", () => {
+  it("does not write a lease's deadline to the Raft log while the lease is being revoked", () => {
     const lessor = createLeader();
     assert.deepEqual(lessor.dueForRevoke(11_000, 1), [1n]);
     lessor.float([1n]);
@@ -310,8 +310,8 @@ describe("Lessor: renewals", () => {
   });
 });
 
-describe("Lessor: periodic log entries (ticks) that replicate the deadlines of idle leases", () => {
-  it("include a lease's deadline once the lease has not been renewed for 40 % of its TTL", () => {
+describe("The periodic Raft log entry that records the deadlines of idle leases", () => {
+  it("includes a lease that has not been renewed for 40 % of its TTL", () => {
     const lessor = createFloating();
     assert.equal(lessor.nextTick(4_999), undefined);
     const tick = lessor.nextTick(5_000);
@@ -322,7 +322,7 @@ describe("Lessor: periodic log entries (ticks) that replicate the deadlines of i
     assert.deepEqual(lessor.nextTick(6_000), { leaseTimeMs: 5_000, fixed: [] });
   });
 
-  it("omit the deadline of a frequently renewed lease", () => {
+  it("omits a lease that is renewed frequently", () => {
     const lessor = createFloating();
     for (let nowMs = 1_000; nowMs < 60_000; nowMs += 3_333) {
       assert.equal(lessor.renew(1n, nowMs).kind, "renewed");
@@ -330,7 +330,7 @@ describe("Lessor: periodic log entries (ticks) that replicate the deadlines of i
     }
   });
 
-  it("force a lease's renewal through the Raft log while a tick with that lease's deadline is in flight", () => {
+  it("forces renewals of the leases that it lists to go through the Raft log while it is in flight", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     assert.deepEqual(lessor.renew(1n, 5_100), { kind: "needsFloat" });
@@ -343,7 +343,7 @@ describe("Lessor: periodic log entries (ticks) that replicate the deadlines of i
     assert.equal(next.nextWakeMs(), 10_000);
   });
 
-  it("still force renewals through the Raft log if an earlier renewal is applied while the tick is in flight", () => {
+  it("keeps forcing a listed lease's renewals through the Raft log even after an older renewal of that lease is applied", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.float([1n]);
@@ -352,7 +352,7 @@ describe("Lessor: periodic log entries (ticks) that replicate the deadlines of i
     assert.deepEqual(lessor.renew(1n, 5_300), { kind: "needsFloat" });
   });
 
-  it("include a lease's deadline again later if the first tick with that deadline was rejected", () => {
+  it("includes a lease again if proposing the previous entry for that lease failed", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.tickFailed(tick);
@@ -363,13 +363,13 @@ describe("Lessor: periodic log entries (ticks) that replicate the deadlines of i
     lessor.tickFailed(tick);
   });
 
-  it("omit a lease whose deadline another tick has already replicated", () => {
+  it("omits a lease whose deadline an earlier entry has already recorded", () => {
     const lessor = createFloating();
     lessor.tick({ leaseTimeMs: 100, fixed: [{ id: 1n, deadlineMs: 9_000 }] });
     assert.deepEqual(lessor.nextTick(9_000), { leaseTimeMs: 8_000, fixed: [] });
   });
 
-  it("hold at most leasesPerCommandMax leases each, and leave the rest to the next tick", () => {
+  it("lists a limited number of leases (leasesPerCommandMax) and leaves the rest to the next entry", () => {
     const lessor = new Lessor();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 10, 0);
@@ -379,7 +379,7 @@ describe("Lessor: periodic log entries (ticks) that replicate the deadlines of i
     assert.equal(lessor.nextTick(5_000)?.fixed.length, 1);
   });
 
-  it("give an already expired lease the current time as its deadline", () => {
+  it("records the current time as the deadline of a lease that has already expired", () => {
     const lessor = createFloating();
     assert.deepEqual(lessor.nextTick(30_000), {
       leaseTimeMs: 29_000,

@@ -24,14 +24,14 @@ function nameOf(prefetch: PrefetchRequest): string {
 const namesOf = (readSet: readonly PrefetchRequest[]): string[] => readSet.map(nameOf);
 
 describe("The list of keys to load from disk before a request runs", () => {
-  it("holds the key of a put or single-key delete, and the first page of keys of a range delete", () => {
+  it("contains the target key of a put or delete, and only the first batch of keys of a range delete", () => {
     assert.deepEqual(namesOf(readSetOfPut(putOf("a"))), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a"), 7)), ["a"]);
     assert.deepEqual(namesOf(readSetOfDeleteRange(deleteOf("a", "c"), 7)), ["page [a, c) of 7"]);
     assert.deepEqual(namesOf(readSetOfKeys(["a", "b"].map(bytes))), ["a", "b"]);
   });
 
-  it("holds the keys of a range request, with the revision to read and the number of keys to fetch", () => {
+  it("contains the key range of a Range request, along with the requested revision and a limit on the number of keys", () => {
     const names = (...args: Parameters<typeof rangeOf>): string[] =>
       namesOf(readSetOfRange(rangeOf(...args)));
     assert.deepEqual(names("a"), ["a"]);
@@ -62,7 +62,7 @@ describe("The list of keys to load from disk before a request runs", () => {
     assert.deepEqual(namesOf(readSetOfTxn(txn, { compactRevision: 3 })), names);
   });
 
-  it("omits a transaction's range reads at a compacted revision", () => {
+  it("omits keys that a transaction asks to read at a compacted revision", () => {
     const historical = { revision: 4 };
     const success = [op.put("a"), op.range("b", historical), op.range("c", { rangeEnd: "d", ...historical })];
     const namesAt = (compactRevision: number, isCounted: boolean): string[] =>
@@ -76,7 +76,7 @@ describe("The list of keys to load from disk before a request runs", () => {
     );
   });
 
-  it("satisfies hasOnlyCurrentKeys() only if it names single keys at the current revision", () => {
+  it('counts as "current keys only" unless it contains a key range or a read at a past revision', () => {
     assert.equal(hasOnlyCurrentKeys([]), true);
     assert.equal(hasOnlyCurrentKeys(readSetOfKeys(["a", "b"].map(bytes))), true);
     for (const prefetch of [rangeOf("a", { revision: 5 }), rangeOf("a", { rangeEnd: "c" })])

@@ -11,7 +11,7 @@ function encoded(record: VersionedRecord): string {
   return buffer.subarray(3, end).toString("hex");
 }
 
-describe("encodeRecord", () => {
+describe("Encoding a key version in etcd's storage format", () => {
   const base = {
     key: bytes("k"),
     modRevision: 2,
@@ -22,13 +22,13 @@ describe("encodeRecord", () => {
     lease: 0n,
   };
 
-  it("writes the 17-byte revision key and the KeyValue without its zero fields", () => {
+  it("writes the revision as 17 bytes, followed by a protobuf KeyValue that omits empty fields", () => {
     const storageKey = "0000000000000002_0000000000000000".replace("_", "5f");
     assert.equal(encoded(putRecord(base)), `${storageKey}0a016b1002180220012a0176`);
     assert.equal(encoded(putRecord({ ...base, value: bytes("") })), `${storageKey}0a016b100218022001`);
   });
 
-  it("marks a tombstone in the revision key and writes only the key field", () => {
+  it("encodes a deletion as a revision with a tombstone marker, followed by a KeyValue that contains only the key", () => {
     assert.equal(encoded(tombstoneRecord(bytes("k"), 258, 3)), "00000000000001025f0000000000000003740a016b");
   });
 
@@ -56,7 +56,7 @@ describe("encodeRecord", () => {
     assert.equal(tail(-1n), "30ffffffffffffffffff01");
   });
 
-  it("never writes more than encodedBytesMax()", () => {
+  it("never writes more bytes than the upper bound that encodedBytesMax() computes", () => {
     const number = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER });
     const text = fc.string({ unit: "binary-ascii", maxLength: 300 }).map(bytes);
     const record = fc.record({

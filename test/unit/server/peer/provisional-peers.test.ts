@@ -51,13 +51,13 @@ describe("A member whose member list is out of date", () => {
     await until(() => joiner.handler.messages.length === 1, "the append arrives");
   });
 
-  it("starts dialling a peer that it had accepted as an unknown sender once the log adds that peer as a member", async () => {
+  it("opens its own connection to a previously unknown peer once it learns that the peer is a member", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.network.setPeers(peersOf([leader], 1n));
     await until(() => behind.observer.count("roundTrip", 3n) > 0, "dialled");
   });
 
-  it("tells a peer that it had accepted as an unknown sender of its removal once the log removes that peer", async () => {
+  it("notifies a connected but unlisted peer when it learns that the peer was removed from the cluster", async () => {
     const [behind, leader] = await behindAndLeader();
     behind.removedIds.add(3n);
     behind.network.setPeers([]);
@@ -67,7 +67,7 @@ describe("A member whose member list is out of date", () => {
     );
   });
 
-  it("records that it has lost its data and shuts down if it is an empty sole voter and a member that was added later connects", async () => {
+  it("shuts down because of data loss if it has no data, believes it is the only voter, and is contacted by a newer member", async () => {
     let markerWrites = 0;
     const rolledBack = await fixture.member(1n, { markSuperseded: async () => void markerWrites++ });
     const added = await fixture.member(2n);

@@ -41,7 +41,7 @@ function removeUpTo(log: RecordLog, toRevision: number, isKept: (record: Version
   }
 }
 
-describe("RecordLog", () => {
+describe("The in-memory list of MVCC records in revision order", () => {
   it("returns all records of any revision range, for any page size", () => {
     const log = createLog(5_000);
     assert.equal(log.count, 5_000);
@@ -64,7 +64,7 @@ describe("RecordLog", () => {
     }
   });
 
-  it("visits a revision range in batches, even if records are removed between batches", () => {
+  it("can be scanned in batches, even if records are removed between batches", () => {
     const log = createLog(5_000);
     const seen: number[] = [];
     let after: VersionedRecord | undefined;
@@ -108,7 +108,7 @@ describe("RecordLog", () => {
     assert.throws(() => new RecordLog().remove(record), { name: "AssertionError" });
   });
 
-  it("keeps each record's key history after other records are removed", () => {
+  it("keeps each record linked to the versions of its key after other records are removed", () => {
     const log = new RecordLog();
     const histories = new Map<VersionedRecord, KeyHistory>();
     for (let modRevision = 2; modRevision < 2_002; modRevision++) {
@@ -126,7 +126,7 @@ describe("RecordLog", () => {
     assert.equal(log.count, 250 + 501);
   });
 
-  it("keeps a cursor's position across a removal, and skips no remaining record", () => {
+  it("lets an open cursor return every remaining record in order after some records are removed", () => {
     for (let taken = 0; taken <= 3_000; taken += 100) {
       const log = createLog(3_000);
       const open = log.cursor(0, 9_999);
@@ -149,7 +149,7 @@ describe("RecordLog", () => {
     }
   });
 
-  it("ends its open cursors when replaceBy() replaces its contents", () => {
+  it("returns no more records through an open cursor once the whole list has been replaced", () => {
     const log = createLog(100);
     const open = log.cursor(0, 9_999);
     assert.equal((open.next(10) as readonly VersionedRecord[]).length, 10);

@@ -44,8 +44,8 @@ export class EventReader {
   readonly notifyCancelled = (): void => this.#wake?.();
 
   /**
-   * Returns the next event, or undefined if it has been compacted. Throws StatusError if the call has been
-   * cancelled.
+   * Returns the next watch event, or undefined if compaction has removed the revisions that the watch needs.
+   * Throws StatusError if the client's gRPC call has been cancelled.
    */
   async next(): Promise<Event | undefined> {
     while (this.#events.length === 0) {

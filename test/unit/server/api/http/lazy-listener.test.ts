@@ -16,8 +16,8 @@ function response(): ServerResponse & { wasDestroyed: boolean } {
   return fake as unknown as ServerResponse & { wasDestroyed: boolean };
 }
 
-describe("lazyListener", () => {
-  it("creates the listener once, on the first request, and serves waiting requests in order", async () => {
+describe("An HTTP request listener that is created on demand", () => {
+  it("is created once, on the first request, and then serves the waiting requests in order", async () => {
     const created = createDeferred<(req: IncomingMessage, res: ServerResponse) => void>();
     const served: object[] = [];
     let attempts = 0;

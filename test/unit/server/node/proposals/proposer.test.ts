@@ -61,8 +61,8 @@ function setUp() {
 
 const rejection = (code: string) => (error: unknown) => error instanceof RequestError && error.code === code;
 
-describe("Proposer", () => {
-  it("tags a command with the id of this server process, proposes it, wakes the Raft loop, and returns the result of applying it", async () => {
+describe("Proposing commands to Raft", () => {
+  it("proposes a command with a unique id and returns the result of applying the command", async () => {
     const { taken, proposals, proposer, state } = setUp();
     const result = proposer.propose(revoke, false);
     const { id, command } = decodeCommand(taken[0]!);
@@ -96,7 +96,7 @@ describe("Proposer", () => {
     assert.equal(proposals.hasQueued, false);
   });
 
-  it("queues commands during a leadership transfer, and otherwise rejects those that Raft drops", async () => {
+  it("rejects a command that Raft drops, but queues the command instead if a leadership transfer is in progress", async () => {
     const { raw, proposals, proposer } = setUp();
     raw.isOpen = false;
     await assert.rejects(proposer.propose(revoke, false), rejection("tooManyRequests"));
@@ -105,7 +105,7 @@ describe("Proposer", () => {
     assert.deepEqual([proposals.pending, proposals.failedTotal], [1, 1]);
   });
 
-  it("rejects a leader-only command that it cannot propose immediately, instead of forwarding or queuing it", async () => {
+  it("rejects a command that only the leader may propose if this member cannot propose it immediately", async () => {
     const { raw, taken, proposals, proposer } = setUp();
     raw.isLeader = false;
     await assert.rejects(proposer.propose(revoke, true), rejection("notLeader"));
@@ -118,7 +118,7 @@ describe("Proposer", () => {
     assert.deepEqual([taken.length, proposals.pending], [0, 0]);
   });
 
-  it("re-proposes a pending lease grant to a new leader without the TTL's start time, but not a leader-only lease revocation", () => {
+  it("resubmits a pending lease grant after a leader change, but not a revocation that only the old leader could propose", () => {
     const { raw, taken, proposals, proposer } = setUp();
     const grant = { kind: "leaseGrant", id: 5n, ttl: 10 } as const;
     void proposer.propose({ ...grant, leaseTimeMs: 70_000 }, true);
@@ -142,7 +142,7 @@ describe("Proposer", () => {
     assert.equal(taken.length, 1);
   });
 
-  it("tags a membership change with the id of this server process, and rejects with noLeader if Raft drops the change", async () => {
+  it('gives a membership change a unique id, and fails with a "no leader" error if Raft drops the change', async () => {
     const { raw, changes, proposals, proposer } = setUp();
     const members = [{ id: 9n }];
     const result = proposer.proposeChange(confChangeType.addNode, 9n, promotion);
@@ -156,7 +156,7 @@ describe("Proposer", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("submitCommand() throws if the command cannot be proposed, and otherwise calls the listener synchronously with the result", () => {
+  it("passes a command's result to a callback synchronously, or throws if the command cannot be proposed", () => {
     const { raw, taken, proposals, proposer, state } = setUp();
     const heard: unknown[] = [];
     const listener = {
@@ -173,7 +173,7 @@ describe("Proposer", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("rejects with stopped after the member has stopped", async () => {
+  it('fails with a "stopped" error after the member has stopped', async () => {
     const { taken, changes, proposer, state } = setUp();
     state.isEnded = true;
     await assert.rejects(proposer.propose(revoke, false), rejection("stopped"));

@@ -90,8 +90,8 @@ async function changeInParts(engine: DiskEngine): Promise<void> {
   }
 }
 
-describe("undoAfter (rollback of a partly written revision)", () => {
-  it("restores the database byte for byte after a crash while a large revision is written in parts", async () => {
+describe("Rolling back a revision that was only partly written to disk", () => {
+  it("restores the previous database contents exactly if a crash interrupted the writing of a large revision", async () => {
     let inParts = 0;
     for (let seed = 1; seed <= 6; seed++) {
       const { database, engine } = await openFilled(seed);
@@ -111,7 +111,7 @@ describe("undoAfter (rollback of a partly written revision)", () => {
     assert.ok(inParts > 2, `only ${inParts} runs had anything to undo`);
   });
 
-  it("completes when it is repeated after a crash at any of its own writes", async () => {
+  it("succeeds on a second attempt if a crash interrupts the rollback at any write", async () => {
     const { database, engine } = await openFilled(1);
     const records = async (from: SimDiskDatabase): Promise<string[]> =>
       (await pairsOf(from)).filter((pair) => !pair.includes("root="));

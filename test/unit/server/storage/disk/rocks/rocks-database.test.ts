@@ -133,7 +133,7 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
-    it("still accepts writes after the disk has filled up during a file compaction, but not after another error", async () => {
+    it("keeps accepting writes after a failed RocksDB compaction only if the cause was a full disk", async () => {
       const binding = new FakeBinding();
       const database = await openRocksDatabase({ path, ...sizes }, binding.load);
       binding.compactionError = new Error(
@@ -205,7 +205,7 @@ describe("RocksDatabase", () => {
       }
     });
 
-    it("keeps synced writes and drops unsynced ones, whatever the state of RocksDB's own log", async () => {
+    it("recovers exactly the synced writes after a power loss, even if RocksDB's write-ahead log is corrupt or missing", async () => {
       const database = await open();
       for (let i = 0; i < 50; i++) await write(database, i, i === 29);
       // Simulate a power loss by copying the files, with RocksDB's log intact, truncated, overwritten or
@@ -297,7 +297,7 @@ describe("RocksDatabase", () => {
       await database.close();
     });
 
-    it("caches no blocks and fetches at most two large values at a time if memory is low", async () => {
+    it("disables the block cache and reads at most two large values at a time if memory is low", async () => {
       const { load, seen } = await observeBinding();
       const database = await openRocksDatabase({ path, ...sizes, isMemoryLow: true }, load);
       const keys = Array.from({ length: 20 }, (_, i) => keyAt(i));
