@@ -90,7 +90,7 @@ function assertUtf8Args(argv: readonly string[]): void {
   if (broken === undefined) return;
   throw new UsageError(
     `argument is not valid UTF-8 or contains the replacement character U+FFFD: ${JSON.stringify(broken)}`,
-    'pass a binary value with --file or on stdin, as in "metastore put KEY - < FILE"; binary keys require a client library',
+    'pass a binary value with --file or on stdin, as in "metastore put KEY - < FILE"; for binary keys, use a client library or the HTTP API',
   );
 }
 

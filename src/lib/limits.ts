@@ -224,7 +224,7 @@ export const limits = {
    */
   decompressedRequestBytesMax: 33_554_432,
   /**
-   * Memory budget for data that read requests are loading from disk, across all clients, in bytes. Further
+   * Memory budget for data that the KV service is loading from disk, across all clients, in bytes. Further
    * reads wait. Single-key reads and range reads each have such a budget. Reads with very large results run
    * one at a time, outside the budget.
    */

@@ -69,7 +69,8 @@ export interface RestoredMember extends MemberIdentity {
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
   /**
-   * The path of the config file used for the restore, and the data directory that this file specifies.
+   * The path of the config file used for the restore, and the data directory that a member started with that file
+   * would use.
    * Undefined if no config file was used.
    */
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
