@@ -17,7 +17,10 @@ export interface LogFileObserver {
    * file is open, an unwritten line stays in memory and the write is retried later.
    */
   writeFailed(error: Error): void;
-  /** Called when lines are discarded because the buffer is full or the file is closed. */
+  /**
+   * Called when log lines are discarded, either because the buffer of unwritten lines is full or because the
+   * log file is closed.
+   */
   dropped(lineCount: number): void;
 }
 
@@ -37,7 +40,7 @@ export class LogFile {
   #fd: number | undefined;
   #pending: Buffer[] = [];
   #pendingBytes = 0;
-  /** Number of bytes of the oldest buffered log line that have already been written to the file. */
+  /** Progress of a partial write: how many bytes of the oldest buffered log line are already in the file. */
   #writtenBytes = 0;
   #retry: Timer | undefined;
 
@@ -65,7 +68,10 @@ export class LogFile {
     if (this.#retry === undefined) this.#flush();
   }
 
-  /** Opens the path again, after the file was rotated. If that throws, the previous file stays in use. */
+  /**
+   * Reopens the log file by its path, for use after log rotation. If opening fails, this throws and logging
+   * continues to the old file.
+   */
   reopen(): void {
     if (this.#fd === undefined || standardStreams.has(this.#output)) return;
     const previous = this.#fd;

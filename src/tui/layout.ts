@@ -22,7 +22,7 @@ const eventRowsMin = 2;
  */
 const fixedRows = 8;
 
-/** Returns the layout for a terminal of any size, including 0 by 0. */
+/** Returns how many rows each dashboard panel gets. Works for any terminal size, even 0 by 0. */
 export function layoutOf(columns: number, rows: number, members: number): Layout {
   const size = { columns: Math.max(1, columns), rows: Math.max(1, rows) };
   if (columns < fullColumnsMin || rows < fullRowsMin) {

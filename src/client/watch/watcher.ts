@@ -21,7 +21,8 @@ export interface WatchOptions {
    */
   readonly startRevision?: number;
   /**
-   * Includes the pair before each change, in {@link WatchEvent.previous}.
+   * Whether each watch event includes the key-value pair as it was before the change, in
+   * {@link WatchEvent.previous}.
    *
    * @defaultValue `false`
    */
@@ -32,7 +33,7 @@ export interface WatchOptions {
    * @defaultValue Both types
    */
   readonly only?: "put" | "delete";
-  /** Cancels the watch when it is aborted, like {@link Watcher.cancel}. */
+  /** Aborting this signal cancels the watch, just as calling {@link Watcher.cancel} does. */
   readonly signal?: AbortSignal;
 }
 
@@ -187,13 +188,13 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     this.#dispatch();
   }
 
-  /** @internal Called by the stream when the server has created the watch. */
+  /** @internal Emits the `created` event. Called when the server confirms that it has created the watch. */
   opened(revision: number): void {
     this.#created.resolve(revision);
     this.emitSafely("created", revision);
   }
 
-  /** @internal Emits `disconnected`. Called when the gRPC call that carries the watch breaks. */
+  /** @internal Emits the `disconnected` event. Called when the gRPC stream that carries this watch breaks. */
   interrupted(error: MetaStoreError): void {
     this.emitSafely("disconnected", error);
   }

@@ -25,9 +25,10 @@ export class Pending<T> implements PromiseLike<T> {
   #isSettled = false;
 
   /**
-   * Applies `convert` to the eventual value, like `Promise.then`, but reuses this object instead of
-   * allocating a new one. If `convert` throws, the listener receives the error. Call this at most once,
-   * before `listen()`, and use only the returned reference afterwards.
+   * Transforms the future result with the function `convert`, like `Promise.then` but without allocating a
+   * new object. If `convert` throws, the operation fails with that error.
+   *
+   * Call this at most once, before registering a listener. Afterwards, use only the returned reference.
    */
   map<U>(convert: (value: T) => U): Pending<U> {
     const mapped = this as unknown as Pending<U>;

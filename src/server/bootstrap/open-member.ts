@@ -96,12 +96,13 @@ export async function openMember(
 }
 
 /**
- * Verifies that the data directory belongs to this member and that no other process runs as this member.
- * Returns the Raft log to start from. With --force-new-cluster, the log includes new entries that remove all
- * other members.
+ * Returns the Raft log with which the member starts. First checks that the data directory belongs to this
+ * member, and that no other process is running with this member's id.
  *
- * @param failure - Resolves with an error if the disk fails. If that happens while the new entries are
- *   written, this function throws the error.
+ * With --force-new-cluster, this also appends log entries that remove all other members.
+ *
+ * @param failure - A promise that resolves with an error if the disk fails. A disk failure while those
+ *   entries are being appended makes this function throw.
  * @throws UsageError if a check fails.
  */
 export async function recoverLog(
@@ -148,8 +149,8 @@ function noDataToForceError(path: string): UsageError {
 }
 
 /**
- * Returns whether the member was restored and has never started: its log holds only a snapshot record, and
- * its name is unpublished.
+ * Returns whether this is the member's first start after a restore from a backup. In that case its log holds
+ * a snapshot record but no entries, and its name in the member list is still empty.
  */
 function isFirstStartOfRestored({ opened, identity, state }: MemberStorage): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;

@@ -150,7 +150,10 @@ export function memoryAdvice(storeBytes: number): string {
   );
 }
 
-/** Returns the smaller of two sizes, rounded down to whole MiB, but at least 4 MiB. */
+/**
+ * Returns the smaller of two byte counts, rounded down to a whole number of MiB. The result is never less
+ * than 4 MiB.
+ */
 function smallest(firstBytes: number, secondBytes: number): number {
   return Math.max(BUDGET_BYTES_MIN, Math.floor(Math.min(firstBytes, secondBytes) / MIB) * MIB);
 }

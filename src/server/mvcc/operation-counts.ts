@@ -7,11 +7,13 @@ import type { PutRequest } from "../../codec/index.ts";
 import type { ChosenTxn } from "./txn/txn.ts";
 
 /**
- * Counts the operations that a store has executed, for the metrics that mirror etcd's.
+ * Counts the operations that the key-value store has executed, for etcd-compatible metrics.
  *
- * Requests that are rejected before they start are not counted, but a delete that finds no key is. Reading
- * the previous value for a put or delete counts as a range, and so does each evaluated compare. `txns` counts
- * the requests that consisted of more than one operation.
+ * - A request that is rejected before it starts is not counted.
+ * - A delete is counted even if it finds no key.
+ * - Reading a key's previous value for a put or delete counts as one range read.
+ * - Evaluating a comparison of a transaction counts as one range read.
+ * - A request counts as a transaction if it executes more than one operation.
  */
 export class OperationCounts {
   ranges = 0;
@@ -31,7 +33,10 @@ export class OperationCounts {
     if (request.prevKv) this.txns++;
   }
 
-  /** Counts a transaction that deletes `count` individually named keys. */
+  /**
+   * Adds `count` single-key deletes to the metrics. If there is more than one, they also count as one
+   * transaction.
+   */
   deleteKeys(count: number): void {
     this.deletes += count;
     if (count > 1) this.txns++;

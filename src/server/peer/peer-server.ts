@@ -54,8 +54,8 @@ export interface PeerServerOptions {
   readonly admit: (request: IncomingMessage) => AdmissionResult;
   readonly onStream: (from: bigint, upgraded: UpgradedSocket) => void;
   /**
-   * Handles an admitted snapshot request and sends the response. It must also send "100 Continue", which the
-   * sender is waiting for.
+   * Receives a Raft snapshot from a peer whose identity has been checked, and sends the HTTP response. The
+   * handler must first send "100 Continue", because the peer waits for that before it uploads the snapshot.
    */
   readonly onSnapshot: (from: bigint, request: IncomingMessage, response: ServerResponse) => void;
 }

@@ -6,9 +6,9 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Number of gaps in a member's applied sequence numbers that are tracked for deduplication. Beyond it, a
- * command that skips ahead makes the oldest gap count as applied. Commands in that gap are skipped if they
- * arrive later.
+ * Maximum number of gaps that duplicate detection remembers per member. Each member numbers its proposals,
+ * and a gap is a run of numbers that were skipped because a later proposal was applied first. Beyond this
+ * limit the oldest gap is forgotten, and proposals from that gap are treated as duplicates.
  */
 const MISSING_RANGES_MAX = 1_000;
 
@@ -22,16 +22,20 @@ export interface AppliedSequences {
   readonly incarnationId: number;
   readonly last: number;
   /**
-   * Ranges of sequence numbers below or at `last` whose commands may still be applied, as pairs of first and
-   * last number, in ascending order. The oldest ranges are dropped once there are more than about 1,000.
+   * Sequence numbers of this member's commands that were overtaken by a later command and have not been
+   * applied yet. They are stored as ascending ranges: [from, to, from, to, ...]. Only about the newest 1,000
+   * ranges are kept.
    */
   readonly missing: readonly number[];
 }
 
 /**
- * Whether to apply a command. `first`: apply it. `repeated`: it was already applied, or is too old to tell.
- * `outdated`: a later incarnation (process lifetime) of its proposer has had a command applied, or the
- * proposer was removed.
+ * The result of checking a committed command for duplicates. Only `first` means that the command is applied.
+ *
+ * - `first`: the command has not been applied before.
+ * - `repeated`: the command was already applied, or is too old to tell.
+ * - `outdated`: the member that proposed the command has been removed, or has restarted and had a newer
+ *   command applied since.
  */
 export type DedupVerdict = "first" | "repeated" | "outdated";
 
@@ -83,8 +87,8 @@ export class CommandDedup {
   }
 
   /**
-   * Returns the highest sequence number among the applied commands of one process of a member. Returns 0
-   * unless that process is the member's latest one to have had a command applied.
+   * Returns the highest sequence number among the applied commands that a member proposed in one run of its
+   * process. Returns 0 if no command from that run has been applied, or if a command from a later run has.
    */
   lastSequenceOf({ proposer, incarnationId }: Omit<CommandId, "sequence">): number {
     const applied = this.#byMember.get(proposer);
@@ -97,7 +101,9 @@ export class CommandDedup {
   }
 
   /**
-   * Returns, for a snapshot, the sequence numbers of each member's applied commands, ordered by member id.
+   * Returns the duplicate-detection state to store in a snapshot: for each member, which of its commands have
+   * been applied. The list is ordered by member id.
+   *
    * @param inProgress - A command that is still being applied. It is listed as not applied, because the
    *   snapshot lacks its changes.
    */

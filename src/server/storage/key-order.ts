@@ -9,14 +9,17 @@ import type { VersionedRecord } from "./engine.ts";
 import type { KeyHistory } from "./key-history.ts";
 import { costOf } from "./record-cost.ts";
 
-/** Number of key histories that are sorted or merged in one time slice, which takes a few milliseconds. */
+/**
+ * Number of keys to sort or merge in one uninterrupted step while a snapshot is loaded. A step blocks the
+ * event loop for a few milliseconds.
+ */
 const RUN_HISTORIES = 8_192;
 
 /** The version history of every key, in two sorted maps: one for live keys and one for deleted keys. */
 export interface OrderedHistories {
   readonly live: SortedMap<KeyHistory>;
   readonly dead: SortedMap<KeyHistory>;
-  /** Total size of the newest records of all live keys, as computed by costOf(). */
+  /** Total size in bytes of the current versions of all keys that are not deleted. */
   readonly latestBytes: number;
 }
 
@@ -33,16 +36,16 @@ export class KeyOrder {
   readonly #onJoined: (record: VersionedRecord, history: KeyHistory) => void;
 
   /**
-   * Creates an empty builder for the sorted key index. `onJoined` is called when a record is added to a key
-   * that already has an older record.
+   * Creates an empty builder for the sorted index of a snapshot's keys. The callback `onJoined` is called
+   * whenever the sort finds a further version of a key and adds it to that key's history.
    */
   constructor(onJoined: (record: VersionedRecord, history: KeyHistory) => void) {
     this.#onJoined = onJoined;
   }
 
   /**
-   * Adds one record of a snapshot, wrapped in a KeyHistory of its own. Records of the same key must be added
-   * in revision order.
+   * Adds one version of a key from the snapshot to the sort. `history` must contain only that version.
+   * Versions of the same key must be added in revision order.
    */
   add(history: KeyHistory): void {
     this.#gathered.push(history);
@@ -103,7 +106,8 @@ class Run {
   #index = 0;
   readonly number: number;
   /**
-   * The next key in this sorted run. It is cached, because the merge compares it many times before moving on.
+   * The next key that this sorted list contributes to the merge sort. The key is cached because the merge
+   * compares it many times.
    */
   key: ByteString;
 

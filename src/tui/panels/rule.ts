@@ -58,7 +58,10 @@ export interface Panel {
   readonly lines: readonly StyledLine[];
 }
 
-/** Returns the columns of the dividers between panels of the given widths. */
+/**
+ * Given the widths of side-by-side dashboard panels, returns the terminal columns of the vertical lines
+ * between them.
+ */
 export function dividerColumns(widths: readonly number[]): number[] {
   let column = 0;
   return widths.slice(0, -1).map((width) => {

@@ -28,7 +28,10 @@ export class SimpleTokens implements Tokens {
   readonly #clock: Clock;
   readonly #ttlMs: number;
   readonly #cache = new TokenCache();
-  /** The signing key of the auth tokens that are currently cached. */
+  /**
+   * The key that signed the auth tokens in the cache. It is remembered so that the cache can be cleared when
+   * the signing key changes.
+   */
   #key = EMPTY;
 
   constructor(users: Users, clock: Clock, ttlMs: number) {

@@ -167,8 +167,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Ends the call because the memory budget for partially received messages is exhausted. The client may
-   * retry.
+   * Fails the gRPC call because request messages that have only partly arrived are using too much memory. The
+   * client may retry.
    */
   rejectOverBudget(): void {
     this.endByTransport(tooManyRequests);
@@ -186,7 +186,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     return false;
   }
 
-  /** Called once after the request headers, unless `grpc-timeout` is malformed. */
+  /**
+   * Starts the gRPC call once its request headers have arrived. It is not called if the `grpc-timeout` header
+   * is malformed.
+   */
   protected abstract onStart(): void;
   /** Passes one complete, decompressed request message to the handler. */
   protected abstract handleRequestMessage(message: Buffer): void;
@@ -386,7 +389,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 }
 
-/** Returns whether the frame holds exactly one uncompressed message within the size limit. */
+/**
+ * Returns whether an HTTP/2 DATA frame holds exactly one uncompressed gRPC message of at most
+ * `messageBytesMax` bytes.
+ */
 function isOneMessage(source: Buffer, start: number, end: number, messageBytesMax: number): boolean {
   const length = end - start - MESSAGE_PREFIX_BYTES;
   return (

@@ -9,8 +9,8 @@ import type { RequestHead } from "./http2/request-head.ts";
 import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 
 /**
- * A request that is rejected with a single header block, such as a call to an unknown method. Its body is
- * discarded.
+ * The HTTP/2 stream of a rejected request, such as a call to an unknown gRPC method. The response consists
+ * only of headers, and the request body is discarded.
  */
 export class RejectedCall extends Http2Stream {
   readonly #fields: readonly string[];

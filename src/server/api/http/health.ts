@@ -15,22 +15,22 @@ export type CheckKind = "livez" | "readyz";
 
 /** Receives the outcome of every health check, for the metrics. */
 export interface HealthObserver {
-  /** Called for each response of /health. */
+  /** Called whenever the server responds to GET /health, with whether it reported the member as healthy. */
   healthServed(isHealthy: boolean): void;
-  /** Called for each individual check that /livez or /readyz runs. */
+  /** Called with the result of each health check that runs for a /livez or /readyz request. */
   checkRan(kind: CheckKind, name: string, passed: boolean): void;
 }
 
 interface Check {
   readonly name: string;
-  /** Runs the check. Rejects with the reason if the member fails it. */
+  /** Runs this health check. If the check fails, the promise rejects with an error that gives the reason. */
   readonly run: () => Promise<void>;
 }
 
 export interface HealthChecks {
   /** Serves GET /health. */
   serveHealth(query: URLSearchParams, res: ServerResponse): Promise<void>;
-  /** Serves GET /livez or GET /readyz, which run all checks of that kind. */
+  /** Serves GET /livez by running the liveness checks, or GET /readyz by running the readiness checks. */
   serveRoot(kind: CheckKind, query: URLSearchParams, res: ServerResponse): Promise<void>;
   /**
    * Serves GET /livez/NAME or GET /readyz/NAME. Returns false, without responding, if there is no such check.
@@ -119,7 +119,10 @@ function checksOf(node: ServerNode): Record<CheckKind, readonly Check[]> {
   };
 }
 
-/** Runs the checks in sequence. `lines` reports the result of each check in etcd's format. */
+/**
+ * Runs health checks one after another. Returns the names of the failed checks, and a text report in etcd's
+ * format with one line per check.
+ */
 async function outcomeOf(
   checks: readonly Check[],
   excluded: ReadonlySet<string>,

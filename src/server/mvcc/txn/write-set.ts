@@ -22,15 +22,19 @@ export function assertNoDuplicates(request: TxnRequest): void {
 
 /** The keys that a list of operations may write. */
 interface WriteSet {
-  /** Maps each key that is put to whether the put keeps the old value or lease. */
+  /**
+   * The keys that the operations may put. A key maps to true if its put sets ignore_value or ignore_lease.
+   */
   puts: Map<ByteString, boolean>;
   deletes: DeletedKeys;
 }
 
 /**
- * Returns the keys that `operations` may put or delete, and throws if the writes conflict (see
- * assertNoDuplicates). The caller must have validated the nesting depth. Smaller key sets are merged into
- * larger ones, so that a deeply nested transaction does not copy its keys at every level.
+ * Returns the keys that a transaction's operations may put or delete. Throws if two of the writes conflict,
+ * such as two puts of the same key.
+ *
+ * This function recurses into nested transactions, so the caller must have checked the nesting depth. For
+ * speed, it always merges the smaller set of keys into the larger.
  */
 function collect(operations: readonly RequestOp[]): WriteSet {
   const all: WriteSet = { puts: new Map(), deletes: new DeletedKeys() };
@@ -66,7 +70,10 @@ function assertDisjoint(all: WriteSet, puts: ReadonlyMap<ByteString, boolean>): 
   }
 }
 
-/** Merges the smaller map into the larger and returns the larger. */
+/**
+ * Returns the union of two maps of keys that a transaction puts. To avoid copying, the larger map is modified
+ * and returned.
+ */
 function union(left: Map<ByteString, boolean>, right: Map<ByteString, boolean>): Map<ByteString, boolean> {
   const [smaller, larger] = left.size < right.size ? [left, right] : [right, left];
   for (const [key, isKeeping] of smaller) larger.set(key, isKeeping || larger.get(key) === true);
@@ -82,7 +89,7 @@ interface Interval {
 class DeletedKeys {
   #points = new Set<ByteString>();
   #intervals: Interval[] = [];
-  /** True if the intervals are sorted and disjoint. */
+  /** True if the list of deleted key ranges is currently sorted and has no overlaps. */
   #isOrdered = true;
   /** The lowest start key among the deletes that have no upper bound. */
   #openStart: ByteString | undefined = undefined;

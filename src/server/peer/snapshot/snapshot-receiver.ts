@@ -32,8 +32,8 @@ export class SnapshotReceiver {
   readonly #reader: FrameReader;
   readonly #body: AsyncIterator<Buffer>;
   /**
-   * The frame payloads decoded from the most recently received piece of the snapshot stream. `#next` is the
-   * index of the first unconsumed one.
+   * Records of the incoming snapshot that have been read from the network but are still encoded. `#next` is
+   * the index of the next record to process.
    */
   #payloads: Buffer[] = [];
   #next = 0;
@@ -50,7 +50,10 @@ export class SnapshotReceiver {
     return this.#error;
   }
 
-  /** Closes the connection of the incoming snapshot. A pending read fails with `reason`. */
+  /**
+   * Aborts the incoming snapshot transfer by closing its connection. A read that is waiting for snapshot data
+   * fails, with `reason` as the error message.
+   */
   abort(reason: string): void {
     this.#error ??= new DecodeError(reason);
     this.#options.request.destroy();
@@ -117,7 +120,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Returns the next frame payload, or undefined at the end of the request body. */
+  /**
+   * Returns the bytes of the next record of the incoming snapshot, or undefined at the end of the HTTP
+   * request body.
+   */
   async #payload(): Promise<Buffer | undefined> {
     for (;;) {
       if (this.#error !== undefined) throw this.#error;

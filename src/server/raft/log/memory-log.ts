@@ -13,8 +13,8 @@ export interface StableLog {
    */
   term(index: number): number | undefined;
   /**
-   * Returns the entries in [from, to), limited to `bytesMax` but at least one. The range must lie within the
-   * log.
+   * Returns the log entries with indexes in [from, to), which must all be in the log. The result is cut short
+   * so that it fits in `bytesMax` bytes, but the first entry is always included.
    */
   entries(from: number, to: number, bytesMax: number): Entry[];
   /**

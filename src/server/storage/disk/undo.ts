@@ -22,15 +22,19 @@ import { isBefore } from "./scan.ts";
 const PAGE_RECORDS = 256;
 const PAGE_BYTES = 1_048_576;
 
-/** A record to roll back, and the record that it superseded, if any. */
+/**
+ * One key change to roll back during crash recovery, together with the version of the key that the change
+ * replaced, if any.
+ */
 interface Step {
   readonly record: VersionedRecord;
   readonly before: Garbage | undefined;
 }
 
 /**
- * Rolls back a partly written command: removes all records after the position `last` and restores the keys
- * that they changed. Safe to repeat after an interruption.
+ * Rolls back a command that was only partly written to the database before a crash. `last` identifies the
+ * last key change to keep. All later changes are removed, and their keys get their earlier state back. If the
+ * rollback is interrupted, it can safely be run again.
  */
 export async function undoAfter(
   database: DiskDatabase,
@@ -60,8 +64,8 @@ export async function undoAfter(
 }
 
 /**
- * Divides the records to roll back into batches. A batch ends once the values that it restores reach
- * PAGE_BYTES.
+ * Divides the key changes that crash recovery must roll back into batches, to limit memory use. A batch ends
+ * once the old values to restore add up to `PAGE_BYTES` bytes.
  */
 function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
   let batch: Step[] = [];
@@ -78,8 +82,8 @@ function* batchesOf(steps: readonly Step[]): Generator<readonly Step[]> {
 }
 
 /**
- * Rolls back one batch of records of a partly written command, oldest first. For each key, the first record
- * tells which earlier version to restore. Later records of that key are simply removed.
+ * Rolls back one batch of key changes from a command that was only partly written before a crash. Each key is
+ * restored to the version that it had before its first change, and the changes are deleted.
  */
 async function undo(
   database: DiskDatabase,
@@ -123,8 +127,8 @@ async function undo(
 }
 
 /**
- * Returns whether `position` refers to a record from before the command that is being rolled back. `last` is
- * the position of the last such record.
+ * Returns whether the key change at `position` predates the command that crash recovery is rolling back.
+ * `last` identifies the last change made before that command.
  */
 function existedAt<T extends RecordPosition>(position: T | undefined, last: RecordPosition): position is T {
   return position !== undefined && !isBefore(last, position);

@@ -17,25 +17,25 @@ const READ_BYTES = 1 << 20;
 /** While a snapshot is written, free disk space is checked at intervals of about this many bytes. */
 const SPACE_CHECK_BYTES = 4 << 20;
 
-/** The destination of one snapshot write. */
+/** The final and temporary paths of a snapshot file that is being written. */
 export interface SnapshotTarget {
   readonly path: string;
   /** The file's name until it is complete. It is unique to this write. */
   readonly tempPath: string;
   /**
-   * Set when a later write of the same snapshot file has started. The earlier write must then not rename its
-   * file into place.
+   * True if another attempt to write the same snapshot file has started since this one. This attempt must
+   * then not rename its temporary file to the final name.
    */
   isSuperseded: boolean;
 }
 
 /**
- * Writes a snapshot file atomically and durably: to a temporary name, followed by a rename and a directory
- * sync. Empty chunks are skipped. On failure, the temporary file is removed.
+ * Writes a snapshot file atomically and durably. The data goes to a temporary file, which is then renamed,
+ * and the directory is synced. Empty chunks of data are skipped. On failure, the temporary file is removed.
  *
  * @returns The size of the file in bytes.
- * @throws The error of the file system or of `chunks`; ENOSPC if too little space would be left for the
- *   write-ahead log; an Error if the write was superseded.
+ * @throws If the file system fails, if reading `chunks` fails, or if a newer attempt to write the same file
+ *   has started. Throws ENOSPC if too little disk space would be left for the write-ahead log.
  */
 export async function writeSnapshotFile(
   fs: Fs,
@@ -53,7 +53,10 @@ export async function writeSnapshotFile(
     } finally {
       await file.close();
     }
-    if (target.isSuperseded) throw new Error(`a later write of ${path} has superseded this one`);
+    if (target.isSuperseded)
+      throw new Error(
+        `stopped writing the snapshot ${path}: a newer attempt to write the same file has superseded this one`,
+      );
     await fs.rename(tempPath, path);
     await fs.syncDirectory(dirname(path));
     return sizeBytes;

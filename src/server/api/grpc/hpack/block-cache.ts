@@ -18,7 +18,7 @@ export class BlockCache<Result> {
   readonly #results: Result[] = [];
   /** Number of decoded header blocks in the cache. They occupy the array indexes from 0 upward. */
   #count = 0;
-  /** Array index at which the next decoded header block will be cached. */
+  /** Position in the cache's arrays where the next decoded HTTP/2 header block will be stored. */
   #next = 0;
   /** Array index of the cached header block that matched most recently. The next lookup starts there. */
   #recent = 0;
@@ -39,8 +39,8 @@ export class BlockCache<Result> {
   }
 
   /**
-   * Adds a block that is not in the cache, replacing the oldest entry if necessary. Long blocks are not
-   * cached.
+   * Caches the decoded form of an HTTP/2 header block that is not cached yet. If the cache is full, the
+   * oldest entry is replaced. Long header blocks are not cached.
    */
   add(source: Buffer, start: number, end: number, result: Result): void {
     const length = end - start;

@@ -20,7 +20,10 @@ const LINGER_BYTES_MAX = 65_536;
 export interface ShutdownHost {
   readonly sender: Sender;
   flush(): void;
-  /** Stops reading frames and drops unflushed output. Called once, before the streams are closed. */
+  /**
+   * Makes the HTTP/2 connection stop reading frames and discard output that it has not yet written to the
+   * socket. Called once during shutdown, before the streams are closed.
+   */
   onStopServing(): void;
 }
 
@@ -56,7 +59,10 @@ export class Shutdown {
     this.#clock = clock;
   }
 
-  /** Records that `bytes` were read from the socket. Returns true if they must be discarded. */
+  /**
+   * Called after each read from the socket, with the number of bytes read. Returns true if the data must be
+   * discarded because the HTTP/2 connection no longer handles requests.
+   */
   discardsInput(bytes: number): boolean {
     this.#hasReadSinceGoaway = this.isGoingAway;
     if (!this.isClosed) return false;
@@ -78,7 +84,9 @@ export class Shutdown {
     this.endIfIdle();
   }
 
-  /** Completes a graceful shutdown if no stream is left. */
+  /**
+   * Half-closes the socket if the HTTP/2 connection is shutting down gracefully and has no open streams left.
+   */
   endIfIdle(): void {
     if (!this.isGoingAway || this.isClosed || this.#streams.size > 0) return;
     this.#host.flush();
@@ -90,11 +98,12 @@ export class Shutdown {
   }
 
   /**
-   * Cancels the calls of a connection that is shutting down, except those whose complete response is queued.
+   * Cancels the unfinished gRPC calls of a connection that is shutting down. A call whose whole response is
+   * queued for sending is not cancelled.
    *
-   * Returns true if the socket must stay open, because responses are unsent or the client has sent data since
-   * the GOAWAY. Data that arrives after the close makes the kernel reset the connection and drop the
-   * responses that it still buffers.
+   * Returns true if the socket must stay open. That is the case if responses are still unsent, or if the
+   * client has sent data since the GOAWAY frame. If such a client sent more data to a closed socket, the
+   * kernel would reset the connection and discard buffered responses.
    */
   cancelUnfinishedCalls(): boolean {
     for (const stream of this.#streams.values()) {

@@ -1,6 +1,6 @@
 /**
- * Binds the member's operations to one HTTP request, so that the key API gets the same validation and
- * permission checks as gRPC.
+ * Lets the plain HTTP API for keys run operations such as put and range with the credentials of an HTTP
+ * request. They get the same validation and permission checks as gRPC calls.
  */
 
 import type {
@@ -33,13 +33,16 @@ export interface KeyOperations {
   txn(request: TxnRequest): Promise<TxnResponse>;
   /** Returns the most recent change to a key that is still in the history. The read is linearizable. */
   lastChange(key: ByteString): Promise<LastChange | undefined>;
-  /** Returns this member's current view of the membership. */
+  /** Returns the list of cluster members as this member knows it, which may be out of date. */
   members(): Promise<readonly Member[]>;
   memberAdd(request: MemberAddRequest): Promise<MemberAdded>;
   memberRemove(id: bigint): Promise<void>;
 }
 
-/** Returns the member's operations bound to `call`, which carries the credentials of the request. */
+/**
+ * Returns the operations (put, range and so on) for serving one HTTP request. They run with the request's
+ * credentials, which are taken from `call`.
+ */
 export function createKeyOperations(operations: Operations, call: CallContext): KeyOperations {
   const { node } = operations;
   return {

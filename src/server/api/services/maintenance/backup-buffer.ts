@@ -16,8 +16,8 @@ const MEMORY_BYTES = 1 << 20;
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
 /**
- * Throttles writing a backup to its temporary file. After each write, the backup pauses for this multiple of
- * the time spent producing and writing that data, but for at most `PAUSE_MS_MAX`.
+ * Ratio of pause time to working time while a backup is written to a temporary file. With a ratio of 1,
+ * producing and writing data for 10 ms is followed by a 10 ms pause. No pause is longer than `PAUSE_MS_MAX`.
  */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;
@@ -60,8 +60,8 @@ export class BackupBuffer {
   }
 
   /**
-   * Reads the backup data from `pieces` into the buffer, until the data ends or the buffer is closed. Never
-   * rejects; `read` throws the error instead.
+   * Copies backup data into this buffer until the data ends or the buffer is closed. The returned promise
+   * never rejects. An error is instead thrown to the consumer that calls `read()`.
    */
   async fill(pieces: AsyncIterable<Uint8Array>): Promise<void> {
     try {
@@ -111,8 +111,8 @@ export class BackupBuffer {
   }
 
   /**
-   * Closes the temporary file that buffers the backup, if there is one. Call this only after `fill` has
-   * stopped writing to it.
+   * Closes the temporary file that buffers the backup, if there is one. Call this only after all writes to
+   * that file have finished.
    */
   async release(): Promise<void> {
     await this.#file?.close();

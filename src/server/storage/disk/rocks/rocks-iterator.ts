@@ -7,18 +7,24 @@ import type { DiskIterator, DiskPair, DiskRange } from "../database.ts";
 import { type RocksRange, type RocksSession, type RocksStream, readFailure } from "./rocks-binding.ts";
 
 const EMPTY = Buffer.alloc(0);
-/** Maximum number of pairs per native read. Each pair occupies the main thread for a few microseconds. */
+/**
+ * Maximum number of key-value pairs to fetch from RocksDB in one call. Each pair blocks the main thread for a
+ * few microseconds.
+ */
 const PAGE_PAIRS_MAX = 1_024;
 /**
- * Page sizes, in pairs, for reads with a byte limit. The binding can only limit the number of pairs, so the
- * first page is small and later pages are sized from the previous one. The cap bounds memory use when large
- * values follow small ones.
+ * Numbers of key-value pairs to fetch from RocksDB at a time when a scan has a byte limit. RocksDB's Node
+ * binding can limit only the number of pairs, not their size. The first fetch is therefore small, and each
+ * later one is sized from the pairs just read. The maximum bounds memory use when large values follow small
+ * ones.
  */
 const FIRST_PAGE_PAIRS = 16;
 const LOW_MEMORY_FIRST_PAGE_PAIRS = 2;
 const SIZED_PAGE_PAIRS_MAX = 128;
 const PAGE_SIZE_BYTES = 1 << 20;
-/** Number of pairs that the binding's stream reads ahead, whatever their size. */
+/**
+ * Number of key-value pairs that a stream of RocksDB's Node binding reads in advance, however large they are.
+ */
 const READ_AHEAD_PAIRS = 16;
 
 /** Iterates over a range of a RocksDB snapshot in pages, adapting the page size to the size of the values. */
@@ -29,7 +35,7 @@ export class RocksIterator implements DiskIterator {
   readonly #isMemoryLow: boolean;
   readonly #onClosed: () => void;
   #closing: Promise<void> | undefined;
-  /** Pairs that have been read but not yet returned. */
+  /** Key-value pairs that have been read from RocksDB but not yet returned to the caller. */
   #ahead: DiskPair[] = [];
   #lastKey: Buffer | undefined;
   #pagePairs: number;
@@ -39,7 +45,7 @@ export class RocksIterator implements DiskIterator {
    * after their first page.
    */
   #stream: PairStream | undefined;
-  /** Resolves when all discarded native iterators are closed. */
+  /** Resolves when the RocksDB iterators that this scan no longer uses have finished closing. */
   #discarded: Promise<void> = Promise.resolve();
 
   constructor(
@@ -94,7 +100,7 @@ export class RocksIterator implements DiskIterator {
     await this.#snapshot.close();
   }
 
-  /** Reads up to `countMax` pairs in one native read, without reading ahead. */
+  /** Fetches up to `countMax` key-value pairs from RocksDB in one call, without prefetching further pairs. */
   #readPage(countMax: number): Promise<DiskPair[]> {
     return this.#trackPage(async () => {
       const ahead = this.#stream;
@@ -105,8 +111,8 @@ export class RocksIterator implements DiskIterator {
   }
 
   /**
-   * Reads a page for a caller with a byte limit. Most ranges end on the first page, so read-ahead starts with
-   * the second at the earliest.
+   * Fetches the next batch of key-value pairs for a scan that has a byte limit. Nothing is prefetched with
+   * the first batch, because most scans need only one batch.
    */
   #readSizedPage(countMax: number): Promise<DiskPair[]> {
     return this.#trackPage(async () => {
@@ -170,8 +176,9 @@ export class RocksIterator implements DiskIterator {
   }
 
   /**
-   * Opens a RocksDB iterator on the unread part of the range. It returns at most `limit` pairs and fetches
-   * `capacity` pairs per read. If `capacity` exceeds `limit`, one read also detects the end.
+   * Opens a RocksDB iterator over the keys that this scan has not read yet. The iterator returns at most
+   * `limit` key-value pairs in total, and fetches `capacity` pairs at a time. If `capacity` exceeds `limit`,
+   * a single fetch also detects that the iterator is finished.
    */
   #open(limit: number, capacity: number): PairStream {
     const { isReverse = false, isKeysOnly = false } = this.#range;
@@ -186,7 +193,7 @@ export class RocksIterator implements DiskIterator {
   }
 }
 
-/** Reads the pairs of a native iterator in pages, one native read at a time. */
+/** Reads key-value pairs from a RocksDB iterator in batches, one batch at a time. */
 class PairStream {
   readonly #stream: RocksStream;
   /** Resolves when the stream has closed. Never rejects. */
@@ -211,8 +218,8 @@ class PairStream {
   }
 
   /**
-   * Returns the next pairs, or an empty array at the end. Calls must not overlap. Rejects with RocksDB's
-   * error.
+   * Returns the next batch of key-value pairs, or an empty array if there are no more. Wait for each call to
+   * finish before making the next. Rejects if RocksDB reports an error.
    */
   async next(): Promise<DiskPair[]> {
     const pairs: DiskPair[] = [];
