@@ -22,7 +22,7 @@ import {
 
 /** Defines the contract tests for one engine implementation. */
 export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 300): void {
-  describe(`Engine contract: ${name}`, () => {
+  describe(`Storage engine contract: ${name}`, () => {
     const subjects: Subject[] = [];
     const create = async (): Promise<Subject> => {
       const subject = new Subject(await createEngine());
@@ -33,7 +33,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       for (const subject of subjects.splice(0)) await subject.close();
     });
 
-    it("an empty engine returns nothing for every read", async () => {
+    it("returns nothing for every kind of read if no data is stored", async () => {
       const subject = await create();
       assert.equal(await subject.latest(bytes("a")), undefined);
       assert.equal(await subject.at(bytes("a"), 5), undefined);
@@ -58,7 +58,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).liveKeys, 1);
     });
 
-    it("serves both the new and the previous revision of a prefetched key after an append (guarantee E1)", async () => {
+    it("can read both the old and the new version of a key that is changed after being preloaded into memory (guarantee E1)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b", "d"].map((key, sub) => put(key, 2, sub)));
@@ -92,7 +92,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(engine.latest(bytes("d"))?.value, "d@4.0");
     });
 
-    it("serves a prefetched key at every revision since the prefetch (guarantee E2)", async () => {
+    it("can read a key that was preloaded into memory at every revision written since then (guarantee E2)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append([put("a", 2, 0)]);
@@ -201,7 +201,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       }
     });
 
-    it("compacts away superseded records and old tombstones, but keeps a tombstone at the compact revision (guarantee E3)", async () => {
+    it("removes overwritten versions and tombstones when compacting, but keeps a tombstone at exactly the compaction revision (guarantee E3)", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       await subject.append([put("b", 3, 0)]);
@@ -247,7 +247,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("finishes a running compaction whose later steps name a higher and then a lower revision (guarantee E3)", async () => {
+    it("completes an incremental compaction even if the requested revision is raised and then lowered midway (guarantee E3)", async () => {
       const subject = await create();
       await subject.fill(5_000, (i) => put(`k${i % 10}`, 2 + i, 0));
       assert.equal(await subject.engine.compactStep(3_000, 1), false);
@@ -258,7 +258,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).records, 10);
     });
 
-    it("keeps a history cursor in revision order while records are appended and compacted (guarantee E4)", async () => {
+    it("iterates over the change history in revision order even if writes and a compaction happen meanwhile (guarantee E4)", async () => {
       const subject = await create();
       await subject.fill(2_000, (i) => put(`k${i % 50}`, 2 + i, 0));
       const open = subject.engine.records(0, 2_500);
@@ -275,7 +275,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       );
     });
 
-    it("returns newly appended records from a history cursor that has already read all earlier ones (guarantee E4)", async () => {
+    it("returns new changes from a history iterator that had already read all earlier changes (guarantee E4)", async () => {
       const subject = await create();
       await subject.append([put("a", 2, 0)]);
       const open = subject.engine.records(0, 10);
@@ -286,7 +286,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       open.close();
     });
 
-    it("keeps a point-in-time read view, if the engine has such views, unchanged after later writes or changes to a returned result (guarantee E5)", async () => {
+    it("keeps the data of a point-in-time read unchanged by later writes, if the engine supports such reads (guarantee E5)", async () => {
       const subject = await create();
       const { loader } = subject.engine;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
@@ -309,7 +309,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(view.latest(bytes("a"))?.modRevision, 2);
     });
 
-    it("throws AssertionError for a key that was not prefetched, if the engine requires prefetching (guarantee E5)", async () => {
+    it("throws AssertionError if a key is used without being loaded into memory first, on engines that require this (guarantee E5)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append(["a", "b"].map((key, sub) => put(key, 2, sub)));
@@ -330,7 +330,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       engine.append([put("a", 4, 0)]);
     });
 
-    it("hides a snapshot restore until it is committed, and then replaces all data and ends open cursors", async () => {
+    it("keeps serving the old data during a snapshot restore, and replaces all of it when the restore is committed", async () => {
       const subject = await create();
       await subject.fill(100, (i) => put(`k${i}`, 2 + i, 0));
       await subject.append([tombstone("k1", 200, 0)]);
@@ -376,7 +376,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal((await subject.stats()).sizeBytes, (await subject.stats()).sizeInUseBytes);
     });
 
-    it("matches the model after random appends and incremental compactions", async () => {
+    it("returns the same results as a simple reference implementation after random writes and compactions", async () => {
       const keys = ["a", "b", "ba", "b\0", "c", "\xff"];
       const step = fc.oneof(
         {

@@ -6,7 +6,7 @@ import { sceneOf } from "./settings.ts";
 describe("The model checker", function () {
   this.timeout(60_000);
 
-  it("finds no violation in any order of events of two elections", async () => {
+  it("finds no Raft safety violation when it explores every interleaving of two leader elections", async () => {
     const { settings } = sceneOf("two elections", { timeOuts: 2 });
     const { states, isComplete, counterexample } = await explore(settings, 100_000);
     assert.equal(counterexample, undefined);

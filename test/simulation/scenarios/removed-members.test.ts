@@ -3,8 +3,8 @@ import { messageType } from "../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../src/server/raft/messages.ts";
 import { keyValues, put, ScriptedCluster, type ScriptedMember } from "../members/scripted-cluster.ts";
 
-describe("Removing one of two members", () => {
-  it("is not reported to the follower as committed until the leader has written its commit index to disk", async () => {
+describe("The leader of a two-member cluster", () => {
+  it("writes its commit index to disk before telling the follower that the follower's removal is committed", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const { leader } = cluster;
@@ -80,8 +80,8 @@ describe("A membership change that would break the quorum", () => {
   });
 });
 
-describe("A removed leader", () => {
-  it("serves no stale read while it is cut off from the only remaining voter", async () => {
+describe("A leader that has been removed from the cluster", () => {
+  it("serves no stale read while it cannot reach the one remaining member", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const left = cluster.leader;
@@ -114,8 +114,8 @@ async function read(member: ScriptedMember): Promise<string[]> {
   return (await keyValues(member)).map(({ key, value, version }) => `${key}=${value} v${version}`);
 }
 
-describe("A write from a member that has since been removed", () => {
-  it("is applied once if the old leader resumes with the write still queued in its socket", async () => {
+describe("A write sent by a member that is later removed", () => {
+  it("is not applied a second time when a paused former leader wakes up and receives it late", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n, 4n]);
     await cluster.begin();
     const old = cluster.leader;

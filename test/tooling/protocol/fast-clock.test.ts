@@ -7,7 +7,7 @@ const LIMIT_MS = 10_000;
 const SPEEDUP = 100;
 
 describe("FastClock (a sped-up clock for tests)", () => {
-  it("delivers socket data that arrived while the process was blocked before it fires an overdue timer", async () => {
+  it("fires an overdue timer only after socket data that arrived in time has been delivered", async () => {
     const clock = new FastClock(SPEEDUP);
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");

@@ -21,7 +21,7 @@ const ca = await createCa("CA");
 const pair = await certificate("server", { issuer: ca });
 const member = await certificate("n1", { issuer: ca, hosts: ["a.example", "10.0.0.1"] });
 
-describe("secureServer", () => {
+describe("A TLS server (secureServer)", () => {
   const open: Server[] = [];
   const rejections: LogFields[] = [];
 
@@ -152,7 +152,7 @@ describe("secureServer", () => {
     }
   });
 
-  it("rejects a handshake that began before its CA was replaced", async () => {
+  it("rejects a client if the CA that signed its certificate is replaced during the handshake", async () => {
     const { port, source } = await listen();
     const next = { ...source.material, ca: caFile(await createCa("next")) };
     open[0]!.once("keylog", () => (source.material = next));

@@ -118,7 +118,7 @@ describe("The dashboard's Terminal", () => {
     terminal.leave();
   });
 
-  it("skips to the latest frame under backpressure", () => {
+  it("draws only the newest screen update after a slow stdout has drained, skipping the older ones", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     stdout.isSlow = true;

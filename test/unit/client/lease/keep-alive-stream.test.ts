@@ -79,7 +79,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     }
   }
 
-  it("keeps renewing a lease whose keep-alive was stopped with a renewal pending and then restarted", () => {
+  it("keeps renewing a lease if its keep-alive is stopped and restarted while a renewal awaits its response", () => {
     leases.granted(8n, 6, nowMs);
     leases.keep(7n);
     const [call] = calls;
@@ -241,7 +241,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("ignores a late response about an old lease if a keep-alive was started while the same id was being granted again", () => {
+  it("ignores a late renewal response for an old lease after a new lease has been granted with the same id", () => {
     for (const oldTtl of [0, 60]) {
       const { call } = keepOld();
       const sentMs = nowMs;
@@ -259,7 +259,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     }
   });
 
-  it("does not report a lease as lost if its first renewal is confirmed before the response to its grant arrives", () => {
+  it("does not report a lease as lost if the first renewal response arrives before the LeaseGrant response", () => {
     const { signal } = leases.keep(7n);
     advance(1);
     const sentMs = nowMs;
@@ -290,7 +290,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     return { call, signal };
   }
 
-  it("does not abort the AbortSignal of a keep-alive that was stopped at once, while another keep-alive renews the same lease", () => {
+  it("does not signal lease loss to a stopped keep-alive if another keep-alive has taken over renewing the lease", () => {
     const { call, signal } = stopBeforeResponse();
     leases.keep(8n);
     while (call.pending.length > 0) call.respond(60);

@@ -199,7 +199,7 @@ describe("Watcher backpressure", () => {
     feed.client.close();
   });
 
-  it("allows a listener to call setEndpoints() while the buffer is over its limit", async () => {
+  it("lets an event listener switch the client to other endpoints while too many watch events are buffered", async () => {
     const [feed, other] = [await startFeed(1_000_000), await startFeed()];
     const watcher = feed.client.watch("a");
     await watcher.created;
@@ -215,7 +215,7 @@ describe("Watcher backpressure", () => {
     other.client.close();
   });
 
-  it("pauses a watch partway through a large fragmented response, and delivers the revisions that arrived completely", async () => {
+  it("delivers the fully received revisions if the watch is paused in the middle of a large fragmented response", async () => {
     const starts: number[] = [];
     const hasEnough = createDeferred<void>();
     const value = fromUtf8("x".repeat(1_000_000));

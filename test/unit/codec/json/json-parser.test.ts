@@ -63,7 +63,7 @@ describe("parseJson", () => {
     assert.throws(() => parseJson('{"key":"YQ==","a":{"key":1},"key":"Yg=="}'), /duplicate field "key"/);
   });
 
-  it("rejects input with more than httpGatewayRequestValuesMax values, and spends little CPU time on huge malformed input", () => {
+  it("rejects JSON with too many values (httpGatewayRequestValuesMax), and rejects huge malformed JSON quickly", () => {
     const list = (count: number) => `[${"0,".repeat(count - 1)}0]`;
     parseJson(list(limits.httpGatewayRequestValuesMax - 1));
     assert.throws(() => parseJson(list(limits.httpGatewayRequestValuesMax)), DecodeError);

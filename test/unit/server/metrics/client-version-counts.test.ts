@@ -3,7 +3,7 @@ import { limits } from "../../../../src/lib/limits.ts";
 import type { CounterCell } from "../../../../src/lib/metrics/registry.ts";
 import { ClientVersionCounts } from "../../../../src/server/metrics/client-version-counts.ts";
 
-describe("ClientVersionCounts", () => {
+describe("The metric that counts requests by client API version", () => {
   function setUp(): { counts: ClientVersionCounts; cells: Map<string, CounterCell> } {
     const cells = new Map<string, CounterCell>();
     const counts = new ClientVersionCounts((version) => {
@@ -25,7 +25,7 @@ describe("ClientVersionCounts", () => {
     );
   });
 
-  it("counts malformed versions as other", () => {
+  it('counts malformed versions under the label "other"', () => {
     const { counts, cells } = setUp();
     for (const odd of ["", "3", "latest", "3.5\n", "3.5".padEnd(10_000, "0"), "1.2.3.4", "\u00e9"]) {
       counts.cell(odd).value++;
@@ -34,7 +34,7 @@ describe("ClientVersionCounts", () => {
     assert.equal(cells.get("other")?.value, 7);
   });
 
-  it("counts new versions beyond clientVersionsMax as other, and keeps the earlier ones", () => {
+  it('counts further versions under the label "other" once clientVersionsMax distinct versions have been seen', () => {
     const { counts, cells } = setUp();
     for (let round = 0; round < 2; round++) {
       for (let minor = 0; minor < limits.clientVersionsMax + 5; minor++) counts.cell(`3.${minor}`).value++;

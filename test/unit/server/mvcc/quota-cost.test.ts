@@ -3,12 +3,12 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { putCost, txnCost } from "../../../../src/server/mvcc/quota-cost.ts";
 import { op, putOf, txnOf } from "./store-fixture.ts";
 
-describe("The size that a request counts against the storage quota", () => {
+describe("The storage quota cost of a request", () => {
   it("is the size of the key and value plus 256 bytes for a put", () => {
     assert.equal(putCost(putOf("key", "value")), 256 + 3 + 5);
   });
 
-  it("is, for a transaction, the total of the puts in its larger branch, including nested puts", () => {
+  it("is the total size of the puts in a transaction's success or failure branch, whichever total is larger", () => {
     assert.equal(txnCost(txnOf({ success: [op.range("a"), op.del("b", "\0")] })), 0);
     assert.equal(
       txnCost(txnOf({ success: [op.put("a"), op.put("b")], failure: [op.put("a", "x".repeat(100))] })),

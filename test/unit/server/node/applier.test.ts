@@ -76,7 +76,7 @@ function setUp() {
   return { applier, state, results, installed, seen, cached, apply, command, change };
 }
 
-describe("Applier", () => {
+describe("The applier of committed Raft entries", () => {
   it("applies every command, but delivers results only for commands that this server process proposed", () => {
     const { results, command, state } = setUp();
     command({ kind: "put", request: putRequest("a", "1") });
@@ -111,7 +111,7 @@ describe("Applier", () => {
     assert.throws(() => command({ kind: "leaseRevoke", request: { id: 5n } }), /a bug/);
   });
 
-  it("skips malformed entries and throws on entries written by a newer version", async () => {
+  it("skips malformed entries, but throws on entries written by a newer MetaStore version", async () => {
     const { state, seen, installed, command, apply } = setUp();
     const digest = await digestOf(state);
     const context = Buffer.from([1, 2, 3]);
@@ -135,7 +135,7 @@ describe("Applier", () => {
     assert.throws(() => apply(entryType.confChange, newerChange), /newer version/);
   });
 
-  it("reports the rejection of a transaction that runs across several event-loop iterations, then applies the next entry", async () => {
+  it("reports the error of a long-running transaction that fails, and then applies the next entry", async () => {
     const { applier, results, command } = setUp();
     for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
     results.length = 0;
@@ -160,7 +160,7 @@ describe("Applier", () => {
     ]);
   });
 
-  it("waits for a long-running command before applying later entries, and skips those entries if it is stopped meanwhile", async () => {
+  it("applies later entries only after a long-running command has finished, and not at all if it is stopped meanwhile", async () => {
     for (const isStopped of [false, true]) {
       const { applier, results, command, state } = setUp();
       for (const key of ["a", "b", "c", "d", "e"]) command({ kind: "put", request: putRequest(key, "") });
@@ -187,7 +187,7 @@ describe("Applier", () => {
     }
   });
 
-  it("passes an accepted membership change to Raft, and turns a rejected one into a no-op by setting its node id to 0", () => {
+  it("passes a valid membership change on to Raft, and replaces an invalid one with a no-op", () => {
     const { results, installed, change, seen } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"]);
     change(confChangeType.addNode, 6n, ["http://a:1"]);
@@ -199,7 +199,7 @@ describe("Applier", () => {
     assert.deepEqual(results[1], [2, "etcdserver: Peer URLs already exists"]);
   });
 
-  it("resolves no proposal for a membership change proposed by an earlier process or another member", () => {
+  it("applies a membership change without reporting a result if this server process did not propose it", () => {
     const { results, installed, change } = setUp();
     change(confChangeType.addNode, 5n, ["http://a:1"], { proposer: 1n, incarnationId: 6 });
     change(confChangeType.addNode, 6n, ["http://b:1"], { proposer: 2n, incarnationId: 7 });
@@ -207,7 +207,7 @@ describe("Applier", () => {
     assert.deepEqual(results, []);
   });
 
-  it("applies a duplicated command once, and skips a command from before a member's restart once a newer one has been applied", () => {
+  it("skips duplicate commands, and commands from before a member's restart that arrive after its newer ones", () => {
     const { results, state, seen, apply } = setUp();
     const before = state.store.currentRevision;
     const again = (sequence: number, incarnationId = incarnation.incarnationId): void => {

@@ -16,7 +16,7 @@ import {
 
 const NOWHERE = "http://127.0.0.1:1";
 
-describe("A member contacted by two processes that run on copies of one data directory", () => {
+describe("A member contacted by two processes that claim the same member id", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -27,7 +27,7 @@ describe("A member contacted by two processes that run on copies of one data dir
   }
 
   for (const comesFirst of ["first", "copy"] as const) {
-    it(`keeps the connected process and rejects the other (connected first: ${comesFirst === "first" ? "the original" : "the copy"})`, async () => {
+    it(`keeps the process that connected first and rejects the other (first to connect: ${comesFirst === "first" ? "the original process" : "a process on a copy of its data"})`, async () => {
       const [first, copy, other] = await createMembers();
       const [stays, late] = comesFirst === "first" ? [first, copy] : [copy, first];
       if (comesFirst === "first") startWithPeers(other, [first]);
@@ -53,7 +53,7 @@ describe("A member contacted by two processes that run on copies of one data dir
     });
   }
 
-  it("admits the second process once the first has stopped", async () => {
+  it("accepts the second process once the first process has stopped", async () => {
     const [first, copy, other] = await createMembers();
     startWithPeers(other, [first]);
     startWithPeers(first, [other]);
@@ -63,7 +63,7 @@ describe("A member contacted by two processes that run on copies of one data dir
     await until(() => isConnected(copy, 2n), "connected");
   });
 
-  it("rejects the second process even while the first is replacing its only connection", async () => {
+  it("rejects the second process even while the first process is reconnecting", async () => {
     const other = await fixture.member(2n);
     other.network.setPeers([{ id: 1n, peerUrls: [NOWHERE] }]);
     other.network.start(other.handler);
@@ -72,7 +72,7 @@ describe("A member contacted by two processes that run on copies of one data dir
     assert.deepEqual(statuses, ["101", "101", "412"]);
   });
 
-  it("replaces a connection that has been silent for processSilenceMs, as after a power loss", async () => {
+  it("accepts the second process if the first has sent nothing for processSilenceMs, as after a power loss", async () => {
     const other = await fixture.member(2n, { limits: { processSilenceMs: 0, linkHeartbeatMs: 60_000 } });
     other.network.setPeers([{ id: 1n, peerUrls: [NOWHERE] }]);
     other.network.start(other.handler);

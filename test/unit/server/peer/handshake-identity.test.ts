@@ -27,7 +27,7 @@ describe("The identity check in the peer handshake", () => {
   }
 
   for (const dialling of [1, 2]) {
-    it(`shuts down a member that has lost its data, before any Raft message is exchanged (member ${dialling} dials)`, async () => {
+    it(`shuts down a member that has lost its data, before any Raft message is exchanged (member ${dialling} opens the connection)`, async () => {
       const [stale, empty] = await two();
       stale.identityInfo = identityWith("x", [1n, 2n]);
       empty.identityInfo = withoutData;
@@ -55,7 +55,7 @@ describe("The identity check in the peer handshake", () => {
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("rejects a member that has run before and whose log starts with another cluster's first command, even an uncommitted one", async () => {
+  it("rejects a previously active member whose first log command, even if uncommitted, differs from the cluster's", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n, 2n]);
     members[1].identityInfo = identityWith("", [], "y");
@@ -64,7 +64,7 @@ describe("The identity check in the peer handshake", () => {
     assert.ok(!isConnected(members[1], 1n));
   });
 
-  it("admits a member that has never served, even if the uncommitted first command in its log differs from the cluster's", async () => {
+  it("accepts a member that has never been active, even if its uncommitted first log command differs from the cluster's", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x", [1n]);
     members[1].identityInfo = identityWith("", [], "y");
@@ -72,7 +72,7 @@ describe("The identity check in the peer handshake", () => {
     await until(() => isConnected(members[0], 2n) && isConnected(members[1], 1n), "connected");
   });
 
-  it("connects two members that have run before and still have their data, and shuts down neither", async () => {
+  it("lets two members of the same cluster connect if both still have their data", async () => {
     const members = await two();
     for (const member of members) member.identityInfo = identityWith("x", [1n, 2n]);
     for (const member of members) startWithPeers(member, members);
@@ -101,7 +101,7 @@ describe("The identity check in the peer handshake", () => {
     }
   });
 
-  it("shuts a member down only if a majority of the voters, dialled at their current member URLs, belong to another cluster", async () => {
+  it("shuts a member down only if a majority of its voting peers, contacted at their current URLs, belong to another cluster", async () => {
     const self = await fixture.member(1n);
     const others = [await fixture.member(2n), await fixture.member(3n)];
     self.members.push(...others.flatMap(({ members }) => members));
@@ -125,7 +125,7 @@ describe("The identity check in the peer handshake", () => {
     await until(() => self.handler.stops[0]?.kind === "otherCluster", "stopped");
   });
 
-  it("connects two members if one does not yet have the fingerprint that identifies its cluster, as after an upgrade", async () => {
+  it("lets two members connect if one does not yet know which cluster its data belongs to, as after an upgrade", async () => {
     const members = await two();
     members[0].identityInfo = identityWith("x");
     for (const member of members) startWithPeers(member, members);

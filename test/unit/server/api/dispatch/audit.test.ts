@@ -93,7 +93,7 @@ describe("The audit log", () => {
     ]);
   });
 
-  it("names the user that was authorized, even if the call invalidates that user's token", async () => {
+  it("records the calling user even if the call itself invalidates that user's token, as AuthDisable does", async () => {
     const [root] = await enableAuth();
     await api.call("/etcdserverpb.Auth/AuthDisable", Buffer.alloc(0), root);
     assert.deepEqual(column("user", "code").at(-1), ["root", "OK"]);
@@ -135,7 +135,7 @@ describe("The audit log", () => {
     assert.ok(longestLineBytes() <= limits.auditLineBytesMax);
   });
 
-  it("records the request of a unary or server-streaming call, except for nine methods such as Status and MemberList", async () => {
+  it("records the request fields of unary and server-streaming calls, except for methods such as Status that have none worth logging", async () => {
     const rangeStream = ["/etcdserverpb.KV/RangeStream", "etcdserverpb.RangeRequest"] as const;
     const routes = new Map([...Object.values(httpRoutes), rangeStream].map(([path, type]) => [path, type]));
     for (const [path, type] of routes) {

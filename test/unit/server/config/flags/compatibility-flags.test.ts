@@ -18,12 +18,12 @@ function otherThanDefault(flag: FlagSpec): string {
   }
 }
 
-describe("compatibilityFlags", () => {
+describe("Flags that the server accepts only for compatibility with etcd", () => {
   it("gives a reason for every flag that is not implemented", () => {
     for (const flag of compatibilityFlags) assert.notEqual(flag.reason ?? "", "", flag.name);
   });
 
-  it("warns about a non-default value if ignoring it is safe, and fails otherwise", () => {
+  it("cause a warning when set to a non-default value, or an error if the flag cannot safely be ignored", () => {
     for (const flag of compatibilityFlags) {
       const flags = { [flag.name]: otherThanDefault(flag) };
       if (flag.support === "unsupported") {
@@ -43,7 +43,7 @@ describe("compatibilityFlags", () => {
     }
   });
 
-  it("treats --wal-dir, --memory-mlock and --enable-log-rotation as unsupported", () => {
+  it("mark --wal-dir, --memory-mlock and --enable-log-rotation as unsupported", () => {
     const unsupported = compatibilityFlags
       .filter(({ support }) => support === "unsupported")
       .map(({ name }) => name);

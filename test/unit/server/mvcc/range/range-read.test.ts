@@ -21,7 +21,7 @@ function createKeys(): (rest?: Partial<RangeRequest>) => RangeResponse {
 
 const keysOf = (response: RangeResponse): string => response.kvs.map((kv) => kv.key).join("");
 
-describe("readRange", () => {
+describe("Executing a Range request (readRange)", () => {
   const range = createKeys();
 
   it("returns keys in byte order with all their fields, the count and the current revision", () => {
@@ -45,7 +45,7 @@ describe("readRange", () => {
     assert.equal(first.kvs[1], second.kvs[1]);
   });
 
-  it("sorts by every target in both orders", () => {
+  it("sorts by key, version, create revision, mod revision or value, in ascending or descending order", () => {
     const sorted = (target: number, order: number): string =>
       keysOf(range({ sortTarget: target, sortOrder: order }));
     const { ascend, descend } = sortOrder;
@@ -61,7 +61,7 @@ describe("readRange", () => {
     assert.equal(sorted(sortTarget.value, descend), "abcd");
   });
 
-  it("sorts only the first limit + 1 keys, in ascending order, if there is a sort target but no sort order", () => {
+  it("reads only the first limit + 1 keys and sorts those in ascending order if sort_target is set without sort_order", () => {
     const cut = range({ sortTarget: sortTarget.mod, limit: 2 });
     assert.equal(keysOf(cut), "cb", "of a, b and c, the two with the lowest revisions");
     assert.equal(cut.more, true);

@@ -28,8 +28,8 @@ function fixture(limits: Partial<PeerLimits> = {}, execute: CallsOptions["execut
   return { calls, call, clock, written, failures };
 }
 
-describe("Calls on a peer connection", () => {
-  it("are queued at the caller while callsInFlightMax are in flight", async () => {
+describe("Remote calls between members", () => {
+  it("wait in a queue at the caller while the maximum number of calls (callsInFlightMax) is in flight", async () => {
     const { calls, call, written } = fixture({ callsInFlightMax: 1 });
     const results = [call(), call()];
     assert.equal(written.length, 1);
@@ -38,7 +38,7 @@ describe("Calls on a peer connection", () => {
     assert.deepEqual(await Promise.all(results), ["ok", "ok"]);
   });
 
-  it("have an unknown outcome after a timeout or a lost connection only if they were sent", async () => {
+  it("are reported as possibly executed after a timeout or disconnect only if they had already been sent", async () => {
     const { calls, call, clock } = fixture({ callsInFlightMax: 1 });
     const timedOut = [call(200), call(100)];
     clock.advance(200);
@@ -48,7 +48,7 @@ describe("Calls on a peer connection", () => {
     assert.deepEqual(await Promise.all(aborted), ["timeout", "timeoutConnectionLost"]);
   });
 
-  it("have an unknown outcome if the response has an unrecognized error code", async () => {
+  it("are reported as timed out if the response has an unrecognized error code", async () => {
     const { calls, call } = fixture();
     const names = ["notLeader", "__proto__", "toString"];
     const results = names.map(() => call());
@@ -56,7 +56,7 @@ describe("Calls on a peer connection", () => {
     assert.deepEqual(await Promise.all(results), ["notLeader", "timeout", "timeout"]);
   });
 
-  it("never carry a body larger than callBytesMax (etcd PR 22147)", async () => {
+  it("fail if the request or response body exceeds the size limit callBytesMax (etcd PR 22147)", async () => {
     const large = new Uint8Array(11);
     const { calls, call, written } = fixture({ callBytesMax: 10 }, async () => large);
     assert.equal(await call(1_000, large), "requestTooLarge");
@@ -66,7 +66,7 @@ describe("Calls on a peer connection", () => {
     assert.deepEqual(written, [response(2, "requestTooLarge")]);
   });
 
-  it("are rejected by the receiver while it is already executing callsInFlightMax calls", () => {
+  it("are rejected if the receiver is already executing the maximum number of calls (callsInFlightMax)", () => {
     const { calls, written } = fixture({ callsInFlightMax: 2 }, () => new Promise(() => {}));
     for (const id of [1, 2, 3]) calls.receive(request(id));
     assert.deepEqual(written, [response(3, "tooManyRequests")]);

@@ -10,7 +10,7 @@ function entries(from: number, to: number, term: number): Entry[] {
   }));
 }
 
-describe("MemoryLog", () => {
+describe("The in-memory Raft log", () => {
   it("replaces conflicting entries at the end of the log", () => {
     const log = new MemoryLog();
     log.append(entries(1, 5, 1));
@@ -19,7 +19,7 @@ describe("MemoryLog", () => {
     assert.deepEqual([log.term(2), log.term(3), log.term(5)], [1, 2, undefined]);
   });
 
-  it("does not modify slices that it returned earlier", () => {
+  it("leaves a previously returned array of entries unchanged when those entries are overwritten", () => {
     const log = new MemoryLog();
     log.append(entries(1, 3, 1));
     const slice = log.entries(1, 4, 1000);
@@ -42,7 +42,7 @@ describe("MemoryLog", () => {
     assert.throws(() => log.entries(5, 7, 10), /ends at index 5/);
   });
 
-  it("ignores entries that the snapshot covers, and rejects a gap", () => {
+  it("ignores appended entries that the snapshot already covers, and rejects entries that would leave a gap", () => {
     const log = new MemoryLog();
     log.reset(10, 2);
     log.append(entries(8, 9, 2));
@@ -78,7 +78,7 @@ describe("MemoryLog", () => {
     assert.equal(log.sizeBytes, 0);
   });
 
-  it("gets snapshots from the callback, and has none without a callback", () => {
+  it("returns the snapshot from the function passed to its constructor, or no snapshot if none was passed", () => {
     const snapshot = { metadata: { index: 1, term: 1, confState: emptyConfState }, data: new Uint8Array(0) };
     assert.equal(new MemoryLog().snapshot(), undefined);
     assert.equal(new MemoryLog(() => snapshot).snapshot(), snapshot);

@@ -42,7 +42,7 @@ describe("LogReplay (reconstruction of the Raft log from WAL records)", () => {
     assert.equal(log.snapshots.length, 2);
   });
 
-  it("accepts entries that overwrite the tail of a segment that has since been deleted", () => {
+  it("accepts entries that replace earlier entries from a segment file that has since been deleted", () => {
     const log = replay(101, true);
     log.snapshotRecord(metadata(50));
     for (const at of entries(95, 120, 2)) log.entry(at);
@@ -118,7 +118,7 @@ describe("The write-ahead log", () => {
     );
   });
 
-  it("fails if a torn write cannot be zeroed", async () => {
+  it("fails to open if a disk error prevents it from erasing a partly written record left by a crash", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 1) });
     const survivor = fs.reboot("dropped", { seed: 1 });

@@ -24,7 +24,7 @@ async function reopened(fs: SimFs) {
   return { ...fixture, ...(await openWal(fixture.options)) };
 }
 
-describe("Wal", () => {
+describe("The write-ahead log", () => {
   it("recovers the appended entries and hard state after a clean close", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 5n, commit: 2 } });
@@ -50,7 +50,7 @@ describe("Wal", () => {
     assert.deepEqual(found.hardState, { term: 0, vote: 0n, commit: 0 });
   });
 
-  it("merges batches appended during a write into one write, and calls their callbacks in order", async () => {
+  it("combines appends that arrive during a disk write into one write, and acknowledges them in order", async () => {
     const syncs: WalSync[] = [];
     const { wal } = await newLog(undefined, { onSync: (sync) => syncs.push(sync) });
     const calls: number[] = [];
@@ -71,7 +71,7 @@ describe("Wal", () => {
     );
   });
 
-  it("overwrites the tail when entries are appended at a lower index", async () => {
+  it("replaces the existing entries from an index onward when a new entry is appended at that index", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
     await appended(wal, { entries: [entry(3, 2), entry(4, 3)] });
@@ -82,7 +82,7 @@ describe("Wal", () => {
     );
   });
 
-  it("does not wait for the disk if only the commit index changed, and writes it when idle", async () => {
+  it("acknowledges a change of only the commit index at once, and writes it to disk later when idle", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     const { syncs } = wal.stats;
@@ -101,7 +101,7 @@ describe("Wal", () => {
     assert.equal(found.hardState.commit, 3);
   });
 
-  it("makes a new commit index durable before the callback if the caller asks for that with isCommitAwaited", async () => {
+  it("writes a new commit index to disk before acknowledging it if the caller requests that", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     const { syncs } = wal.stats;
@@ -112,7 +112,7 @@ describe("Wal", () => {
     assert.equal(found.hardState.commit, 3);
   });
 
-  it("writes a pending commit index on close", async () => {
+  it("saves a commit index that is not yet on disk when the log is closed", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 3), hardState: { term: 1, vote: 1n, commit: 0 } });
     wal.append({ hardState: { term: 1, vote: 1n, commit: 2 }, entries: [] }, () => undefined);
@@ -121,7 +121,7 @@ describe("Wal", () => {
     assert.equal((await reopened(fs)).hardState.commit, 2);
   });
 
-  it("runs the callback of an empty batch after those of earlier batches", async () => {
+  it("acknowledges an empty append only after all earlier appends", async () => {
     const { wal } = await newLog();
     const calls: string[] = [];
     wal.append({ hardState: undefined, entries: [entry(1, 1)] }, () => calls.push("entry"));
@@ -130,14 +130,14 @@ describe("Wal", () => {
     assert.deepEqual(calls, ["entry", "empty"]);
   });
 
-  it("makes a vote durable before the callback", async () => {
+  it("writes a Raft vote to disk before acknowledging it", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { hardState: { term: 7, vote: 3n, commit: 0 } });
     const found = await reopened(fs.reboot("dropped", { seed: 2 }));
     assert.deepEqual(found.hardState, { term: 7, vote: 3n, commit: 0 });
   });
 
-  it("makes a vote durable before the callback even if the term is unchanged", async () => {
+  it("writes a Raft vote to disk before acknowledging it, even if the term is unchanged", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { hardState: { term: 7, vote: 0n, commit: 0 } });
     let isDone = false;
@@ -187,7 +187,7 @@ describe("Wal", () => {
     assert.ok(fs.contentOf(`${walDirectory}/${second}`).length > large.length);
   });
 
-  it("removes only the segments that the newest snapshot at or below the released index makes obsolete", async () => {
+  it("deletes old segment files only if a snapshot covers them and the caller no longer needs their entries", async () => {
     const { wal, fs } = await newLog();
     for (let i = 1; i <= 60; i++) await appended(wal, { entries: [entry(i, 1, Buffer.alloc(700, i))] });
     const before = (await segmentFiles(fs)).length;
@@ -207,7 +207,7 @@ describe("Wal", () => {
     assert.deepEqual((await reopened(fs)).snapshotRecord, metadata(60));
   });
 
-  it("keeps the segment with the snapshot record even if the next segment starts right after the snapshot", async () => {
+  it("keeps the segment file that records the latest snapshot, even if all later entries are in the next file", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
     await wal.appendSnapshotRecord(metadata(1000, 4));
@@ -221,7 +221,7 @@ describe("Wal", () => {
     assert.deepEqual(plain(found.entries), plain([large]));
   });
 
-  it("continues after a snapshot that is ahead of its last entry", async () => {
+  it("accepts further entries after recording a snapshot whose index is beyond the end of the log", async () => {
     const { wal, fs } = await newLog();
     await appended(wal, { entries: entries(1, 5) });
     await wal.appendSnapshotRecord(metadata(1000, 4));
@@ -267,7 +267,7 @@ describe("Wal", () => {
     await assert.rejects(wal.close(), /already closed/);
   });
 
-  it("writes one sync marker, which proves that the earlier frames are durable, once it has been idle", async () => {
+  it("appends a single marker when idle, to record that all earlier writes reached the disk", async () => {
     const { wal, fs, clock } = await newLog();
     await appended(wal, { entries: entries(1, 1) });
     const { operations } = fs;
@@ -282,7 +282,7 @@ describe("Wal", () => {
     assert.equal(fs.operations, operations + 1);
   });
 
-  it("does not write the marker that confirms earlier writes as durable until writes have paused", async () => {
+  it('does not append its "earlier writes are on disk" marker while entries keep arriving', async () => {
     const { wal, fs, clock } = await newLog();
     for (let i = 1; i <= 5; i++) {
       await appended(wal, { entries: [entry(i, 1)] });
@@ -296,7 +296,7 @@ describe("Wal", () => {
     assert.equal(fs.operations, operations + 1);
   });
 
-  it("acknowledges nothing after a failed write, and reports the failure once", async () => {
+  it("acknowledges no appends after a disk write fails, and reports the failure only once", async () => {
     const first = await newLog();
     const fixture = await newLog(
       new SimFs({ seed: 3, failAt: { operation: first.fs.operations + 1, code: "EIO" } }),
@@ -320,7 +320,7 @@ describe("Wal", () => {
     assert.equal(fixture.failures.length, 1);
   });
 
-  it("does not acknowledge a write that completes after another operation has failed the log", async () => {
+  it("does not acknowledge a write in progress if another disk operation fails before it completes", async () => {
     let isHeld = false;
     const write = createDeferred<void>();
     const delay = (operation: string) =>
@@ -342,7 +342,7 @@ describe("Wal", () => {
     assert.deepEqual(acknowledged, []);
   });
 
-  it("rejects close() if the final marker, which proves that the earlier frames are durable, cannot be written", async () => {
+  it("rejects close() if a disk error prevents it from writing its final marker record", async () => {
     const first = await newLog();
     await appended(first.wal, { entries: entries(1, 1) });
     const fs = new SimFs({ seed: 3, failAt: { operation: first.fs.operations + 1, code: "EIO" } });
@@ -353,7 +353,7 @@ describe("Wal", () => {
     assert.deepEqual(plain((await reopened(fs.reboot("torn", { seed: 1 }))).entries), plain(entries(1, 1)));
   });
 
-  it("creates and removes no segment once another process has taken the directory", async () => {
+  it("neither creates nor deletes segment files after another process has taken over the data directory", async () => {
     for (const step of ["cut", "release", "check"] as const) {
       let isTaken = false;
       const assertHeld = async (): Promise<void> => {
@@ -376,7 +376,7 @@ describe("Wal", () => {
     }
   });
 
-  it("fails when a released segment cannot be removed", async () => {
+  it("reports a failure if an obsolete segment file cannot be deleted", async () => {
     const fill = async (fs: SimFs) => {
       const fixture = await newLog(fs);
       for (let i = 1; i <= 30; i++)
@@ -420,7 +420,7 @@ describe("Wal", () => {
     assert.ok(begun >= 2, `${begun} crashes with two segments`);
   });
 
-  it("loses no later write to a new segment after a restart, even if syncing that segment's directory entry had failed", async () => {
+  it("keeps entries written after a restart, even if a directory sync for their segment file failed before the restart", async () => {
     for (let seed = 1; seed <= 8; seed++) {
       const { wal, fs, failed } = await newLog(new SimFs({ seed }));
       await appended(wal, { entries: entries(1, 1) });
@@ -440,7 +440,7 @@ describe("Wal", () => {
     }
   });
 
-  it("recovers no commit index beyond its last entry after a crash while it starts new segments and removes old ones", async function () {
+  it("never recovers a commit index beyond its last entry after a crash during segment rotation", async function () {
     // Each simulated crash writes 4 MB.
     this.timeout(60_000);
     let operationsBefore = 0;
@@ -491,7 +491,7 @@ describe("Wal", () => {
     assert.match(failures[0]!.hint, /Free space/);
   });
 
-  it("fails to be created on a full disk, and to be opened in a directory without segments", async () => {
+  it("reports an error when it is created on a full disk, or opened in a directory without segment files", async () => {
     const fs = new SimFs({ seed: 1, failAt: { operation: 4, code: "ENOSPC" } });
     await fs.createDirectory(walDirectory);
     await assert.rejects(createWal(logFixture(fs).options), /no space left/);
@@ -520,7 +520,7 @@ describe("Wal", () => {
     assert.deepEqual(await segmentFiles(fs), [firstSegment.slice(walDirectory.length + 1), "notes.txt"]);
   });
 
-  it("rejects a segment size that is not a multiple of the sector size", async () => {
+  it("rejects a configured segment file size that is not a multiple of the disk sector size", async () => {
     await assert.rejects(
       createWal(logFixture(new SimFs({ seed: 1 }), { segmentBytes: 5000 }).options),
       /5000/,

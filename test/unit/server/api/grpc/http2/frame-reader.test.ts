@@ -124,7 +124,7 @@ describe("HTTP/2 FrameReader", () => {
     );
   });
 
-  it("yields the same frames for any pattern of pauses", () => {
+  it("yields the same frames no matter where the consumer pauses and resumes reading", () => {
     const sent = [0, 5, 300, 1, 0].map((bytes, type) => ({
       type,
       flags: 0,
