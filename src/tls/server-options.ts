@@ -41,8 +41,8 @@ const CLIENT_DISCONNECTED =
   "remote error: tls: bad certificate, or the client disconnected during the handshake for another reason";
 
 /**
- * Maps each TLS server to its connections that are still in the handshake. Each connection is stored with the
- * CA and CRL that were current when it was accepted.
+ * Maps each TLS server to its connections that have not finished the TLS handshake. Each connection is stored
+ * with the CA certificates and the certificate revocation list that were in effect when it was accepted.
  */
 const handshakesByServer = new WeakMap<NetServer, Map<Socket, Trust>>();
 

@@ -207,8 +207,8 @@ export function storeSuite(
   numRuns: number,
   { isTxnLoaded = true } = {},
 ): void {
-  describe(`Store on ${name}, compared with the naive model`, () => {
-    it("returns the same results as the model for random requests and at every retained revision", async () => {
+  describe(`Key-value store on ${name}, compared with a simple reference implementation`, () => {
+    it("returns the same results as the reference for random requests, including reads of past revisions", async () => {
       let txnCount = 0;
       await fc.assert(
         fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
@@ -341,7 +341,7 @@ export function storeSuite(
       assert.ok(txnCount > numRuns / 2, `only ${txnCount} generated transactions were valid`);
     });
 
-    it("returns the same results after a restore as the store that the snapshot came from, even with compactions", async () => {
+    it("behaves like the original store after it is restored from that store's snapshot", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { maxLength: 30 }),

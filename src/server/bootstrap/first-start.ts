@@ -8,8 +8,8 @@ import type { ClusterStart } from "./cluster-bootstrap.ts";
 import type { MemberStorage } from "./open-storage.ts";
 
 /**
- * A member's opened storage, plus the decision to bootstrap or join a cluster (`begin`). `begin` is undefined
- * for an ordinary restart.
+ * The result of opening a member's storage at startup. On a first start, `begin` says whether to bootstrap a
+ * new cluster or join an existing one. On an ordinary restart, `begin` is undefined.
  */
 export interface OpenedMember {
   readonly storage: MemberStorage;

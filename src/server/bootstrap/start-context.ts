@@ -1,4 +1,7 @@
-/** An early step in starting a member. It creates the services that the later steps share. */
+/**
+ * Creates the services that a member's components share, such as metrics, tracing and TLS. This runs early in
+ * the member's startup.
+ */
 
 import type { Clock } from "../../lib/clock.ts";
 import type { Fs } from "../../lib/fs/fs.ts";

@@ -12,8 +12,8 @@ import { decodeStateChunk, encodeStateChunk, type StateMachine, type StateMeta }
 import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.ts";
 
 /**
- * Name of the entry that holds users and roles in the disk engine. Leases are stored in the same namespace,
- * but their names are always eight bytes long and cannot collide with this one.
+ * Name under which the users and roles are stored in RocksDB. Leases are stored next to them under eight-byte
+ * names, so this shorter name cannot collide with a lease.
  */
 const usersName = Buffer.from("users");
 
@@ -27,8 +27,8 @@ export class DurableState {
   readonly #state: StateMachine;
   readonly #engine: DiskEngine;
   /**
-   * The ids of the voters and learners that the disk engine stored with the applied index, as a string for
-   * comparison.
+   * The voter and learner ids of the Raft configuration that was found in RocksDB at startup. They are joined
+   * into a string so that they are easy to compare.
    */
   #recordedVoters: string | undefined;
 

@@ -21,7 +21,10 @@ export interface Peer {
 export interface PeerNetwork {
   /** Starts delivering incoming messages to `handler`. */
   start(handler: PeerHandler): void;
-  /** Sets the other members. Connections to a member that is no longer listed close only if it was removed. */
+  /**
+   * Replaces the list of peers that this member communicates with. Existing connections to a peer that is
+   * missing from the new list stay open, unless that peer was removed from the cluster.
+   */
   setPeers(peers: readonly Peer[]): void;
   /**
    * Queues each message for the peer in its `to` field. Messages may be reordered, because a peer has several
@@ -87,8 +90,8 @@ export interface PeerHandler {
    */
   handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
   /**
-   * Reports that a handshake with a peer has given this member a reason to exit or to suspend service. It may
-   * be called repeatedly.
+   * Tells this member to exit, or to suspend serving clients, because of what a peer reported while
+   * connecting. It may be called repeatedly.
    */
   mustStop(reason: StopReason): void;
 }
@@ -105,14 +108,15 @@ export type StopReason =
    */
   | { readonly kind: "dataLost" }
   /**
-   * This member's data directory is outdated: it lists this member as the only voter, but a peer has shown
-   * that the cluster has more members. A marker file has been written, which prevents a restart without
+   * This member's data directory is outdated. It lists this member as the only voter, but a peer has shown
+   * that the cluster has more members. A marker file now prevents this member from restarting without
    * `--force-new-cluster`.
    */
   | { readonly kind: "superseded" }
   /**
-   * An unverified sender reports that the cluster has members that this member's log lacks. This member
-   * rejects writes and linearizable reads for the given time, and does not exit.
+   * A peer whose identity could not be verified reports that the cluster has members that are missing from
+   * this member's log. This member keeps running, but rejects writes and linearizable reads for `durationMs`
+   * milliseconds.
    */
   | { readonly kind: "suspended"; readonly durationMs: number }
   /**
@@ -120,7 +124,7 @@ export type StopReason =
    * cluster and member ids.
    */
   | { readonly kind: "otherCluster"; readonly members: readonly Member[] }
-  /** The peer is connected to another live process with this member's id. */
+  /** A peer reports that it is connected to another running process that uses this member's id. */
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /**
@@ -129,7 +133,8 @@ export type StopReason =
  */
 export interface IdentityInfo {
   /**
-   * A value that distinguishes this cluster from another one with the same ids. Empty if it is not known yet.
+   * A value that distinguishes this cluster from any other cluster with the same cluster id and member ids.
+   * Empty if this member does not know the value yet.
    */
   readonly clusterFingerprint: string;
   /**
@@ -139,8 +144,8 @@ export interface IdentityInfo {
    */
   readonly fingerprintOnDisk: string | undefined;
   /**
-   * Whether this member's data was restored from a backup and no command has been applied since. If so, a
-   * peer that claims to know this member may come from an earlier restore of the same backup.
+   * True if this member's data was restored from a backup and no command has been applied since. A peer that
+   * claims to know this member may then belong to an older cluster that was restored from the same backup.
    */
   readonly isRestored: boolean;
   /** The index of the last entry in this member's log. */
@@ -150,13 +155,16 @@ export interface IdentityInfo {
   /** Whether everything that was known to be committed at startup has been applied. */
   readonly isReplayed: boolean;
   readonly hasRemovedMembers: boolean;
-  /** Whether the whole log is applied and no key has ever been written. */
+  /** True if this member has applied its whole Raft log and no key has ever been written to its store. */
   readonly isEmpty: boolean;
   /** Returns true if this member's log lists it as the only voter and never mentions `peer` as a member. */
   isOnlyVoterWithout(peer: bigint): boolean;
 }
 
-/** Neutral placeholder values for the handshake checks, used until the member has read its log. */
+/**
+ * Placeholder for the facts about this member's data that handshakes with peers check. It is used until the
+ * member has read its log.
+ */
 export const unknownIdentityInfo: IdentityInfo = {
   ...{
     clusterFingerprint: "",
@@ -171,7 +179,7 @@ export const unknownIdentityInfo: IdentityInfo = {
   isOnlyVoterWithout: () => false,
 };
 
-/** The network of a member without peers. */
+/** A peer transport that sends and receives nothing, for a member that has no peers. */
 export const noPeers: PeerNetwork = {
   start() {},
   setPeers() {},

@@ -82,9 +82,9 @@ export interface ServerNode {
     call?: ClientCall,
   ): Promise<ApplyResults[K]>;
   /**
-   * Proposes a command like `propose`, but returns a `Pending`, which is cheaper than a promise on hot paths.
-   * Throws immediate rejections, such as `requestTooLarge`, `tooManyRequests` and `stopped`, synchronously.
-   * Implemented by `Proposer.submitCommand`.
+   * Proposes a command through Raft and returns a `Pending`, a lightweight substitute for a promise of the
+   * result. Errors that are known immediately, such as `requestTooLarge`, `tooManyRequests` and `stopped`,
+   * are thrown synchronously.
    */
   submitCommand<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,
@@ -140,8 +140,8 @@ export interface ServerNode {
   /** Resolves once this member has removed all records up to the current compaction revision. */
   compactionFinished(): Promise<void>;
   /**
-   * Opens a consistent view of the applied state, for a backup. Compaction removes none of the view's records
-   * until the view is closed.
+   * Opens a point-in-time, read-only copy of the applied state, for a backup. Compaction does not remove the
+   * key-value records in this copy until the caller closes it.
    */
   openView(): { readonly metadata: SnapshotMetadata; readonly state: StateView };
   /** Reclaims unused space. With the memory engine it only waits for a running compaction. */

@@ -51,8 +51,8 @@ const LEASES_PER_CHUNK = 5_000;
 const RECORD_BYTES = 40;
 
 /**
- * Describes a snapshot well enough for the next snapshot to copy its key-value chunks instead of encoding
- * them again. That works until the next compaction, because until then key-value records are only appended.
+ * The information about a snapshot that lets the next snapshot copy its key-value records instead of encoding
+ * them again. Copying is possible only if no compaction has happened between the two snapshots.
  */
 export interface StateExtent {
   /** Number of snapshot chunks (metadata and leases) that precede the key-value records. */
@@ -63,17 +63,20 @@ export interface StateExtent {
 }
 
 /**
- * A read-only view of the state machine at one applied index, which later commands do not change. Consume
- * `meta`, `leases` and `pages` in that order.
+ * A read-only copy of the state machine at one applied index. Later commands do not change it. Read the
+ * metadata (`meta`) first, then the leases, then the key-value records (`pages`).
  */
 export interface StateView {
   readonly meta: StateMeta;
   readonly leases: LeaseView;
   /** The key-value records, in ascending order of (modRevision, sub). */
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
-  /** Upper bounds for the number and total size of the key-value records that `pages` yields. */
+  /** Upper bounds for the number and total size of the key-value records in this copy of the state. */
   readonly stats: EngineStats;
-  /** Ends the read, so that compaction may remove old key-value records again. Call this exactly once. */
+  /**
+   * Releases this point-in-time copy of the state, so that compaction may remove the old key-value records
+   * that it includes. Call this exactly once.
+   */
   close(): void;
 }
 
@@ -96,8 +99,9 @@ export interface ContinuableSnapshot extends StateSnapshot {
    */
   readonly extent: StateExtent;
   /**
-   * True if `chunks` omits the key-value records of the previous snapshot. The caller must then copy those
-   * records in after the first `extent.headChunks` chunks.
+   * True if this snapshot leaves out the key-value records that the previous snapshot already contains. The
+   * caller must then copy them from the previous snapshot, and insert them after the metadata and lease
+   * chunks.
    */
   readonly isContinued: boolean;
 }
@@ -115,8 +119,9 @@ export interface StateRestore {
    */
   prepare(): MaybePromise<void>;
   /**
-   * Replaces the state atomically. `position` is the snapshot's log position. Throws AssertionError if no
-   * chunk contained the metadata.
+   * Atomically replaces the state machine's contents with the loaded snapshot. `position` is the index and
+   * term of the last log entry that the snapshot includes. Throws AssertionError if the snapshot had no
+   * metadata.
    */
   finish(position?: LogPosition): void;
 }
@@ -145,8 +150,8 @@ export class StateMachine {
   readonly #fingerprint = new ClusterFingerprint();
   #clusterVersion = clusterVersionBaseline;
   /**
-   * The index and term of the log entry that is being applied, or else of the last applied entry. Readers see
-   * the state of the previous entry until a long-running command has finished.
+   * The index and term of the log entry that is being applied. If none is being applied, those of the last
+   * applied entry.
    */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
@@ -192,8 +197,8 @@ export class StateMachine {
   }
 
   /**
-   * A value that distinguishes this cluster from another one with the same ids. Empty until the first command
-   * is applied.
+   * A value that distinguishes this cluster from any other cluster with the same cluster id and member ids.
+   * Empty until the first command is applied.
    */
   get clusterFingerprint(): string {
     return this.#fingerprint.text;
@@ -230,14 +235,13 @@ export class StateMachine {
   }
 
   /**
-   * Returns the requests for the data that the disk engine must load into memory before a command is applied.
+   * Lists the data that must be loaded from RocksDB into memory before a command can be applied.
    *
-   * Earlier commands must be applied already, unless they are prefetched in the same batch. That is safe even
-   * if one of them attaches a key to a lease that this command revokes, because it prefetches that key
-   * itself.
+   * Every earlier command must either be applied already, or have its data loaded together with this
+   * command's.
    *
-   * If some requests only count keys, load those first and call `isWithinKeyLimit`. A command that exceeds
-   * the limit needs nothing else.
+   * If the list includes key counts, load those first and call `isWithinKeyLimit`. A transaction that visits
+   * too many keys needs no other data.
    * @param isAwaited - False if no caller on this member waits for the command's result.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
@@ -264,8 +268,9 @@ export class StateMachine {
   }
 
   /**
-   * Records a command's id and returns whether to apply the command. It must be skipped if it counts as a
-   * duplicate, if a later process of its proposer has had a command applied, or if the proposer was removed.
+   * Records a command's id for duplicate detection, and returns whether to apply the command. Duplicates are
+   * skipped. So are commands from a removed member, and commands that a member proposed before a restart if
+   * one from after the restart has been applied.
    */
   recordCommandId(id: CommandId): DedupVerdict {
     this.#fingerprint.setIfUnset(id);
@@ -308,9 +313,9 @@ export class StateMachine {
   }
 
   /**
-   * Returns whether a command revokes a lease with too many keys to prefetch, so that it must load them from
-   * disk while it runs. Such a command cannot share a prefetch batch, because it would evict the other
-   * commands' keys from memory.
+   * Returns true if the command revokes a lease with too many keys to load from disk in advance. Such a
+   * command loads the keys while it runs, which would evict data loaded for other commands. It must therefore
+   * not be batched with them.
    */
   isAppliedInSlices(command: Command): boolean {
     if (command.kind !== "leaseRevoke") return false;
@@ -322,10 +327,9 @@ export class StateMachine {
    *
    * If the command deletes very many keys, it yields to the event loop and the result is a promise. Until
    * that resolves, reads and snapshots see the previous state, and no other command may be applied.
-   * @param isAwaited - False if no caller on this member waits for the result. Its expensive parts are then
-   *   omitted.
-   * @param isLoaded - False for a transaction whose keys did not fit in memory, and are loaded while it runs.
-   * @param caller - See `ProposedCommand.caller`.
+   * @param isAwaited - False if nobody on this member waits for the result, so that it may be incomplete.
+   * @param isLoaded - False for a transaction that must load its keys from disk while it runs.
+   * @param caller - The user whose permissions are checked.
    * @throws RequestError if the command is rejected, which happens identically on every member. Any other
    *   exception must stop the member.
    */
@@ -542,7 +546,10 @@ export class StateMachine {
   }
 }
 
-/** Encodes a state as a sequence of chunks: first the metadata, then the leases, then the records. */
+/**
+ * Encodes a snapshot of the state machine as a sequence of chunks: first the metadata, then the leases, then
+ * the key-value records.
+ */
 class ChunkWriter {
   #head: { readonly meta: StateMeta; readonly leases: Iterable<LeaseRecord> } | undefined;
   #records: VersionedRecord[] = [];

@@ -105,7 +105,7 @@ describe("Cluster of three servers", function () {
     assert.deepEqual(await names(), ["1", "2", "3"]);
   });
 
-  it("adds and removes a member over plain HTTP, but deletes only the key if a key is named like a member number", async () => {
+  it('adds member 4 on "POST /4" and removes it on "DELETE /4", but "DELETE /3" deletes only the key "3" if that key exists', async () => {
     const at = `http://127.0.0.1:${keyPort}`;
     const posted = await fetch(`${at}/4`, {
       method: "POST",

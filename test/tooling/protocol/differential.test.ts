@@ -21,7 +21,7 @@ describe("The differential test of two gRPC server implementations", () => {
   });
 
   for (const [name, injectBug] of Object.entries(injectedBugs)) {
-    it(`detects ${name}`, async function () {
+    it(`reports a difference if one server has this injected bug: ${name}`, async function () {
       this.timeout(60_000);
       const report = await compare(injectBug(grpcJs), 400);
       assert.ok(report.unequalCount > 0, `seed ${SEED}`);
@@ -33,7 +33,7 @@ describe("The differential test of two gRPC server implementations", () => {
     assert.notDeepEqual(planOf(7, 123), planOf(8, 123));
   });
 
-  it("tolerates a difference only if the kind of call, the field and both values match an allowlist entry", () => {
+  it("ignores a difference between the servers only if it matches every part of an entry in the list of known differences", () => {
     const entry: KnownDifference = {
       reason: "a text",
       plan: /^te$/,

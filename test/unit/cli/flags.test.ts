@@ -102,7 +102,7 @@ describe("The CLI's handling of its command line and environment", () => {
     assert.deepEqual(words("--prefix=f", "--", "--prefix=t"), ["--", "--prefix=t"]);
   });
 
-  it("lets --yes=false cancel the flag in any spelling, including -y and -qy", () => {
+  it("lets a later --yes=false override an earlier -y, even in combined short flags such as -qy", () => {
     const flags = {
       yes: { type: "boolean", char: "y" },
       quiet: { type: "boolean", char: "q" },
@@ -118,7 +118,7 @@ describe("The CLI's handling of its command line and environment", () => {
     assert.deepEqual(words("--yes=false", "-y"), ["-y"]);
   });
 
-  it("selects a key or a range, and rejects a range that is specified twice", () => {
+  it("turns key arguments into a key or a range, and rejects an end key combined with --prefix", () => {
     const helpers = { prefix, fromKey, between };
     const none = { prefix: false, "from-key": false };
     assert.equal(toTarget(helpers, "k", undefined, none), "k");
@@ -128,7 +128,7 @@ describe("The CLI's handling of its command line and environment", () => {
     assert.throws(() => toTarget(helpers, "a", "c", { ...none, prefix: true }), UsageError);
   });
 
-  it("detects from /proc fdinfo flags whether a descriptor is readable", () => {
+  it("tells whether a file descriptor is open for reading by parsing its /proc fdinfo entry", () => {
     assert.equal(isReadable("pos:\t0\nflags:\t0100000\n"), true);
     assert.equal(isReadable("pos:\t0\nflags:\t0100001\n"), false);
     assert.equal(isReadable("pos:\t0\nflags:\t02\n"), true);

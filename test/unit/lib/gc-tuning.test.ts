@@ -9,8 +9,8 @@ import { disableMarkingTasks } from "../../../src/lib/gc-tuning.ts";
 const run = promisify(execFile);
 const churn = fileURLToPath(new URL("heap-marking-churn.ts", import.meta.url));
 
-describe("disableMarkingTasks", () => {
-  it("turns V8's marking tasks off", () => {
+describe("Disabling the incremental marking tasks of V8's garbage collector", () => {
+  it("sets the V8 flag --no-incremental-marking-task by default", () => {
     assert.deepEqual(flagsGiven(["--import", "tsx", "--incremental-marking-task-delay-ms=1"]), [
       "--no-incremental-marking-task",
     ]);
@@ -22,13 +22,13 @@ describe("disableMarkingTasks", () => {
     "--no-incremental-marking-task",
     "--noincremental_marking_task",
   ]) {
-    it(`changes nothing if Node was started with ${flag}`, () => {
+    it(`sets no V8 flag if Node was started with ${flag}`, () => {
       assert.deepEqual(flagsGiven([flag]), []);
     });
   }
 });
 
-describe("limitHeapGrowth", () => {
+describe("Limiting the growth of the V8 heap", () => {
   let limited: Promise<number> | undefined;
   const peakWithLimit = (): Promise<number> => {
     limited ??= peakBytes([]);
@@ -41,7 +41,7 @@ describe("limitHeapGrowth", () => {
     assert.ok(limited < 0.8 * free, `peak of ${limited} bytes with the limit and ${free} without`);
   });
 
-  it("does not override the flag on the command line, even if it is spelt with underscores", async function () {
+  it("does not override a --heap_growing_percent flag that was passed to Node", async function () {
     this.timeout(60_000);
     const [limited, given] = [await peakWithLimit(), await peakBytes(["--heap_growing_percent=300"])];
     assert.ok(limited < 0.8 * given, `peak of ${limited} bytes with the limit and ${given} with 300 percent`);

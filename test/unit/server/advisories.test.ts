@@ -176,7 +176,7 @@ describe("Server, tested against known vulnerabilities and bugs", function () {
     );
   });
 
-  it("rejects Proclaim and Resign without a leader field at the gateway (etcd PR 9379)", async () => {
+  it('rejects the election calls Proclaim and Resign over the JSON gateway if the "leader" field is missing (etcd PR 9379)', async () => {
     for (const rpc of ["Election/Proclaim", "Election/Resign"])
       await assert.rejects(gateway.invoke(rpc, {}), /"leader" field must be provided/);
   });
@@ -303,7 +303,7 @@ describe("Three-member cluster under write load", function () {
     await fixture.end();
   });
 
-  it("stores every acknowledged write, and no write rejected as unauthenticated, on every member while authentication is toggled (etcd issue 14571)", async () => {
+  it("stores all acknowledged writes and no rejected ones on every member while authentication is turned on and off (etcd issue 14571)", async () => {
     const [first] = clients as [ApiClient];
     await first.invoke("Auth/UserAdd", { name: "root", password: "root" });
     await first.invoke("Auth/UserGrantRole", { user: "root", role: "root" });

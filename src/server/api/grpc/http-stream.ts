@@ -25,8 +25,8 @@ const connectionSpecificFields = new Set([
   "proxy-connection",
 ]);
 /**
- * HTTP methods that take no request body. If such a request has no `content-length`, the server waits for the
- * request to end before handling it.
+ * HTTP methods that take no request body. If an HTTP/2 request with such a method has no `content-length`,
+ * the server handles it only after the client has sent END_STREAM.
  */
 const bodilessMethods = new Set(["GET", "HEAD"]);
 /**
@@ -47,7 +47,8 @@ export class HttpStream extends Http2Stream {
   readonly #clock: Clock;
   readonly #log: Logger;
   /**
-   * Limits how long a complete response waits for the client to finish its request before END_STREAM is sent.
+   * Timer that runs when the whole response has been sent but the client is still sending its request. It
+   * limits how long the server delays its END_STREAM.
    */
   #endTimer: Timer | undefined;
   #request: ClientRequest | undefined;

@@ -15,9 +15,9 @@ import type { StreamHost } from "./http2/stream.ts";
  * A unary gRPC call. The handler runs as soon as the request message is complete, without waiting for the
  * client to half-close.
  *
- * If the handler returns a `Pending` (the lightweight result of a Raft proposal), the call registers itself
- * as its listener, which avoids allocating a promise. `onValue` then receives the response, and `onError` the
- * error.
+ * To avoid allocating a promise, a handler may return a `Pending`, a lightweight placeholder for the result
+ * of a Raft proposal. The `Pending` later calls this object's `onValue` with the response, or its `onError`
+ * with the error.
  */
 export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<Buffer>> {
   readonly #handle: UnaryHandler;
@@ -56,7 +56,7 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
     this.respond(message);
   }
 
-  /** Receives the handler's error and sends it as the call's status. */
+  /** Ends the gRPC call with the status that corresponds to the error from the request handler. */
   onError(error: unknown): void {
     this.fail(error);
   }

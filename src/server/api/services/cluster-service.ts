@@ -30,9 +30,9 @@ export function createClusterService(context: ServiceContext): Record<string, Me
     operations.members(decodeMemberListRequest(bytes).linearizable, call).then(encodeMembers);
 
   /**
-   * Handles MemberAdd. A new voter may first join as a learner and be promoted automatically (see
-   * node/membership/learner-auto-promotion.ts). The response's `member` field still shows it as a voter, so
-   * that the client does not try to promote it. The `members` list shows the actual roles.
+   * Handles the MemberAdd RPC. A member that is requested as a voter may first be added as a learner, which
+   * the cluster later promotes automatically. The response's `member` field still shows a voter, so that the
+   * client does not try to promote the member itself. The `members` list shows the actual roles.
    */
   const memberAdd: UnaryHandler = (bytes, call) => {
     const request = decodeMemberAddRequest(bytes);

@@ -69,6 +69,6 @@ export const securityFlags: readonly FlagSpec[] = [
     type: "list",
     default: "*",
     support: "supported",
-    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The key API on --port and the peer URLs also accept IP addresses and this member's own names. Unless this flag is set, the key API accepts only those.",
+    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. IP addresses and this member's own names are always accepted on --port (the key API) and on the peer URLs. If this flag is not set, --port accepts no other names.",
   },
 ];

@@ -19,12 +19,15 @@ export type RecordPage = readonly VersionedRecord[];
 
 const PAGE_RECORDS = 256;
 /**
- * Number of history records that are scanned per page when compacted records are being skipped. Each takes a
- * fraction of a microsecond.
+ * Number of records to examine in one step when the key history is read without its compacted records.
+ * Examining a record takes a fraction of a microsecond.
  */
 const SCANNED_RECORDS = 1_024;
 
-/** Wraps `cursor` so that its first read waits for the promise `begun`. */
+/**
+ * Returns a cursor over the same records as `cursor`, but delays the first read until the promise `begun` has
+ * resolved.
+ */
 export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCursor {
   let hasBegun = false;
   return {
@@ -38,8 +41,9 @@ export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCu
 }
 
 /**
- * Prefetched data for looking up the keys of the first `count` records in a page of history. `view` is
- * undefined if no record needs a lookup.
+ * Data loaded from disk so that the keys in a batch of history records can be looked up synchronously. It
+ * covers the first `count` records of the batch. `view` holds the data, and is undefined if no record needs a
+ * lookup.
  */
 export interface PageView {
   readonly view: EngineView | undefined;
@@ -47,9 +51,9 @@ export interface PageView {
 }
 
 /**
- * For each record in a page of history, prefetches the record's key at the revision that `lookupRevision`
- * returns, if it returns one. The prefetched values can be very large, so the result may cover only the start
- * of the page. It covers at least one record.
+ * Loads from disk the values that the keys in a batch of history records had at other revisions.
+ * `lookupRevision` returns the revision to load for a record, or undefined to skip the record. Values can be
+ * very large, so the result may cover only the first records of the batch, but at least one.
  */
 export function viewOf(
   loader: EngineLoader,
@@ -70,7 +74,10 @@ export function viewOf(
   return loader.viewKeys(readSet).then(({ view, count }) => ({ view, count: indexes[count] ?? page.length }));
 }
 
-/** Wraps a cursor so that it can be closed at any time and more than once, even while a read is in flight. */
+/**
+ * Reads the key history in batches from a storage engine's cursor. The reader can be closed at any time and
+ * more than once, even while a read is in flight.
+ */
 export class PageReader {
   readonly #cursor: RecordCursor;
   #isReading = false;
@@ -80,7 +87,9 @@ export class PageReader {
     this.#cursor = cursor;
   }
 
-  /** Returns the next page (see RecordCursor.next). */
+  /**
+   * Returns the next batch of at most `countMax` history records. An empty batch means that none are left.
+   */
   next(countMax: number): MaybePromise<RecordPage> {
     assert(!this.#isClosed, "the reader is closed");
     const page = this.#cursor.next(countMax);
@@ -104,8 +113,8 @@ export class PageReader {
 }
 
 /**
- * Iterates over all pages, synchronously if `isInMemory` is set. `check` runs before each page is yielded and
- * may throw. The reader is closed when the iteration ends.
+ * Iterates over the history records of `reader` in batches, and closes the reader at the end. The iteration
+ * is synchronous if `isInMemory` is true. The callback `check` runs before each batch and may throw to abort.
  */
 export function pagesOf(
   reader: PageReader,
@@ -116,8 +125,9 @@ export function pagesOf(
 }
 
 /**
- * Yields, in pages, the records that survive a compaction, and calls `check` before each page. Millions of
- * consecutive records may be skipped, so the event loop gets a turn after each empty page.
+ * Yields batches of the history records that a compaction keeps. The callback `check` runs before each batch
+ * and may throw to abort. Millions of consecutive records may have to be skipped, so the scan yields to the
+ * event loop whenever a step finds nothing to keep.
  */
 export async function* pagesKept(
   cursor: KeptCursor,

@@ -28,24 +28,24 @@ export interface IdentityChecksOptions {
 }
 
 /**
- * Supplies what peer admission (`peer/admission/admission.ts`) needs to know about this member's log and
- * state.
+ * Provides facts about this member's log and state for the handshake with a peer
+ * (`peer/admission/admission.ts`).
  *
- * Admission uses it to detect a member that has lost its data directory, or whose data belongs to another
- * cluster with the same ids, before that member can vote or accept log entries.
+ * The handshake uses them to detect a member that has lost its data directory or has another cluster's data.
+ * Such a member must be stopped before it votes or accepts log entries.
  */
 export class IdentityChecks implements IdentityInfo {
   readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
   /**
-   * The cluster fingerprint (a value that tells apart clusters with the same ids) as read from the committed
-   * log at startup. It is used until the state machine has replayed enough of the log to know it.
+   * The value that distinguishes this cluster from others with the same cluster and member ids, as found in
+   * the committed log at startup. It is used until the state machine has applied its first command.
    */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
   /**
-   * The commit index found on disk at startup. Until the log is applied up to this index, the membership may
-   * contain outdated peer URLs.
+   * The Raft commit index found on disk at startup. Until this member has replayed its log up to this index,
+   * its member list may contain outdated peer URLs.
    */
   readonly #recoveredCommit: number;
 

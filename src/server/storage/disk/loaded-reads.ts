@@ -36,8 +36,8 @@ export class LoadedReads implements EngineView {
   /** The store's newest revision when this data was prefetched. */
   readonly revision: number;
   /**
-   * The newest record of each prefetched key. It can be a tombstone if the key was requested at an explicit
-   * revision.
+   * The newest record of each key that was prefetched from disk. A record can be a tombstone (deletion
+   * marker) if the read asked for a specific revision.
    */
   readonly #newest = new Map<ByteString, VersionedRecord | undefined>();
   /** Prefetched records at past revisions, indexed by a string made of the revision and the key. */
@@ -67,7 +67,7 @@ export class LoadedReads implements EngineView {
     this.#ranges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), tooLarge);
   }
 
-  /** Adds a prefetched range that has only keys, without their values. */
+  /** Stores the result of a keys-only range read (one without values) that was prefetched from disk. */
   addKeysOfRange(interval: KeyInterval, revision: number | undefined, read: RangeRead): void {
     this.#keyRanges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), read);
   }
@@ -92,8 +92,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Notes a record that was appended after the prefetch, so that range reads include it. `previous` is the
-   * key's preceding record, if the key existed.
+   * Remembers a write that happened after this data was prefetched from disk, so that range reads include it.
+   * `previous` is the key's record before the write, if the key existed.
    */
   append(record: VersionedRecord, previous: VersionedRecord | undefined): void {
     const change = this.#changes?.get(record.key);
@@ -101,7 +101,7 @@ export class LoadedReads implements EngineView {
     else this.#changes?.set(record.key, { wasAlive: previous !== undefined, history: [record] });
   }
 
-  /** Returns whether the current record of `key` was loaded. */
+  /** Returns whether the current state of `key` has been prefetched from disk. */
   has(key: ByteString): boolean {
     return this.#newest.has(key);
   }
@@ -124,7 +124,7 @@ export class LoadedReads implements EngineView {
     const historical = this.#historical.get(name);
     assert(
       historical !== undefined || this.#historical.has(name),
-      "the key was read at a revision for which it was not prefetched",
+      "a key was read at a revision that had not been prefetched from disk",
     );
     return historical;
   }
@@ -163,7 +163,10 @@ export class LoadedReads implements EngineView {
   count(interval: KeyInterval, revision: number): number {
     if (interval.end === EMPTY) return this.at(interval.start, revision) === undefined ? 0 : 1;
     const count = this.#counts.get(rangeName(interval, this.#isCurrent(revision) ? undefined : revision));
-    assert(count !== undefined, "the key count of a range was read without being prefetched");
+    assert(
+      count !== undefined,
+      "the number of keys in a range was needed, but had not been prefetched from disk",
+    );
     return revision <= this.revision ? count : count + this.#countChange(interval, revision);
   }
 
@@ -207,7 +210,7 @@ export class LoadedReads implements EngineView {
     }
     assert(
       isComplete || isFull(),
-      "too few keys of the range were prefetched to fill the limit after some were deleted",
+      "a range read cannot fill its limit: too many of the keys prefetched from disk have since been deleted",
     );
     for (; next < changes.length && !isFull(); next++) {
       const { newest } = changes[next] as { newest: VersionedRecord };
@@ -217,8 +220,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Calls `visit` for each key in `interval` that changed between the prefetch and `revision`. Passes the
-   * key's newest record at `revision`.
+   * Calls `visit` for each key in the range that was written after the data was prefetched from disk, up to
+   * `revision`. The callback receives the key's newest record as of `revision`.
    */
   #visitChanges(
     interval: KeyInterval,

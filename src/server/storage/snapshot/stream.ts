@@ -26,8 +26,8 @@ import {
 } from "./layout.ts";
 
 /**
- * Maximum size of one chunk of a snapshot, which a reader must hold in memory. A value is never split across
- * chunks, so this is the highest allowed --max-request-bytes plus 8 MiB for the chunk's other records. Peer
+ * Maximum size of one chunk of a snapshot, in bytes. A value is never split across chunks, so a chunk must
+ * fit the largest possible value (the highest allowed --max-request-bytes) plus 8 MiB of other records. Peer
  * connections accept messages of this size (peer/limits.ts).
  */
 export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1024 * 1024;
@@ -36,16 +36,18 @@ export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1
 export interface SnapshotContent {
   readonly header: SnapshotHeader;
   /**
-   * The chunks as they were written. Each is verified before it is yielded, and its buffer is never reused.
-   * The snapshot as a whole is verified only when the iteration ends, so on a StorageFailure the caller must
-   * discard everything it has loaded. Iterate only once, either to the end or until return().
+   * The snapshot's data chunks, in order. Each chunk's checksum is verified before the chunk is yielded, and
+   * its buffer is never reused. The digest of the whole snapshot is verified only at the end. If the
+   * iteration throws StorageFailure, discard everything loaded so far. Iterate only once, either to the end
+   * or until return().
    */
   readonly chunks: AsyncGenerator<Uint8Array, void>;
 }
 
 /**
- * Yields the bytes of a snapshot in order. Empty chunks are skipped. Chunks are yielded without copying, and
- * the consumer must not modify any piece. The last piece is the digest. Errors of `chunks` propagate.
+ * Encodes a snapshot's header and data chunks, and yields the result as a sequence of buffers that ends with
+ * the digest. Empty chunks are skipped. The data is not copied, so the caller must not modify the buffers.
+ * Errors from iterating over `chunks` propagate.
  */
 export async function* encodeSnapshot(
   header: SnapshotHeader,
@@ -170,7 +172,10 @@ async function checkFooter(
     throw corruptSnapshot(name, `unexpected data after the end of the snapshot at byte ${reader.position}`);
 }
 
-/** Reads exact numbers of bytes from a sequence of blocks, and tracks the position and the digest. */
+/**
+ * Reads a snapshot from a stream of buffers of arbitrary sizes. Each read returns exactly the requested
+ * number of bytes. The reader also tracks its byte offset and computes the snapshot's digest.
+ */
 class SnapshotReader {
   readonly digest: Digest = createDigest();
   /** Number of bytes consumed so far. */

@@ -73,7 +73,7 @@ describe("TxnBuilder", () => {
   });
 });
 
-describe("outcomeOfWrite", () => {
+describe("The outcome that the client reports for a failed write", () => {
   it("is unknown unless the error proves that the server rejected the write", () => {
     assert.equal(outcomeOfWrite(14, "etcdserver: request timed out"), "unknown");
     assert.equal(outcomeOfWrite(4, "Deadline exceeded"), "unknown");

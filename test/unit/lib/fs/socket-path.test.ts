@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { freeSocketPath } from "../../../../src/lib/fs/socket-path.ts";
 
 describe("freeSocketPath (removes a stale Unix socket file)", () => {
-  it("does not remove a listening socket or a regular file, and ignores a missing path", async () => {
+  it("does nothing if the path is a listening socket, is a regular file or does not exist", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-socket-"));
     const [live, file] = [join(folder, "live"), join(folder, "file")];
     writeFileSync(file, "text");

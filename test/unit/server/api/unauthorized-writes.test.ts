@@ -45,7 +45,7 @@ describe("A client without write permission", () => {
     return await api.call(`/etcdserverpb.${rpc}`, requests[rpc], metadata);
   }
 
-  it("gets an auth error instead of a quota error, and does not trigger the NOSPACE alarm", async () => {
+  it("gets an auth error and does not trigger the NOSPACE alarm when its write would exceed the storage quota", async () => {
     node.quotaBytes = 1;
     for (const rpc of ["KV/Put", "KV/Txn"] as const) {
       await assert.rejects(call(rpc), /user name is empty/);

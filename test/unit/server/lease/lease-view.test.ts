@@ -66,7 +66,7 @@ describe("LeaseView (a point-in-time copy of all leases)", () => {
     );
   });
 
-  it("shows the leases as of its own opening, even while a second copy that was opened at another time is in use", () => {
+  it("keeps its own contents when a second copy is opened after the leases have changed", () => {
     const lessor = lessorOf(10);
     const [first, firstRecords] = [lessor.openSnapshot(), recordsOf(lessor)];
     lessor.revoke(3n);
@@ -78,7 +78,7 @@ describe("LeaseView (a point-in-time copy of all leases)", () => {
     assert.deepEqual(sorted([...first.leases]), sorted(firstRecords));
   });
 
-  it("throws after a snapshot has replaced the leases, whether or not iteration has started", () => {
+  it("throws when it is read after the member has restored its leases from a snapshot", () => {
     const lessor = lessorOf(3);
     const views = [lessor.openSnapshot(), lessor.openSnapshot()];
     const reader = views[1]!.leases[Symbol.iterator]();

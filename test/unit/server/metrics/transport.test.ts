@@ -12,8 +12,8 @@ const methods = [
 
 const ofVersion = (version: string) => new Map([["client-api-version", version]]);
 
-describe("TransportMetrics", () => {
-  it("exposes every method and status code with the value 0 from startup", async () => {
+describe("Prometheus metrics for gRPC requests", () => {
+  it("include a counter at 0 for every method and status code before any request arrives", async () => {
     const registry = new MetricsRegistry();
     new TransportMetrics(registry, methods, false);
     const text = await registry.render();
@@ -22,7 +22,7 @@ describe("TransportMetrics", () => {
     assert.ok(!text.includes("grpc_server_handling_seconds"));
   });
 
-  it("counts requests, messages and bytes with the labels that etcd's tests expect", async () => {
+  it("count requests, messages and bytes with the labels that etcd's tests expect", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, false);
     for (let i = 0; i < 6; i++) {
@@ -49,7 +49,7 @@ describe("TransportMetrics", () => {
     }
   });
 
-  it("bounds the number of series when clients send arbitrary versions", async () => {
+  it("keep a bounded number of time series when clients report many different API versions", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, false);
     for (let i = 0; i < 10_000; i++) transport.started("/etcdserverpb.KV/Put", ofVersion(`3.${i}`));
@@ -61,7 +61,7 @@ describe("TransportMetrics", () => {
     );
   });
 
-  it("adds no series when clients call arbitrary methods (CVE-2023-47108)", async () => {
+  it("gain no time series when clients call unknown methods (CVE-2023-47108)", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, true);
     const before = (await registry.render()).split("\n").length;
@@ -77,7 +77,7 @@ describe("TransportMetrics", () => {
     assert.match(text, /\nmetastore_grpc_unknown_methods_total 10000\n/);
   });
 
-  it("records request durations in seconds in extensive mode", async () => {
+  it("include request durations in seconds if extensive metrics are enabled", async () => {
     const registry = new MetricsRegistry();
     const transport = new TransportMetrics(registry, methods, true);
     transport.handled("/etcdserverpb.KV/Put", grpcCode.ok, 250);

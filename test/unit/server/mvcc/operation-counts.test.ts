@@ -12,7 +12,7 @@ import {
   txnOf,
 } from "./store-fixture.ts";
 
-describe("OperationCounts", () => {
+describe("The store's operation counting for metrics", () => {
   const holds = compareOf("none", { target: compareTarget.version, result: compareResult.equal });
   const fails = { ...holds, result: compareResult.greater };
 
@@ -27,7 +27,7 @@ describe("OperationCounts", () => {
     return read().map((count, i) => count - (before[i] ?? 0));
   }
 
-  it("counts each plain request once, even if it finds no key", () => {
+  it("counts a single put, range or delete request once, even if it finds no key", () => {
     const { store } = createStore();
     assert.deepEqual(
       added(store, () => store.put(putOf("a", "1"))),
@@ -43,7 +43,7 @@ describe("OperationCounts", () => {
     );
   });
 
-  it("counts an extra range and a transaction if a write reads the previous value", () => {
+  it("counts a write that needs the key's previous value as a write, a range read and a transaction", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     for (const rest of [{ prevKv: true }, { ignoreValue: true }, { ignoreLease: true }]) {
@@ -58,7 +58,7 @@ describe("OperationCounts", () => {
     );
   });
 
-  it("counts the compares and operations of the executed branch, including nested ones", () => {
+  it("counts a transaction's comparisons and the operations of the branch that ran, including nested transactions", () => {
     const { store } = createStore();
     const request = txnOf({
       compare: [holds],
@@ -83,7 +83,7 @@ describe("OperationCounts", () => {
     );
   });
 
-  it("counts compares only up to the first that fails", () => {
+  it("does not count a transaction's comparisons that follow the first failed one", () => {
     const { store } = createStore();
     assert.deepEqual(
       added(store, () => store.readTxn(txnOf({ compare: [holds, fails, holds, holds] }))),
@@ -109,7 +109,7 @@ describe("OperationCounts", () => {
     );
   });
 
-  it("counts one delete per key of a revoked lease, plus one transaction if the lease had several keys", () => {
+  it("counts a lease revocation as one delete per key, and also as a transaction if it deletes several keys", () => {
     const { store } = createStore();
     for (const key of ["a", "b"]) store.put(putOf(key));
     assert.deepEqual(

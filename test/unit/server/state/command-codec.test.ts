@@ -122,7 +122,7 @@ function callerOnWire(caller: Caller | undefined): WireObject | null {
   return caller === undefined ? null : { user: caller.user, checked_at: String(caller.checkedAt) };
 }
 
-describe("command codec", () => {
+describe("The codec for commands in the Raft log", () => {
   it("round-trips every command with its id and caller", () => {
     fc.assert(
       fc.property(ids, samples, callers, (id, { command }, caller) => {
@@ -163,12 +163,12 @@ describe("command codec", () => {
     );
   });
 
-  it("decodes an unpacked list of lease ids", () => {
+  it("decodes a list of lease ids that does not use protobuf's packed encoding", () => {
     const { command } = decodeCommand(Buffer.from("5a0408010802", "hex"));
     assert.deepEqual(command, { kind: "leaseFloat", ids: [1n, 2n] });
   });
 
-  it("sequenceReader returns the sequence number only for commands proposed by the given process (incarnation)", () => {
+  it("extracts a command's sequence number only if the command was proposed by the expected server process", () => {
     const incarnations = fc.record(
       { proposer: uint64, incarnationId: fc.nat(0xffff_ffff) },
       { noNullPrototype: true },
@@ -189,7 +189,7 @@ describe("command codec", () => {
     assert.equal(sequenceOf(whole.subarray(0, 7)), 300);
   });
 
-  it("recognizes a memberAttributes command without decoding it", () => {
+  it("recognizes a command that publishes a member's name and client URLs without fully decoding it", () => {
     fc.assert(
       fc.property(ids, samples, (id, { command }) => {
         assert.equal(isMemberAttributes(encodeCommand(id, command)), command.kind === "memberAttributes");

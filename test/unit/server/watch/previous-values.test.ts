@@ -3,8 +3,8 @@ import { limits } from "../../../../src/lib/limits.ts";
 import { PreviousValues } from "../../../../src/server/watch/previous-values.ts";
 import { bytes, ModelSource } from "./watch-fixture.ts";
 
-describe("PreviousValues", () => {
-  it("returns the prev_kv values of one revision until their total size exceeds previousBytesMax, and omits the rest", () => {
+describe("The lookup of previous values (prev_kv) for watch events", () => {
+  it("omits further values once those of one revision exceed the size limit (previousBytesMax)", () => {
     const source = new ModelSource();
     const value = "x".repeat(limits.previousBytesMax / 2);
     source.apply([

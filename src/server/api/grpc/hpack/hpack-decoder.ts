@@ -49,8 +49,8 @@ export class HeaderList {
    */
   readonly sizeBytes: number;
   /**
-   * True if the list exceeds the size or field limit. `fields` is then empty, but the dynamic table was still
-   * updated.
+   * True if the decoded headers exceed the limit on their total size or number. `fields` is then empty, but
+   * the HPACK dynamic table was still updated.
    */
   readonly isTooLarge: boolean;
   /**
@@ -151,8 +151,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Decodes the fields of an HPACK header block. Returns whether the result may be reused for an identical
-   * block.
+   * Decodes the fields of an HPACK header block. Returns true if the decoded headers may be cached and reused
+   * when the same bytes arrive again.
    */
   #decodeFields(source: Buffer, end: number): boolean {
     let isCacheable = true;
@@ -199,7 +199,8 @@ export class HpackDecoder {
       }
       if (index > STATIC_COUNT) {
         const slot = table.slotOf(index - STATIC_COUNT - 1);
-        if (slot === NO_SLOT) throw new HpackError(`index ${index} is beyond the end of the table`);
+        if (slot === NO_SLOT)
+          throw new HpackError(`HPACK index ${index} is beyond the end of the header table`);
         sizeBytes += table.sizeAt(slot);
         if (sizeBytes > listBytesMax || fields.length >= entriesMax) this.#isTooLarge = true;
         else fields.push(table.nameAt(slot), table.valueAt(slot));
@@ -232,7 +233,7 @@ export class HpackDecoder {
   #nameOf(index: number): string {
     if (index <= STATIC_COUNT) return staticNames[index]!;
     const slot = this.#table.slotOf(index - STATIC_COUNT - 1);
-    if (slot === NO_SLOT) throw new HpackError(`index ${index} is beyond the end of the table`);
+    if (slot === NO_SLOT) throw new HpackError(`HPACK index ${index} is beyond the end of the header table`);
     return this.#table.nameAt(slot);
   }
 

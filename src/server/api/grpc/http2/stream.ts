@@ -37,8 +37,8 @@ export interface StreamHost {
   /** Calls the stream's `onWritable` when the backpressure has ended, unless the stream closes first. */
   waitUntilWritable(stream: Http2Stream): void;
   /**
-   * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if a
-   * budget is exceeded.
+   * Adds `bytes` to the count of memory held by partly received gRPC messages. A negative number subtracts.
+   * Returns false if that memory exceeds a limit.
    */
   trackPartialBytes(bytes: number): boolean;
 }
@@ -52,8 +52,8 @@ export abstract class Http2Stream extends SendState {
   readonly declaredBytes: number;
   receivedBytes = 0;
   /**
-   * How much this stream counts toward the process-wide limit on open streams: 1, or more if its request
-   * headers are large.
+   * The number of streams that this HTTP/2 stream counts as in the process-wide limit on open streams. An
+   * open stream counts as 1, or as more if its request headers are large.
    */
   weight = 0;
   /**
@@ -79,8 +79,8 @@ export abstract class Http2Stream extends SendState {
   }
 
   /**
-   * Whether a gRPC message has been partly received, beyond its length prefix. False while the call is
-   * paused.
+   * True if part of a gRPC message's payload has arrived and the rest is still expected. False while the
+   * server has paused reading from this call.
    */
   get isInMessage(): boolean {
     return false;

@@ -11,7 +11,10 @@ interface Holder {
   onEvicted(): void;
 }
 
-/** A memory budget shared by the bodies in transit on all connections. */
+/**
+ * A limit on the total memory that HTTP request or response bodies in transit may use, across all
+ * connections.
+ */
 export class BodyBudget {
   readonly #bytesMax: number;
   /** The HTTP bodies that currently count against this memory budget, oldest first. */
@@ -23,8 +26,8 @@ export class BodyBudget {
   }
 
   /**
-   * Starts receiving a body of at most `bytesMax` bytes. `onEvicted` is called after the body has been
-   * evicted and ended, which can happen while another body grows.
+   * Starts receiving an HTTP request body of at most `bytesMax` bytes. If all bodies together exceed their
+   * memory limit, this body may be discarded. `onEvicted` is then called.
    */
   begin(bytesMax: number, onEvicted: () => void): PartialBody {
     const body = new PartialBody(this, bytesMax, onEvicted);
@@ -51,8 +54,9 @@ export class BodyBudget {
   }
 
   /**
-   * Adds `bytes` to the memory used by HTTP bodies. While the limit is exceeded, drops the oldest body of at
-   * least average size. The last remaining body is never dropped.
+   * Adds `bytes` to the count of memory used by HTTP bodies. If the memory limit is exceeded, bodies are
+   * discarded until the rest fit or only one is left. Large bodies (of at least average size) are discarded,
+   * oldest first.
    */
   charge(bytes: number): void {
     this.#heldBytes += bytes;

@@ -65,8 +65,8 @@ function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?
 const up = (id: bigint, rest: Partial<Member> = {}): Member => ({ id, connectedForMs: HOUR_MS, ...rest });
 const three = [up(1n), up(2n), up(3n)];
 
-describe("MemberChanges", () => {
-  it("proposes additions and updates and returns the resulting member list", async () => {
+describe("Handling of membership change requests", () => {
+  it("proposes a Raft configuration change when a member is added or updated", async () => {
     const { changes, proposed } = setUp(three);
     const { member, members } = await changes.add(["http://b:1", "http://a:1"], false);
     assert.deepEqual(member, {
@@ -84,7 +84,7 @@ describe("MemberChanges", () => {
     );
   });
 
-  it("rejects invalid changes without proposing them", async () => {
+  it("rejects invalid requests, such as removing an unknown member, without proposing them to Raft", async () => {
     const { changes, proposed } = setUp(three);
     await assert.rejects(changes.add(["http://m2:2380"], false), /Peer URLs already exists/);
     await assert.rejects(changes.remove(7n), /member not found/);
@@ -94,7 +94,7 @@ describe("MemberChanges", () => {
     assert.deepEqual(proposed, []);
   });
 
-  it("adds the second voter of a cluster as a learner awaiting automatic promotion", async () => {
+  it("adds a cluster's second voter as a learner first, and marks it for automatic promotion", async () => {
     const lone = setUp([up(1n), up(2n, { isLearner: true })]);
     const { member } = await lone.changes.add(["http://x:1"], false);
     assert.deepEqual([lone.proposed, member.isLearner], [[[addLearnerNode, 99n]], true]);
@@ -109,14 +109,14 @@ describe("MemberChanges", () => {
     await assert.rejects(pair.changes.add(["http://x:1"], false), /not enough started members/);
   });
 
-  it("rejects an addition without a healthy quorum, unless the strict check is disabled", async () => {
+  it("rejects adding a member while too few voters are connected, unless --strict-reconfig-check is off", async () => {
     const shaky = [up(1n), up(2n, { connectedForMs: 4_999 }), up(3n, { connectedForMs: undefined })];
     await assert.rejects(setUp(shaky).changes.add(["http://x:1"], false), /unhealthy cluster/);
     await assert.rejects(setUp(shaky).changes.add(["http://x:1"], true), /unhealthy cluster/);
     await setUp(shaky, { isStrict: false }).changes.add(["http://x:1"], false);
   });
 
-  it("removes a member that is down, but not one whose removal would lose the quorum", async () => {
+  it("allows removing a member only if the remaining members still have a quorum", async () => {
     const oneDown = [up(1n), up(2n), up(3n, { connectedForMs: undefined })];
     const removal = setUp(oneDown);
     await removal.changes.remove(3n);
@@ -129,7 +129,7 @@ describe("MemberChanges", () => {
     await learner.changes.remove(2n);
   });
 
-  it("promotes a learner only on the leader and once it has 90 % of the log", async () => {
+  it("promotes a learner only if this member is the leader and the learner has replicated 90 % of the log", async () => {
     const withLearner = (match: number): Member[] => [...three, up(4n, { isLearner: true, match })];
     await assert.rejects(setUp(withLearner(899)).changes.promote(4n), /in sync with leader/);
     const ready = setUp(withLearner(900));
@@ -139,7 +139,7 @@ describe("MemberChanges", () => {
     await assert.rejects(setUp(withLearner(900), { leads: false }).changes.promote(4n), /not leader/);
   });
 
-  it("rejects a learner beyond learnersMax", async () => {
+  it("rejects adding a learner if the cluster already has the maximum number of learners (learnersMax)", async () => {
     const { changes } = setUp([...three, up(4n, { isLearner: true })]);
     await assert.rejects(changes.add(["http://x:1"], true), /too many learner members/);
   });

@@ -77,7 +77,7 @@ function outcome(verdict: Verdict | undefined): string | undefined {
 }
 
 describe("Admission of peer connections", () => {
-  it("has the rules and status codes of the table in DESIGN.md, in the same order", () => {
+  it("applies the same rules, in the same order and with the same HTTP statuses, as peer/DESIGN.md documents", () => {
     const design = readFileSync(new URL("../../../../../src/server/peer/DESIGN.md", import.meta.url), "utf8");
     const rows = [...design.matchAll(/^\| `([a-z-]+)` \| (\d{3}) \|/gm)].map(([, name, status]) => [
       name,
@@ -107,14 +107,14 @@ describe("Admission of peer connections", () => {
     }
   });
 
-  it("rejects a removed member, and drops it from the known peers", () => {
+  it("rejects a connection from a member that was removed from the cluster", () => {
     const { admission, request, removed } = fixture();
     removed.add(2n);
     assert.deepEqual(admission.setPeers([3n]), [2n]);
     assert.equal(outcome(request({}, "client")), "removed");
   });
 
-  it("believes a response that this member was removed (status 410) only if it comes from the dialled peer in the same cluster", () => {
+  it('ignores a "you were removed" response (HTTP 410) unless it comes from the expected peer in the same cluster', () => {
     const { admission, response } = fixture();
     assert.equal(outcome(response({}, 410)), "removed: removed");
     assert.equal(outcome(response({}, 404)), undefined);
@@ -124,7 +124,7 @@ describe("Admission of peer connections", () => {
   });
 
   describe("on a member whose log is behind", () => {
-    it("keeps accepting the leader while the member replays old membership changes from before the leader joined", () => {
+    it("keeps accepting the leader while the member replays old member lists that do not include the leader", () => {
       const { admission, request, status } = fixture();
       status.hasLeaderContact = true;
       admission.setPeers([2n, 4n]);
@@ -132,7 +132,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(request({ from: 4n })), "admitted");
     });
 
-    it("accepts an unknown sender only while the member has no leader, but keeps accepting a sender that is already connected", () => {
+    it("accepts a new peer that is not in the member list only while this member has no leader", () => {
       const { request, status, silenceMs } = fixture();
       status.hasLeaderContact = true;
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "unknown-member");
@@ -143,14 +143,14 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(request({ from: UNKNOWN }, "host")), "admitted");
     });
 
-    it("accepts a known, not yet connected member with a certificate for a new host only while this member has no leader", () => {
+    it("accepts a member whose certificate names an unexpected host while this member has no leader, but not once it has one", () => {
       const { request, status } = fixture();
       assert.equal(outcome(request({}, "host")), "admitted");
       status.hasLeaderContact = true;
       assert.equal(outcome(request({}, "host")), "certificate");
     });
 
-    it("accepts at most provisionalPeersMax unknown senders at a time", () => {
+    it("limits how many peers that are not in the member list may be connected at once (provisionalPeersMax)", () => {
       const { request, silenceMs } = fixture();
       for (let i = 0; i < peerLimits.provisionalPeersMax; i++) {
         assert.equal(outcome(request({ from: BigInt(100 + i) })), "admitted");
@@ -164,7 +164,7 @@ describe("Admission of peer connections", () => {
   });
 
   describe("when the sender cannot be verified as a member", () => {
-    it("rejects a sender that presents a client's certificate, and never shuts this member down because of what it claims", () => {
+    it("rejects a sender with an ordinary client certificate, and keeps this member running whatever the sender claims", () => {
       for (const identity of [{}, { fingerprintOnDisk: undefined }, { isOnlyVoterWithout: () => true }]) {
         for (const from of [2n, UNKNOWN]) {
           for (const fingerprint of ["x", "y"]) {
@@ -178,7 +178,7 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("shuts down a member with no data if a verified member reports that it has run before, but not if the sender has only a host certificate or is unknown and leaderless", () => {
+    it("does not shut down a member with an empty data directory just because that sender says the member has run before", () => {
       const { request, response } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       assert.equal(outcome(request({ from: UNKNOWN })), "data-lost");
       assert.equal(outcome(request({}, "host")), "data-lost");
@@ -187,14 +187,14 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
-    it("shuts down a wiped member on the report of an unknown peer that has a leader, but only if the peer port trusts every sender", () => {
+    it("shuts down a member that lost its data if an unknown peer with a leader says so, but only if peer certificates are not checked", () => {
       const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");
       assert.equal(outcome(request(successor, "host")), "data-lost");
     });
 
-    it("dials the URLs that a sender announces only if the sender is a verified member, and only https URLs if peer TLS is on", () => {
+    it("ignores the peer URLs that such a sender announces, and ignores any announced http URL if peer TLS is on", () => {
       const peerUrls = ["http://a:1", "https://b:1"];
       const announced = (verdict: Verdict) => verdict.isAdmitted && verdict.announcedUrls;
       const { request } = fixture({}, { hasPeerTls: true });
@@ -212,13 +212,13 @@ describe("Admission of peer connections", () => {
       return (fields: Partial<Handshake>) => outcome(request({ from: UNKNOWN, ...fields }, "host"));
     };
 
-    it("suspends the member, as its data may have been rolled back, if a peer of the same cluster connects that is not in its log", () => {
+    it("suspends client service if a peer from the same cluster connects but is missing from this member's log", () => {
       assert.equal(alone()({}), "superseded: suspended");
       assert.equal(alone()({ hasReceiverStarted: false }), "unknown-member");
       assert.equal(alone()({ fingerprint: "" }), "unknown-member");
     });
 
-    it("suspends the member if an unknown peer reports another leader; it shuts down only if it is empty and trusts that peer", () => {
+    it("suspends client service if an unknown peer reports another leader, or exits if that peer is trusted and no key was ever written", () => {
       for (const fingerprint of ["x", "junk"]) {
         for (const [isEmpty, credential, expected] of [
           [false, "member", "suspended"],
@@ -237,13 +237,13 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("keeps the member serving after --force-new-cluster, unless a connecting peer reports that the old cluster has a leader", () => {
+    it("keeps serving clients after --force-new-cluster, unless a peer reports that the old cluster still has a leader", () => {
       const forced = alone({ hasRemovedMembers: true });
       assert.equal(forced({ lastIndex: 99 }), "unknown-member");
       assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
     });
 
-    it("suspends a member that lost its disk if the old cluster has a leader or a longer log, but not one restored from a backup", () => {
+    it("suspends client service after a disk loss if a peer from the old cluster has a leader or a longer log, unless a backup was restored", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
       assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
       assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
@@ -254,7 +254,7 @@ describe("Admission of peer connections", () => {
   describe("when peers have the same cluster id but the data of another cluster", () => {
     const [second, third] = [2n, 3n].map((from) => ({ from, fingerprint: "y" }));
 
-    it("shuts this member down only if a majority of the voters, dialled at their member URLs, belong to the other cluster", () => {
+    it("shuts this member down only after it has connected to a majority of the voters and found that they belong to the other cluster", () => {
       const { request, response } = fixture();
       assert.equal(outcome(response(second)), "fingerprint");
       assert.equal(outcome(response(second)), "fingerprint");
@@ -263,7 +263,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response(third)), "fingerprint: otherCluster");
     });
 
-    it("does not count a connected peer, or a response older than foreignReportMsMax, toward the majority that shuts this member down", () => {
+    it("keeps this member running if one of the reports of another cluster is too old (foreignReportMsMax) or comes from a connected peer", () => {
       const { response, clock, silenceMs } = fixture();
       response(second);
       clock.advance(peerLimits.foreignReportMsMax);
@@ -272,7 +272,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response(second)), "fingerprint");
     });
 
-    it("does not shut down a member that is still replaying its log, or a learner in a cluster with one voter", () => {
+    it("keeps this member running if it is still replaying its log, or if it is a learner in a cluster with one voter", () => {
       const replaying = fixture({ isReplayed: false });
       for (const fields of [second, third]) assert.equal(outcome(replaying.response(fields)), "fingerprint");
       const { response, members } = fixture();
@@ -282,14 +282,14 @@ describe("Admission of peer connections", () => {
   });
 
   describe("with two processes that use the same member ID", () => {
-    it("admits a restarted peer at its first attempt, regardless of how long it was down", () => {
+    it("accepts the new process of a restarted peer at once if the old process is no longer connected", () => {
       const { request, clock } = fixture();
       request();
       clock.advance(60_000);
       assert.equal(outcome(request({ process: "second" })), "admitted");
     });
 
-    it("keeps the connected process, and admits the other only after the connection has been silent for processSilenceMs", () => {
+    it("rejects the second process until the first one's connection has been silent for a timeout (processSilenceMs)", () => {
       const { admission, request, silenceMs } = fixture();
       request();
       silenceMs.set(2n, peerLimits.processSilenceMs - 1);
@@ -311,7 +311,7 @@ describe("Admission of peer connections", () => {
       }
     });
 
-    it("shuts this member down once a peer has kept reporting another process with its id for duplicateReportMsMin, with no gap over duplicateReportGapMsMax", () => {
+    it("shuts this member down if a peer keeps reporting the other process for long enough (duplicateReportMsMin, duplicateReportGapMsMax)", () => {
       const { response, clock } = fixture();
       const report = () => outcome(response({ connectedProcess: "other" }, 412));
       report();

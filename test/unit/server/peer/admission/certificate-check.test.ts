@@ -46,7 +46,7 @@ describe("The check of peer certificates", () => {
     );
   });
 
-  it("classifies a certificate as belonging to the claimed member, to some other host or to a client, by its contents and the TLS flags", async () => {
+  it("determines whether a certificate belongs to the member that the peer claims to be, to another host or to a client", async () => {
     const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
     const source = (rules: Partial<TlsSource["rules"]> = {}, dialling?: CertifiedKey): TlsSource => ({
       rules: { isClientCertRequired: true, ...rules },
@@ -72,7 +72,7 @@ describe("The check of peer certificates", () => {
     }
   });
 
-  it("ignores the common name of a client-only certificate, unless a flag allows such certificates for members", async () => {
+  it("does not identify a member by the common name of a certificate that is valid only for client authentication, unless a TLS flag allows it", async () => {
     const claimed = { name: "m1", peerUrls: ["https://a.example:1"] };
     const tls: TlsSource = { rules: { isClientCertRequired: true }, material: { cert: "", key: "" } };
     const withClientCert = { ...tls, material: { ...tls.material, dialling: await certificate("dialling") } };
@@ -113,7 +113,7 @@ describe("The check of peer certificates", () => {
       return response.slice(9, 12);
     }
 
-    it("rejects an ordinary client's certificate from the same CA, and neither shuts down nor dials the URLs that the client announces", async () => {
+    it("rejects a peer connection that presents an ordinary client's certificate, even if the trusted CA signed it", async () => {
       const ca = await createCa("CA");
       const material = { ...(await certificate("m1", { issuer: ca })), ca: Buffer.from(ca.cert) };
       let [markerWrites, dials] = [0, 0];

@@ -9,7 +9,7 @@ import { CLUSTER_ID, PeerFixture } from "../peer-fixture.ts";
 
 const clock = new SystemClock();
 
-describe("fetchMembers and findDuplicateProcess", () => {
+describe("Fetching the member list from peer URLs", () => {
   const fixture = new PeerFixture();
   const servers: Server[] = [];
   afterEach(async () => {
@@ -27,7 +27,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  it("returns the members and the cluster id without losing precision", async () => {
+  it("returns the members and the cluster id with all 64 bits of each id intact", async () => {
     const { url } = await fixture.member(2n ** 64n - 2n);
     const { clusterId, members } = await fetchMembers([url], undefined, 1_000, clock);
     assert.equal(clusterId, CLUSTER_ID);
@@ -36,7 +36,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
     ]);
   });
 
-  it("reports another process as a duplicate of this member only if it has the same member id and the same cluster's data", async () => {
+  it("detects a second process running as this member only if that process has the same member id and belongs to the same cluster", async () => {
     const member = await fixture.member(5n);
     const urls = ["http://127.0.0.1:1", member.url];
     const find = (memberId: bigint, fingerprint: string) =>
@@ -56,7 +56,7 @@ describe("fetchMembers and findDuplicateProcess", () => {
     assert.equal(members[0]?.id, 5n);
   });
 
-  it("reports the reason for each URL if all fail", async () => {
+  it("reports why each URL failed if none returns a member list", async () => {
     const silent = await startServer(() => {});
     const other = await startServer((_request, response) => response.end("[]"));
     const broken = await startServer((_request, response) => {

@@ -14,7 +14,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
   const objects = [{ a: '}{\\"' }, {}, { b: { c: [{ d: "é" }] } }];
   const text = Buffer.from(objects.map((each) => JSON.stringify(each)).join("\n"));
 
-  it("finds every object regardless of where the chunks are split", () => {
+  it("finds every object when the body arrives in chunks of any size", () => {
     for (let size = 1; size <= text.length; size++) {
       const reader = new JsonSplitter(1_000, neverEvicted);
       const found: unknown[] = [];
@@ -57,7 +57,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
     reader.takePartial();
   });
 
-  it("drops the oldest partly received object when such objects together exceed httpUnfinishedBytesMax", () => {
+  it("discards the oldest incomplete object when incomplete objects from all requests exceed the memory limit (httpUnfinishedBytesMax)", () => {
     const half = Buffer.alloc(limits.httpUnfinishedBytesMax / 2, "x");
     const evicted: string[] = [];
     const readers = ["first", "second"].map((name) => {

@@ -36,7 +36,7 @@ const range = {
   maxCreateRevision: 0,
 };
 
-describe("createKeyOperations", () => {
+describe("The operations behind the HTTP key API", () => {
   let node: FakeNode;
   let operations: KeyOperations;
   beforeEach(() => {
@@ -52,7 +52,7 @@ describe("createKeyOperations", () => {
     operations = createKeyOperations(new Operations(node, options), new FakeContext());
   });
 
-  it("puts, reads and deletes keys and runs transactions", async () => {
+  it("put, read and delete keys and run transactions", async () => {
     assert.equal((await operations.put(put)).header?.revision, 2);
     assert.equal((await operations.range(range)).kvs[0]?.value, "v");
     assert.equal((await operations.deleteRange({ key, rangeEnd: EMPTY, prevKv: false })).deleted, 1);
@@ -73,13 +73,13 @@ describe("createKeyOperations", () => {
     assert.equal(responses[0]?.case, "put");
   });
 
-  it("applies the same request validation as the KV service", async () => {
+  it("validate requests in the same way as the gRPC KV service", async () => {
     await assert.rejects(operations.put({ ...put, key: EMPTY }), { code: "emptyKey" });
     await assert.rejects(operations.range({ ...range, key: EMPTY }), { code: "emptyKey" });
     assert.equal(node.commands.length, 0);
   });
 
-  it("allows only serializable reads on a learner", async () => {
+  it("reject writes and linearizable reads on a learner, but allow serializable reads", async () => {
     node.isLearner = true;
     await assert.rejects(operations.range(range), { code: "learner" });
     await assert.rejects(operations.put(put), { code: "learner" });

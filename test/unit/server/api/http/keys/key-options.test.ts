@@ -10,7 +10,7 @@ import {
 
 const is400 = (error: unknown): boolean => error instanceof HttpError && error.status === 400;
 
-describe("Query options of the key API", () => {
+describe("URL query parameters of the HTTP key API", () => {
   it("are true if given without a value, and false if absent or set to false or 0", () => {
     const options = parseOptions("a&b=true&c=1&d=false&e=0");
     assert.deepEqual(
@@ -28,7 +28,7 @@ describe("Query options of the key API", () => {
     }
   });
 
-  it("are percent-decoded byte by byte if they hold a key", () => {
+  it("can specify a binary key by percent-encoding its bytes", () => {
     assert.equal(keyOption(parseOptions("after=a%00%ff+"), "after"), "a\0\xff+");
     assert.equal(keyOption(parseOptions(""), "after"), undefined);
     assert.throws(() => keyOption(parseOptions("after=%"), "after"), is400);
