@@ -1,4 +1,7 @@
-/** The format-independent representation of a transaction, and its conversion to a client request. */
+/**
+ * Describes a transaction that the user has given to the CLI, whatever input format it was written in, and
+ * converts it to a request for the client library.
+ */
 
 import type { Compare, RequestOp, TxnRequest } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";

@@ -57,8 +57,9 @@ export class ResumingStream {
   #connection: Connection;
   #call: DuplexCall | undefined;
   /**
-   * The gRPC calls to members that the stream has moved away from, oldest first, each with a handler for late
-   * responses. They stay open because the next member may be just as slow.
+   * The gRPC calls that this stream left open when it failed over to another member, oldest first, each with
+   * a handler for late responses. They stay open because the new member may respond just as slowly as the old
+   * one.
    */
   readonly #abandoned = new Map<DuplexCall, (message: Buffer) => void>();
   #metadata: Metadata | undefined;
@@ -119,7 +120,10 @@ export class ResumingStream {
     this.#broken(failure);
   }
 
-  /** Cancels the open call and opens a new one. */
+  /**
+   * Reconnects the stream by cancelling its gRPC call and starting a new one. Does nothing if no call is
+   * open.
+   */
   reopen(failure: CallFailure): void {
     if (this.#call === undefined) return;
     this.#call.cancel();

@@ -28,8 +28,8 @@ import { Watcher, type WatchOptions } from "./watcher.ts";
 const streamWatchId = -1;
 
 /**
- * The step of the exponential backoff that is used to retry a watch that a member was temporarily unable to
- * create. This step gives a delay of up to 500 ms.
+ * Sets the delay before retrying a watch that a member was temporarily unable to create. The value is an
+ * attempt number for the client's exponential backoff, and gives a delay of up to 500 ms.
  */
 const retryBackoffRound = 5;
 

@@ -8,7 +8,10 @@ import type { StoreObserver } from "../mvcc/index.ts";
 import type { NodeObserver } from "../node/index.ts";
 import type { WalSync } from "../storage/index.ts";
 
-/** Callbacks through which the server's components report events. Durations are in milliseconds. */
+/**
+ * Callbacks through which the server reports operations, such as WAL syncs and database writes, to the
+ * Prometheus metrics. Durations are in milliseconds.
+ */
 export interface TimingHooks extends NodeObserver, StoreObserver {
   walSynced(sync: WalSync): void;
   databaseWritten(durationMs: number): void;

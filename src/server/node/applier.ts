@@ -25,9 +25,9 @@ import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /**
- * With the disk engine, commands are applied in batches whose keys are prefetched together. A batch takes no
- * more commands once it has this many prefetch requests. Without a limit, commands that do not fit in memory
- * would be examined again for every later batch.
+ * Limits how many log commands have their keys loaded from disk together before they are applied. A batch of
+ * commands is closed once it needs this many lookups. Without a limit, the commands that did not fit in
+ * memory would be examined again for every later batch.
  */
 const BATCH_PREFETCH_MAX = 512;
 
@@ -46,15 +46,18 @@ interface Batch {
   readonly prefetchEnds: readonly number[];
 }
 
-/** Callbacks through which the applier reaches the rest of the member. */
+/**
+ * Callbacks through which the code that applies log entries looks up pending proposals, and reports results
+ * and changes to the rest of the member.
+ */
 export interface ApplierSink {
   /**
    * Returns whether this member's pending proposal with that sequence number has exactly the bytes `data`.
    */
   matches(sequence: number, data: Uint8Array): boolean;
   /**
-   * Returns the already decoded command of this member's pending proposal with that sequence number, if it is
-   * cached.
+   * Looks up one of this member's pending proposals by sequence number and returns its command, to avoid
+   * decoding the log entry. Returns undefined if the command is not cached.
    */
   cachedCommand(sequence: number): ProposedCommand | undefined;
   /**
@@ -76,8 +79,9 @@ export interface ApplierSink {
   leaseGranted(ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
   /**
-   * Called when the state machine skips a command of this process as outdated. Either the log has commands of
-   * this member with a higher incarnation id (the id of a process), or this member was removed.
+   * Called when the state machine skips a command that this process has proposed, because the process appears
+   * to be outdated. Either the log has commands from a seemingly later run of this member, or this member was
+   * removed.
    */
   outdated(): void;
   /**
@@ -170,8 +174,8 @@ export class Applier {
   }
 
   /**
-   * Waits for the log entry `entries[at]`, which is being applied asynchronously, then applies the remaining
-   * entries.
+   * Waits until a log entry that is being applied asynchronously has finished, then applies the entries that
+   * follow it.
    */
   async #applyRemaining(ended: Promise<unknown>, entries: readonly Entry[], at: number): Promise<void> {
     await ended;
@@ -253,7 +257,8 @@ export class Applier {
   }
 
   /**
-   * Applies one entry. Returns the time at which it finished, which serves as `startMs` of the next entry.
+   * Applies one log entry and returns the time at which it finished. The caller reuses that time as the start
+   * time of the next entry.
    */
   #applyEntry(
     entry: Entry,

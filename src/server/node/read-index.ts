@@ -62,7 +62,10 @@ export class ReadIndexQueue {
     readonly clock: Clock;
     readonly requestReadIndex: RequestReadIndex;
     readonly appliedIndex: () => number;
-    /** Schedules a cycle of the Raft loop, which calls `startNextRound` when it begins. */
+    /**
+     * Schedules an iteration of the member's Raft loop, which starts the ReadIndex request for the waiting
+     * reads by calling `startNextRound`.
+     */
     readonly wake: () => void;
     readonly timeoutMs: number;
   }) {
@@ -116,8 +119,8 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Completes the current round of linearizable reads if its read index is applied. Call this whenever the
-   * applied index advances.
+   * Lets the current batch of linearizable reads proceed if this member has applied the log up to the batch's
+   * read index. Call this whenever the applied index advances.
    */
   completeRoundIfApplied(): void {
     const round = this.#current;

@@ -24,17 +24,28 @@ import { deliverEvents, isDropped, isHistoryCompacted, viewEvent } from "./watch
 import type { WatchGroup } from "./watcher-index.ts";
 import { WatcherIndex } from "./watcher-index.ts";
 
-/** Callbacks that receive each watcher as it leaves a catch-up pass. */
+/**
+ * Callbacks that report the outcome for each lagging watcher after the store's history has been read for it.
+ */
 export interface PassOutcome {
   /** The watcher has received every event up to the current revision. */
   synced(watcher: Watcher): void;
-  /** Called for a watcher that has not reached the current revision and needs another catch-up pass. */
+  /**
+   * Called for a watcher that is still behind the current revision, so that more history must be read for it
+   * later.
+   */
   unsynced(watcher: Watcher): void;
-  /** Called for a watcher that cannot continue because its stream is applying backpressure. */
+  /**
+   * Called for a lagging watcher that cannot be sent more events for now, because its watch stream's send
+   * buffer is full.
+   */
   behind(watcher: Watcher): void;
   /** Revisions that the watcher has not received have been compacted. */
   compacted(watcher: Watcher): void;
-  /** The watcher's events in `revision` exceed the memory limit. It has received all earlier events. */
+  /**
+   * Called for a watcher whose events in a single revision exceed the memory limit for a watch response. The
+   * watcher has received all earlier events.
+   */
   tooLarge(watcher: Watcher, revision: number): void;
 }
 
@@ -42,8 +53,8 @@ export interface PassLimits {
   /** Maximum number of distinct revisions in one watch response. */
   readonly batchRevisionsMax: number;
   /**
-   * Target size of a watch response, in bytes. The response is sent at the end of the revision in which its
-   * keys and values reach this size.
+   * Target size of a watch response, in bytes. Once its keys and values reach this size, the response takes
+   * the remaining events of the same revision and is then sent.
    */
   readonly batchBytesMax: number;
   /**
@@ -54,24 +65,28 @@ export interface PassLimits {
   /** Maximum total size of the previous key-value pairs (`prev_kv`) of one revision, in bytes. */
   readonly previousBytesMax: number;
   /**
-   * A catch-up pass ends after reading this many history records, once the revision being read is complete.
+   * Number of records after which one scan of the history for lagging watchers ends. The scan still finishes
+   * the revision that it is reading.
    */
   readonly scanRecordsMax: number;
-  /** Number of records requested from the store per page. */
+  /** Number of history records to request from the store at a time for lagging watchers. */
   readonly pageRecordsMax: number;
-  /** Number of records read plus events collected between two checks of the clock. */
+  /**
+   * How much work a history scan does between checks of whether it must yield to the event loop. Each record
+   * read and each watch event collected counts as one unit.
+   */
   readonly stepsPerTimeCheck: number;
 }
 
 /**
- * A catch-up pass reads a stretch of history once on behalf of several lagging watchers. Watchers with the
- * same key range and options can share one batch of events.
+ * One scan of the store's history that sends several lagging watchers the events that they have missed.
+ * Watchers with the same key range and options can share one batch of events.
  *
- * The pass runs in time slices. Commits and compactions can happen between time slices and while history is
- * loading from disk.
+ * The scan pauses to yield to the event loop and to load history from disk. Commits and compactions can
+ * happen during these pauses.
  *
  * Invariants:
- * - P1: For every revision below `#revision`, all matching events have been sent or added to a batch.
+ * - P1: For every revision before the one being read, all matching events have been sent or added to a batch.
  * - P2: A watcher's `nextRevision` only advances past events that were sent to it or did not match.
  */
 export class CatchUpPass {
@@ -81,22 +96,22 @@ export class CatchUpPass {
   readonly #watchers: Set<Watcher>;
   readonly #index: WatcherIndex;
   /**
-   * Watchers whose batch of events must be sent as soon as the current revision has been read. A batch is due
-   * when it is full, or when another watcher that shares it has received it.
+   * Watchers that must be sent their collected events before the history scan moves on to the next revision.
+   * Either their batch of events is full, or they share it with a watcher that has already received it.
    */
   readonly #overdue: Watcher[] = [];
   readonly #found: WatchGroup[] = [];
   /**
-   * The event batches that were started for the current history record and the watchers of one key range.
-   * There is one for each combination of `prev_kv` and filters.
+   * The batches of watch events that begin with the history record being processed. Watchers of the same key
+   * range share a batch if they have the same `prev_kv` option and filters.
    */
   readonly #newBatches: (WatchBatch<Watcher> | undefined)[] = [];
   #reader: PageReader;
   /** True once the history reader has returned all records up to `#revisionMax`. */
   #isReaderDone = false;
   /**
-   * The page of history records being matched against the watchers. `#matched` is the number of its records
-   * that are done.
+   * The history records that are currently being matched against the watchers' key ranges. The field
+   * `#matched` counts how many of them have been processed.
    */
   #page: RecordPage = [];
   #matched = 0;
@@ -106,8 +121,8 @@ export class CatchUpPass {
    */
   #rest: RecordPage = [];
   /**
-   * The watch events for the current page of history records, if they were already built when the records
-   * were committed.
+   * Ready-made watch events for the history records being processed. Set only if the events were already
+   * built when the records were committed.
    */
   #events: readonly RecordEvents[] | undefined = undefined;
   /** Prefetched data that holds the previous values (`prev_kv`) for the current page of history records. */
@@ -125,7 +140,10 @@ export class CatchUpPass {
   #revision: number;
   #revisionMax: number;
   #scanned = 0;
-  /** Number of records read plus events collected since the last check of the clock. */
+  /**
+   * Work done since the history scan last checked whether it must yield to the event loop. Each record read
+   * and each watch event collected counts as one unit.
+   */
   #steps = 0;
   #isScanFinished = false;
   #compactRevision: number;
@@ -243,7 +261,10 @@ export class CatchUpPass {
     this.#reader.close();
   }
 
-  /** Removes the watchers whose history was compacted since the last time slice. */
+  /**
+   * Removes and reports the watchers that need revisions which were compacted while the history scan was
+   * paused.
+   */
   #dropCompacted(): void {
     const { compactRevision } = this.#source;
     if (compactRevision === this.#compactRevision) return;
@@ -289,8 +310,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Makes the next history record available in `#page`, unless no records are left. Returns false if the page
-   * is still loading from disk.
+   * Reads the next page of history records if the current page is used up and more records remain. Returns
+   * false if the caller must wait for the page to load from disk.
    */
   #fill(): boolean {
     if (this.#arrival !== undefined) return false;
@@ -392,8 +413,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Marks a batch of events as complete. All watchers that share the batch receive it before the next
-   * revision is read.
+   * Marks a batch of watch events as ready to send. All watchers that share the batch receive it before the
+   * history scan moves on to the next revision.
    */
   #finish(batch: WatchBatch<Watcher>): void {
     if (batch.isOverdue) return;
@@ -423,7 +444,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Sends the event batches that are complete. Call this between revisions. Returns true once all are sent.
+   * Sends watchers the batches of events that are ready. Call this only after a revision has been read
+   * completely. Returns false if it had to pause before all were sent.
    */
   #sendOverdue(isTimeUp: () => boolean): boolean {
     for (;;) {

@@ -184,7 +184,7 @@ describe("metastore playground", function () {
     }
   });
 
-  it("opens the dashboard with --tui, kills and starts members by key, and restores the terminal", async function () {
+  it("shows a dashboard with --tui, in which a key press kills or starts a member, and restores the terminal on exit", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const root = await buildCli();
     const [port] = await freePorts(1);

@@ -27,7 +27,7 @@ async function assertSame(cluster: ScriptedCluster): Promise<void> {
 }
 
 describe("A Raft term", () => {
-  it("is not led again by a restarted member, even if that member crashed as a candidate with a stalled disk", async () => {
+  it("is never led by the same member both before and after a crash, even if the member's disk stalled during its election", async () => {
     const cluster = new ScriptedCluster([1n, 2n, 3n]);
     await cluster.begin();
     const old = cluster.leader;
@@ -186,7 +186,7 @@ describe("The last voter", () => {
     assert.deepEqual(cluster.leader.failures, []);
   });
 
-  it("remains, even after a restart, when two members concurrently try to remove each other", async () => {
+  it("stays in the cluster if the only two voters try to remove each other at the same time", async () => {
     const cluster = new ScriptedCluster([1n, 2n]);
     await cluster.begin();
     const { leader } = cluster;

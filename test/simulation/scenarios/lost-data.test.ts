@@ -32,7 +32,7 @@ for (const hasDatabase of [false, true]) {
       assert.deepEqual(await keysOf(cluster.member(1n)), ["acked"]);
     });
 
-    it("are rejected at startup even if their peer does not yet know that the lost entries were committed", async () => {
+    it("fail to start with an empty disk, even if the other running member has not yet learned that the latest entries are committed", async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ hasDatabase }));
       for (const id of [1n, 2n]) await cluster.start(id);
       await cluster.until(() => [1n, 2n].every((id) => cluster.member(id).isServing));
@@ -54,7 +54,7 @@ for (const hasDatabase of [false, true]) {
       assert.match(String(cluster.member(first).failures[0]), /has already been bootstrapped/);
     });
 
-    it("do not serve old keys after the other members have bootstrapped a new cluster", async () => {
+    it("refuse to serve clients if the other members have since formed a new cluster from empty disks", async () => {
       const cluster = await served(hasDatabase);
       await cluster.settle(put(cluster.leader, "old"));
       await cluster.pass(200);

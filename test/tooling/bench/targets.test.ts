@@ -17,7 +17,7 @@ describe("Benchmark targets", () => {
     assert.equal(verdict(target, [run(100, 100)], [run(100, 100)]), "no: throughput, CPU");
   });
 
-  it("for latency are reported as met or missed together with the measured ratio", () => {
+  it("report whether a latency goal was met, together with the ratio of the measured latency to the baseline server's", () => {
     assert.equal(verdict({ p50Max: 1 }, [run(1, 1, 3)], [run(1, 1, 2)]), "no: p50; p50 1.50");
     assert.equal(verdict({ p50Max: 1 }, [run(1, 1, 1)], [run(1, 1, 2)]), "yes; p50 0.50");
   });
@@ -39,7 +39,7 @@ describe("Benchmark targets", () => {
 describe("The benchmark's selection of workloads", () => {
   const all = { only: undefined, clients: undefined, members: undefined, isQuick: false };
 
-  it("includes put workloads on a three-member cluster, unless --members is set or --only excludes put", () => {
+  it("includes put workloads on a three-member cluster by default, but not if the flags select other workloads or another cluster size", () => {
     const onThree = (plan: readonly { readonly members: number }[]): number =>
       plan.filter(({ members }) => members === 3).length;
     assert.equal(onThree(planOf(all)), 2);

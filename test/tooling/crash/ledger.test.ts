@@ -38,7 +38,7 @@ describe("The crash test's check of the data after a restart", () => {
     assert.match(ledger.violations[0] ?? "", /^c: expected 3 from revision 4, found no value$/);
   });
 
-  it("reports a write with an unknown outcome that appears after an earlier check did not find it", () => {
+  it("reports a violation if an unacknowledged write is missing at one check but present at a later check", () => {
     const ledger = written();
     ledger.check(3, [a, b], present(a, b));
     ledger.check(4, [c], present(a, b, c));

@@ -33,11 +33,11 @@ describe("Failover from a starting member that accepts connections but does not 
     for (const socket of waiting.splice(0)) socket.destroy();
   });
 
-  it("sends a write to another member even if timeoutMs does not exceed connectTimeoutMs", async () => {
+  it("sends a write to another member in time, even if the call's timeout is no longer than the connect timeout", async () => {
     await open({ endpoints, timeoutMs: 2_000 }).kv.put("a", "b");
   });
 
-  it("does not send a write on an idle connection that the network has dropped, which would make its outcome unknown", async () => {
+  it('fails a write as "not applied" instead of sending it on an idle connection that the network has silently dropped', async () => {
     const network = await startFakeNetwork(Number(endpoints[1]!.split(":")[1]));
     const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 1_500 });
     await client.maintenance.status({ endpointIndex: 1 }).catch(() => undefined);

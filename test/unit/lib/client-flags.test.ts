@@ -17,7 +17,7 @@ describe("clientFlags (client URL flags suggested for a new member)", () => {
     ]);
   });
 
-  it("advertises a host name while listening on all addresses, and uses TLS if the other members do", () => {
+  it("suggests listening on all interfaces if the peer URL has a host name, and using https if the other members do", () => {
     assert.deepEqual(clientFlags(["http://n4.example:2380"], [member("http://n1:2380", "https://n1:2379")]), [
       "--listen-client-urls https://0.0.0.0:2379",
       "--advertise-client-urls https://n4.example:2379",

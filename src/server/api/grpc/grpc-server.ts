@@ -41,9 +41,9 @@ const LATE_FLUSH_MS = 1;
  */
 const SLOW_READER_CHECK_MS = 1_000;
 /**
- * Number of consecutive periodic checks that may find responses waiting for memory. Up to this number, only
- * clients that read nothing are disconnected to free memory. Beyond it, clients that read slowly are
- * disconnected too.
+ * The server checks periodically whether responses are waiting for memory. To free memory, it first
+ * disconnects only clients that read nothing. If more than this many checks in a row find waiting responses,
+ * it also disconnects clients that read slowly.
  */
 const CONTENDED_CHECKS_MAX = 10;
 

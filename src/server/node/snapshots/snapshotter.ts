@@ -15,8 +15,9 @@ import { ReusableChunks } from "./reusable-chunks.ts";
 /** Storage for snapshot files. */
 export interface SnapshotStore {
   /**
-   * Writes a snapshot and resolves with its size in bytes once it is durable. Rejects with StorageFailure,
-   * and does so before reading any chunk if the disk has no space for `contentBytes`.
+   * Writes a snapshot file and resolves with its size in bytes once it is durable. Rejects with
+   * StorageFailure on a disk error. If the expected size, `contentBytes`, does not fit on the disk, it
+   * rejects before consuming any of the data.
    */
   write(
     metadata: SnapshotMetadata,
@@ -28,7 +29,10 @@ export interface SnapshotStore {
    * reject with StorageFailure.
    */
   open(metadata: SnapshotMetadata): Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
-  /** Removes the snapshot files older than `index`, pausing as `throttle` requires. */
+  /**
+   * Removes the snapshot files that are older than the given log index. If a throttle is given, the removal
+   * is slowed down by pauses.
+   */
   removeBefore(index: number, throttle?: Throttle): Promise<void>;
 }
 
@@ -42,8 +46,8 @@ export interface SnapshotLog {
 export interface OpenState {
   readonly metadata: SnapshotMetadata;
   /**
-   * The state machine's contents, encoded as snapshot chunks. A later snapshot can copy these chunks only if
-   * the `extent` field describes them.
+   * The state machine's contents, encoded as the chunks of a snapshot file. The optional `extent` field
+   * records what the chunks cover; without it, the next snapshot cannot reuse them.
    */
   readonly state: StateSnapshot & Partial<ContinuableSnapshot>;
 }
@@ -60,9 +64,9 @@ interface SavedState {
  */
 const ENTRY_OVERHEAD_BYTES = 512;
 /**
- * The log must normally grow to this multiple of the last snapshot's size before the next snapshot is taken.
- * A higher value slows down restarts. A lower value slows down writes: at 16,000 puts per second on 100,000
- * keys, a snapshot was always in progress.
+ * The next snapshot is normally taken once the log has grown by this multiple of the last snapshot's size. A
+ * higher value slows down restarts, because more log is replayed. A lower value slows down writes, because
+ * snapshots are written more often.
  */
 const LOG_PER_SNAPSHOT = 2;
 /**
@@ -147,8 +151,8 @@ export class Snapshotter {
      */
     readonly logBytesMax?: number | undefined;
     /**
-     * Returns the state to write into a new snapshot. If `earlier` describes the previous snapshot, the
-     * result may omit the key-value records that can be copied from there.
+     * Returns the state machine's data for a new snapshot. If it is given a description of the previous
+     * snapshot file, it may omit the key-value records that can be copied from that file.
      */
     readonly open: (earlier?: StateExtent) => OpenState;
     /**
@@ -306,8 +310,8 @@ export class Snapshotter {
   }
 
   /**
-   * Writes a snapshot file. If the previous snapshot, `last`, is readable and there has been no compaction
-   * since, its key-value records are copied instead of being encoded again.
+   * Writes a snapshot file. It copies the key-value records from the previous snapshot file instead of
+   * encoding them again, provided that the file is readable and the key history has not been compacted since.
    */
   async #write(last: SavedState | undefined): Promise<SnapshotMetadata> {
     const { metadata, state } = this.#open(last?.extent);

@@ -1,7 +1,7 @@
 /**
- * Helpers for flushing the disk engine's in-memory records to the database. They encode the records and the
- * key counts as database operations, and split key-count buckets that have grown too large. RecordStore
- * decides when they run.
+ * Helpers for writing the disk engine's in-memory records to the database. The engine also stores how many
+ * keys each key range (bucket) holds. These helpers encode the records and those counts as database
+ * operations, and split buckets that hold too many keys. RecordStore decides when they run.
  */
 
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
@@ -11,25 +11,26 @@ import type { DiskLayer } from "./layer.ts";
 import { type DiskLayout, encodeCount, type RootFormat, type StoreTotals } from "./layout.ts";
 import { type ReadPoint, scanKeys } from "./scan.ts";
 
-/** Number of records or keys that are encoded per time slice. */
+/** Number of records or keys to encode for the database before yielding to the event loop. */
 const ENCODE_RECORDS = 256;
 
 /**
- * The state machine's data that is written atomically with a layer (a batch of records). It is captured when
- * the layer is closed to further appends.
+ * State machine data that is written to the database in the same atomic write as a batch of key-value
+ * records. It is captured at the moment when the batch stops accepting records.
  */
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
   /**
-   * Returns the operation that writes the root entry, which describes the database as a whole. Returns
-   * undefined if this checkpoint does not belong to the data in use, as while a snapshot is being loaded.
+   * Returns the write operation for the database's root entry, which describes the database as a whole.
+   * Returns undefined if the data being written is not the member's live data, for example while a snapshot
+   * is still being loaded.
    */
   root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }
 
 /**
- * Encodes an in-memory batch of records as database operations and adds them to `operations`. Yields to the
- * event loop as it goes.
+ * Converts a batch of key-value records from memory into database writes, and appends them to the given list.
+ * Yields to the event loop periodically.
  */
 export async function encodeLayer(
   layer: DiskLayer,
@@ -48,7 +49,9 @@ export async function encodeLayer(
   }
 }
 
-/** Encodes the key counts that have changed as database operations, and adds them to `operations`. */
+/**
+ * Appends database writes that update the stored number of keys in each key range whose count has changed.
+ */
 export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operations: DiskOperation[]): void {
   for (const { start, count } of counts.takeChanges())
     operations.push({
@@ -57,7 +60,10 @@ export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operat
     });
 }
 
-/** Splits the key count buckets that have grown too large. */
+/**
+ * Splits the key ranges (buckets) that hold too many keys. The disk engine stores the number of keys in each
+ * such range.
+ */
 export async function splitFullBuckets(counts: KeyCounts, readPoint: () => ReadPoint): Promise<void> {
   for (;;) {
     const bucket = counts.beginSplit();

@@ -1,6 +1,6 @@
 /**
- * Range scans of the disk engine. A scan merges the database with the in-memory layers and visits the keys
- * that were live at one revision, in key order.
+ * Range scans of the disk engine. A scan visits the keys that existed at one revision, in key order. It
+ * merges the database's contents with the recent records that are still only in memory.
  */
 
 import { assert } from "../../../lib/assert.ts";
@@ -21,16 +21,16 @@ import {
 } from "./layout.ts";
 
 /**
- * Number of keys that a scan of records requests in its first page if it has no limit or reads a past
- * revision. Later pages double in size, up to a maximum. A scan at a past revision also visits its keys in
- * batches of this size.
+ * Number of keys in the first page that a range scan reads from the database, if the scan has no limit or
+ * reads a past revision. Later pages double in size, up to a maximum. A scan at a past revision also visits
+ * keys in batches of this size.
  */
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES = 1_048_576;
 /**
- * A scan at the current revision requests a page of up to this many keys without a byte limit. A scan at a
- * past revision fetches this many records before it knows their size.
+ * Number of records that a range scan may read from the database at once without knowing or limiting their
+ * size in bytes.
  */
 const UNSIZED_KEYS_MAX = 16;
 
@@ -48,9 +48,9 @@ export interface ReadPoint {
 }
 
 /**
- * Looks up the newest record of `key` at or before `revision` in the batches of records that are still in
- * memory. If `needsTombstone` is set, it is not enough to learn that the key did not exist: the search
- * continues for an actual record.
+ * Looks up the newest record of `key` at or before `revision` among the records that are still in memory.
+ * Normally the search also stops on learning that the key did not exist. With `needsTombstone`, it continues
+ * until it finds a record, such as that of the key's deletion.
  */
 export function newestInLayers(
   { layers }: ReadPoint,
@@ -134,14 +134,14 @@ export type VisitRecord = (key: ByteString, record: VersionedRecord) => boolean;
 export interface ScanOptions {
   readonly interval: KeyInterval;
   readonly revision: number;
-  /** Maximum number of keys that the caller will use, or 0 for all. */
+  /** Maximum number of keys that the caller needs from the range scan, or 0 for no limit. */
   readonly limit: number;
 }
 
 /**
- * Visits the keys that were live at `revision`. Nothing may be appended between capturing `point` and this
- * call. The promise resolves without waiting for the database iterators to close, which would only delay the
- * response.
+ * Visits the keys in a range that existed at the requested revision. The caller captures the engine's state
+ * (`point`) first, and no record may be written between that and this call. To respond sooner, the promise
+ * resolves without waiting for the database iterators to close.
  */
 export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   if (isEmpty(options.interval)) return Promise.resolve();
@@ -159,8 +159,8 @@ export interface KeyScan {
 }
 
 /**
- * Prepares a scan of the keys that were live at `revision`. Nothing may be appended between capturing `point`
- * and this call.
+ * Prepares a scan of the keys in a range that existed at `revision`. The caller captures the engine's state
+ * (`point`) first, and no record may be written between that and this call.
  */
 export function scanKeys(point: ReadPoint, interval: KeyInterval, revision: number): KeyScan {
   const drop = (): void => {};
@@ -179,8 +179,8 @@ function isEmpty({ start, end }: KeyInterval): boolean {
 }
 
 /**
- * Prepares a scan of the keys that are live at `point`. The database iterator sees nothing newer than
- * `point`, so each key that it returns is live unless a record in memory overrides it.
+ * Prepares a scan of the keys in a range that exist at the store's current revision. Each key in the database
+ * counts as existing, unless a newer record in memory has deleted it.
  */
 function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
   const bounds = boundsOf(point.layout, interval);
@@ -234,7 +234,10 @@ async function merge(
   take: (key: ByteString, value: Buffer) => boolean,
 ): Promise<void> {
   let at = 0;
-  /** Visits the in-memory records whose keys sort before `until`. Returns false if the scan should stop. */
+  /**
+   * Advances the range scan through the records that are still in memory, up to but excluding the key
+   * `until`. Returns false if the scan should stop.
+   */
   const visitLayers = (until: ByteString | undefined): boolean => {
     for (; at < fromLayers.length; at++) {
       const { key, record } = fromLayers[at] as LayerEntry;
@@ -262,8 +265,8 @@ async function merge(
 }
 
 /**
- * A version of a key that may be the one visible at the revision being scanned. `record` is undefined until
- * the version has been fetched from the database.
+ * One version of a key, which a scan at a past revision considers while it looks for the version that was
+ * current then. Its `record` field is undefined until the version has been fetched from the database.
  */
 interface Candidate {
   readonly position: RecordPosition;
@@ -409,7 +412,10 @@ async function visitWaiting(
   return true;
 }
 
-/** Returns how many records to fetch next, based on the size of the previous batch. */
+/**
+ * Returns how many records a range scan should fetch from the database next. It uses the average record size
+ * of the previous fetch to aim for at most about 1 MiB.
+ */
 function fittingCount(last: readonly (Buffer | undefined)[]): number {
   if (last.length === 0) return UNSIZED_KEYS_MAX;
   const lastBytes = last.reduce((sum, bytes) => sum + (bytes?.length ?? 0), 1);

@@ -25,7 +25,10 @@ import { corruptSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } f
 export interface SegmentScan {
   /** File offset for the next frame. */
   readonly endOffset: number;
-  /** Sequence number for the next data frame. `chain` is the checksum that it continues. */
+  /**
+   * Sequence number for the next data frame of the write-ahead log. The field `chain` holds the running
+   * checksum of the frames so far, which the next frame continues.
+   */
   readonly frameSequence: number;
   readonly chain: number;
   /**
@@ -33,7 +36,10 @@ export interface SegmentScan {
    * sync marker or end marker, or of the first frame if there is no marker.
    */
   readonly durableOffset: number;
-  /** True if no data frame follows the segment's last sync or end marker. */
+  /**
+   * True if no data frame follows the last marker in this write-ahead log segment. A marker records that the
+   * data before it is durable, or that the segment has ended.
+   */
   readonly endsWithMarker: boolean;
   /** True if the segment has an end marker, which means that another segment follows. */
   readonly isEnded: boolean;
@@ -45,12 +51,13 @@ export interface SegmentScan {
 }
 
 /**
- * Reads the frames of a segment and passes their records to `sink`. An interrupted write at the end of the
- * last segment is reported as torn, and so is an invalid marker at the end of any segment. Any other defect
- * throws StorageFailure (see "Torn writes and corruption" in ../DESIGN.md).
+ * Reads one segment file of the write-ahead log and passes its records to `sink`. Two defects are reported as
+ * a torn write: an interrupted write at the end of the last segment, and an invalid sync or end marker at the
+ * end of any segment. Any other defect throws StorageFailure (see "Torn writes and corruption" in
+ * ../DESIGN.md).
  *
- * `bytes` holds the segment; trailing zeros may be omitted. It is unmasked in place, and the entries keep
- * views of it.
+ * `bytes` holds the file's contents; trailing zeros may be omitted. The buffer is decoded in place, and the
+ * decoded entries share memory with it.
  */
 export function scanSegment(
   bytes: Buffer,
@@ -145,8 +152,8 @@ function tornHeader(
 }
 
 /**
- * Classifies a data frame in [at, end) with a valid header but an invalid body or trailer. Returns a
- * description if it is a torn write, and throws if it is corruption.
+ * Examines a write-ahead log frame that has a valid header but an invalid body or trailer. Returns a
+ * description of the damage if an interrupted write explains it. Otherwise throws a corruption error.
  */
 function tornBody(
   bytes: Buffer,

@@ -32,7 +32,7 @@ async function send(port: number, text: string): Promise<string> {
 }
 
 describe("TcpGateway", () => {
-  it("skips a server that is down, and uses it again once it is back and the other server has stopped", async () => {
+  it("skips a server that is down, but tries it again when no other server is left", async () => {
     const [a = 0, b = 0] = await freePorts(2);
     const unavailable: GatewayTarget[] = [];
     const targets = [a, b].map((port) => ({ host, port }));
@@ -104,7 +104,7 @@ describe("TcpGateway", () => {
       ["HTTP/2", undefined],
       ["TLS", "\x16hello"],
     ] as const) {
-      it(`disconnects a waiting ${protocol} client once another member is reachable again`, async () => {
+      it(`disconnects a ${protocol} client that is waiting for a slow member as soon as another member becomes reachable`, async () => {
         const [a = 0, b = 0] = await freePorts(2);
         const held = createDeferred<void>();
         await member(b, () => held.resolve());
@@ -127,7 +127,7 @@ describe("TcpGateway", () => {
     }
 
     for (const count of [1, 2]) {
-      it(`lets a client wait if no other member responds, with ${count} member(s) and --retry-delay 0s`, async () => {
+      it(`keeps a client connected to a slow member if no faster member exists (cluster size ${count}, --retry-delay 0s)`, async () => {
         const ports = await freePorts(count);
         for (const port of ports) {
           await member(port, (socket, data) => {

@@ -125,7 +125,7 @@ describe("The client's Connection", () => {
     await kv.get("a", { timeoutMs: 5_000 });
   });
 
-  it("keeps its connection when the attempt on another address of the same host times out", async function () {
+  it("stays connected to one IP address of a host when a connection attempt to the host's other address times out", async function () {
     // Other systems have only 127.0.0.1 as a loopback address.
     skipIf(this, process.platform !== "linux" && "requires Linux");
     shortenWait();
@@ -174,7 +174,7 @@ describe("The client's Connection", () => {
     await write;
   });
 
-  it("does not keep a process with an unclosed client alive by connecting to unreachable hosts", async function () {
+  it("lets the process exit without close(), even if some endpoints are unreachable", async function () {
     this.timeout(20_000);
     const hosts = [await startUnreachableHost(), await startUnreachableHost()];
     const endpoints = [...hosts, await startServer()].map(({ endpoint }) => endpoint);
@@ -234,7 +234,7 @@ describe("The client's Connection", () => {
     assert.ok(Math.min(...readCounts) > 0, `asked ${readCounts}`);
   });
 
-  it("finishes calls in flight, moves watches and closes the old connection after setEndpoints()", async () => {
+  it("lets calls in flight finish on the old server, and moves watches to the new server, when setEndpoints() changes the address", async () => {
     let finish = (): void => undefined;
     const before = await startServer(async () => {
       await new Promise<void>((resolve) => {
@@ -281,7 +281,7 @@ describe("MetaStoreClient.close()", () => {
     stopFakeServers();
   });
 
-  it("rejects calls in flight immediately, each with the correct outcome", async () => {
+  it("rejects calls in flight immediately, and reports an unknown outcome only for a write that was already sent", async () => {
     const network = await startFakeNetwork((await startServer(never)).port);
     const client = connect(network.endpoint);
     const read = client.kv.get("a");

@@ -33,13 +33,13 @@ const checksums: [name: string, crc: Crc, polynomial: number, known: [Buffer, nu
 
 for (const [name, crc, polynomial, known] of checksums) {
   describe(name, () => {
-    it("matches the published check values, and returns the initial value for empty input", () => {
+    it("computes the published CRC checksums of standard test inputs, and leaves the checksum unchanged for empty input", () => {
       for (const [bytes, expected] of known) assert.equal(crc(bytes), expected);
       assert.equal(crc(Buffer.alloc(0)), 0);
       assert.equal(crc(Buffer.alloc(0), 7), 7);
     });
 
-    it("matches the bit-by-bit reference for whole inputs, incremental updates and subranges", () => {
+    it("computes the same checksum as a simple bit-by-bit CRC implementation, for whole buffers and for parts of them", () => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 800, size: "max" }), fc.nat(800), (bytes, at) => {
           const cut = Math.min(at, bytes.length);

@@ -33,7 +33,7 @@ class JumpingClock extends SystemClock {
 
 describe("A write that waits for a leader", () => {
   for (const ending of ["cancellation", "deadline"] as const) {
-    it(`is abandoned after the ${ending} of its gRPC call`, async () => {
+    it(`is abandoned by the server when the client's gRPC call ends by ${ending}`, async () => {
       const node = new FakeNode();
       const calls = holdWrites(node);
       const clock = new JumpingClock();

@@ -38,7 +38,7 @@ describe("RequestGuard", () => {
     assert.equal(check({ "client-api-version": Buffer.from("3.6ü").toString("latin1") }), "accepted");
   });
 
-  it("rejects a request on a leaderless member only if it sets hasleader", () => {
+  it('rejects a request while there is no leader only if its gRPC metadata requires a leader ("hasleader")', () => {
     node.leaderId = 0n;
     assert.equal(check({ hasleader: "true" }), "noLeader");
     assert.equal(check({ hasleader: "false" }), "accepted");
@@ -85,7 +85,7 @@ describe("RequestGuard", () => {
     }
   });
 
-  it("checks in etcd's order: learner, version, leader", () => {
+  it("reports errors in etcd's order of precedence: the member is a learner, then an invalid client API version, then no leader", () => {
     node.leaderId = 0n;
     const all = { hasleader: "true", "client-api-version": "\xff" };
     assert.equal(check(all), "invalidClientApiVersion");
@@ -93,7 +93,7 @@ describe("RequestGuard", () => {
     assert.equal(check(all), "learner");
   });
 
-  it("does not apply the quota to a request that costs 0 bytes", () => {
+  it("skips the storage quota check for a request that adds no data", () => {
     node.quotaBytes = 0;
     assert.equal(
       guard.rejectIfOverQuota(0, () => assert.fail("the permission check must not run")),
@@ -101,7 +101,7 @@ describe("RequestGuard", () => {
     );
   });
 
-  it("rejects a hasleader stream immediately if there is no leader", () => {
+  it('rejects a new stream immediately if its gRPC metadata requires a leader ("hasleader") and there is none', () => {
     node.leaderId = 0n;
     const stream = new FakeStream({ hasleader: "true" });
     assert.equal(

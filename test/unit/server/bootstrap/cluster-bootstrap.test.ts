@@ -44,7 +44,7 @@ function remoteMember(id: bigint, port: number, name = ""): Member {
 const ports = [24_380, 24_381, 24_382];
 
 describe("decideClusterStart", () => {
-  it("restarts with the stored identity, ignoring the flags and contacting no peer", async () => {
+  it("uses the cluster id and member id on disk at a restart, without consulting the flags or any peer", async () => {
     for (const state of ["new", "existing"] as const) {
       const onDisk = { clusterId: 7n, memberId: 8n };
       const start = await decideClusterStart({
@@ -155,7 +155,7 @@ describe("decideClusterStart", () => {
     assert.deepEqual([again.kind, again.identity], ["bootstrap", identity]);
   });
 
-  it("rejects a member without data that has already served in the cluster", async () => {
+  it("refuses to start a member with an empty data directory if its peers report that it has run before", async () => {
     const self = remoteMember(0x62b0a90d1dbf05en, 24_380, "n1");
     const members = [self, remoteMember(2n, 24_381, "n2"), remoteMember(3n, 24_382, "n3")];
     for (const state of ["new", "existing"] as const) {
@@ -171,7 +171,7 @@ describe("decideClusterStart", () => {
     }
   });
 
-  it("explains why this member cannot bootstrap if a running cluster expects it to join, has removed it, or knows that it ran before", async () => {
+  it("explains why this member cannot form a new cluster when its peers are already running one", async () => {
     const { identity } = await decideClusterStart({
       ...{ initial: initial(ports, 1, "new"), onDisk: undefined, fetchMembers: unreachable },
     });
@@ -214,7 +214,7 @@ describe("decideClusterStart", () => {
     );
   });
 
-  it("reports a cluster ID mismatch, distinguishing a running cluster from a peer that is still bootstrapping", async () => {
+  it("reports a cluster ID mismatch with a peer, and says whether the peer's cluster is running or still being formed", async () => {
     const startWithPeer = (members: RemoteCluster["members"]) =>
       decideClusterStart({
         initial: initial(ports, 1, "new"),
@@ -247,7 +247,7 @@ describe("decideClusterStart, when joining an existing cluster", () => {
     });
   const three = [remoteMember(30n, 24_382), remoteMember(10n, 24_380, "a"), remoteMember(20n, 24_381, "b")];
 
-  it("finds its own id by peer URL, regardless of the names and the token", async () => {
+  it("finds this member's id by its peer URL, even if the member names and --initial-cluster-token differ from the cluster's", async () => {
     const start = await join(initial(ports, 3, "existing", "another token"), three);
     assert.deepEqual(start.identity, { memberId: 30n, clusterId: 99n });
     assert.ok(start.kind === "join");

@@ -52,7 +52,7 @@ describe("registerNodeMetrics", () => {
     assert.ok(!later.includes("etcd_debugging_server_alarms{"));
   });
 
-  it("omits the metrics of sources that are not provided", () => {
+  it("omits the store, watch and proposal metrics if it is not given functions that supply their values", () => {
     const registry = new MetricsRegistry();
     registerNodeMetrics(registry, { node: new FakeNode() }, versions);
     for (const name of [
@@ -64,7 +64,7 @@ describe("registerNodeMetrics", () => {
     }
   });
 
-  it("reports the counters of the node, the watch hub and the store", async () => {
+  it("exports the member's proposal, lease, watch and key-value counters under etcd's metric names", async () => {
     const node = new FakeNode();
     const registry = new MetricsRegistry();
     registerNodeMetrics(

@@ -75,7 +75,7 @@ async function* withPauses<T>(pages: Iterable<T> | AsyncIterable<T>): AsyncGener
 const all = rangeOf("\0", { rangeEnd: "\0" });
 
 describe("Store with the disk engine", () => {
-  it("gives a consistent snapshot even if it is opened during the first batch of a compaction", async () => {
+  it("produces a consistent snapshot even if a compaction has just started to remove records", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const driver = await openStore(seed);
       const engine = driver.engine as DiskEngine;
@@ -116,7 +116,7 @@ describe("Store with the disk engine", () => {
     }
   });
 
-  it("yields between the deletes of a transaction, while readers still see the previous state", async () => {
+  it("yields to the event loop between a transaction's large deletes, without showing readers a partial result", async () => {
     const keys = Array.from({ length: 3_000 }, (_, i) => `k${i + 1_000}`);
     const request = txnOf({ success: ["k1", "k2", "k3"].map((prefix) => op.del(prefix, `${prefix}~`)) });
     for (const isOnDisk of [false, true]) {
@@ -141,7 +141,7 @@ describe("Store with the disk engine", () => {
     }
   });
 
-  it("shows readers the previous state during a large delete or lease revocation, and no keys afterwards", async () => {
+  it("hides the progress of a large delete or lease revocation from readers until all keys are deleted", async () => {
     for (const isRevoke of [false, true]) {
       const driver = await openStore(5);
       const { store, leases } = driver;
@@ -175,7 +175,7 @@ describe("Store with the disk engine", () => {
     }
   });
 
-  it("returns the same page whether or not the total count is requested", async () => {
+  it("returns the same keys for a range request whether or not it also counts all keys in the range", async () => {
     const driver = await openStore(1);
     for (let i = 0; i < 30; i++) await driver.put(putOf(`k${i % 20}`, `${i}`));
     for (const revision of [0, 15, 25]) {
@@ -189,7 +189,7 @@ describe("Store with the disk engine", () => {
     await (driver.engine as DiskEngine).close();
   });
 
-  it("serves keys_only ranges and version compares over values that exceed readBytesMax, but rejects reads of the values", async () => {
+  it("enforces the read size limit (readBytesMax) only on requests that need the values, and not on keys_only ranges or version comparisons", async () => {
     const engine = await DiskEngine.open({
       database: slowDatabase(3),
       cacheSizeBytes: 0,
@@ -278,7 +278,7 @@ describe("Store with the disk engine", () => {
     await engine.close();
   });
 
-  it("keeps serving other watchers when closing one watcher unblocks a compaction that was waiting for it", async () => {
+  it("keeps delivering events to a watcher when another watcher that was delaying a compaction is closed", async () => {
     let before = 0;
     for (let seed = 1; seed <= 25; seed++) {
       const driver = await openStore(seed, slowDatabase(seed), { deletesPerSliceMax: 3 });
@@ -362,7 +362,7 @@ describe("Store with the disk engine", () => {
   });
 
   for (const isWrite of [false, true]) {
-    it(`rejects a ${isWrite ? "write" : "read-only"} transaction that reads a revision whose records are being removed`, async () => {
+    it(`rejects a ${isWrite ? "write" : "read-only"} transaction that reads a compacted revision while the compaction is still running`, async () => {
       for (let seed = 1; seed <= 5; seed++) {
         const driver = await openStore(seed);
         for (let i = 0; i < 300; i++) await driver.put(putOf(`k${i % 100}`, `${i}`));

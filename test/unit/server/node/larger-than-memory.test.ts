@@ -95,7 +95,7 @@ function watchLoads({ loader }: DiskEngine): (readonly [loaded: number, wanted: 
 }
 
 describe("Applier with the disk engine and commands that access more data than fits in memory", () => {
-  it("overwrites many large values in several prefetch batches", async () => {
+  it("loads the old values from disk a few at a time when many puts overwrite large values", async () => {
     const { engine, apply } = await setUp();
     const loads = watchLoads(engine);
     await apply(keys.map((key) => ({ kind: "put", request: putOf(key, "small") })));
@@ -105,7 +105,7 @@ describe("Applier with the disk engine and commands that access more data than f
     await engine.close();
   });
 
-  it("applies a transaction that overwrites many large values, with ignoreValue or prevKv", async () => {
+  it("applies a transaction whose puts need many large old values because they set ignoreValue or prevKv", async () => {
     const { engine, apply } = await setUp();
     const success = keys.slice(0, 100).map((key) => op.put(key, "", { ignoreValue: true }));
     const [first] = (await apply([txn({ success })])) as [TxnResponse];
@@ -130,7 +130,7 @@ describe("Applier with the disk engine and commands that access more data than f
     await engine.close();
   });
 
-  it("applies a transaction but returns an error if its range or prevKv results are too large", async () => {
+  it("applies a transaction's writes but returns an error if the response would be too large", async () => {
     const { state, engine, apply } = await setUp();
     const lost = /was applied, but its response is too large/;
     const { currentRevision } = state.store;
@@ -147,7 +147,7 @@ describe("Applier with the disk engine and commands that access more data than f
     await engine.close();
   });
 
-  it("does not read a transaction's ranges if no caller on this member waits for the result", async () => {
+  it("skips the range reads in a transaction that another member proposed, because no local client needs the result", async () => {
     const { engine, apply } = await setUp();
     const loads = watchLoads(engine);
     const success = [op.put("a"), op.range("k", { rangeEnd: "l" })];

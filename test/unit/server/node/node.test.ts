@@ -59,7 +59,7 @@ describe("MemberNode as a single-member cluster", () => {
     assert.equal(fixture.value("a"), "99");
   });
 
-  it("sees every acknowledged write after a read barrier", async () => {
+  it("shows an acknowledged write to a later linearizable read", async () => {
     const write = fixture.put("a", "1");
     const barrier = fixture.node.readBarrier();
     await fixture.settle(Promise.all([write, barrier]));
@@ -89,7 +89,7 @@ describe("MemberNode as a single-member cluster", () => {
     await fixture.settle(fixture.put("a"));
   });
 
-  it("rejects commands while more than applyLagEntriesMax committed entries are waiting to be applied", async () => {
+  it("rejects new writes while too many committed entries (over applyLagEntriesMax) are waiting to be applied", async () => {
     // Every clock read exceeds the cycle's time budget, so each cycle applies only one batch of about a
     // thousand entries.
     const value = "x".repeat(1_000);
@@ -167,7 +167,7 @@ describe("MemberNode as a single-member cluster", () => {
     await fixture.settle(fixture.put("b"));
   });
 
-  it("does not mistake a command proposed before a crash for one of the new process", async () => {
+  it("returns the right result for each write after a restart, even if another write was pending at the crash", async () => {
     const lost = fixture.put("a", "lost");
     lost.catch(() => {});
     await fixture.crash();
@@ -184,7 +184,7 @@ describe("MemberNode as a single-member cluster", () => {
     assert.deepEqual([member?.name, member?.clientUrls], ["renamed", ["https://a:1", "https://b:2"]]);
   });
 
-  it("reports in fitsQuota() whether a write fits in the quota, and that any write fits if the quota is unlimited", async () => {
+  it("reports that a write does not fit only if it would fill the storage quota", async () => {
     assert.equal(fixture.node.fitsQuota(limits.quotaBytes), true);
     await fixture.restart({ quotaBytes: 1_000 });
     const { sizeBytes } = fixture.node.kv.stats();
@@ -235,7 +235,7 @@ describe("MemberNode as a single-member cluster", () => {
 });
 
 describe("The log that MemberNode recovers at a restart", () => {
-  it("is released from memory once it is applied", async () => {
+  it("is released from memory once its entries have been applied", async () => {
     setFlagsFromString("--expose-gc");
     const collect = runInNewContext("gc") as () => void;
     const buffersBytes = async (): Promise<number> => {
@@ -310,7 +310,7 @@ describe("Leases on a single MemberNode", () => {
     assert.deepEqual(await fixture.settle(fixture.node.leases()), []);
   });
 
-  it("keep only their remaining time across a restart if they have not been renewed for a long time", async () => {
+  it("do not get their full TTL back at a restart if their last renewal was long ago", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     await fixture.settle(fixture.node.leaseRenew(1n));
     await fixture.pass(40_000);
@@ -319,7 +319,7 @@ describe("Leases on a single MemberNode", () => {
     assert.ok(left >= 19 && left <= 21, `${left} s left`);
   });
 
-  it("get generated ids that are not reused after a restart", async () => {
+  it("get a server-generated id that differs from the ids generated before a restart", async () => {
     const { id: first } = await fixture.settle(fixture.node.leaseGrant(0n, 60));
     await fixture.settle(fixture.node.propose({ kind: "leaseRevoke", request: { id: first } }));
     await fixture.pass(1_000);
@@ -341,12 +341,12 @@ describe("Leases on a MemberNode with the smallest --max-request-bytes", () => {
     for (const id of ids) await fixture.settle(fixture.node.leaseGrant(id, 20));
   });
 
-  it("can all be renewed concurrently", async () => {
+  it("can be renewed 200 at a time without exceeding the request size limit", async () => {
     const ttls = await fixture.settle(Promise.all(ids.map((id) => fixture.node.leaseRenew(id))));
     assert.deepEqual(new Set(ttls), new Set([20]));
   });
 
-  it("can still be renewed, and still expire, after 200 of them were idle at the same time", async () => {
+  it("can still be renewed and still expire after 200 leases have gone without renewal at the same time", async () => {
     for (const id of ids) await fixture.settle(fixture.node.leaseRenew(id));
     await fixture.pass(12_000);
     const before = fixture.node.raftIndex;
@@ -366,7 +366,7 @@ describe("Snapshots of a single MemberNode", () => {
   const files = (fixture: NodeFixture, folder: string): Promise<string[]> =>
     fixture.fs.readDirectory(`/data/member/${folder}`);
 
-  it("are taken once the log has grown enough, release WAL segments, and restore the state at a restart", async () => {
+  it("replace the old WAL segments once the log has grown enough, and preserve the state across a restart", async () => {
     const fixture = new NodeFixture();
     await fixture.start();
     const firstSegment = (await files(fixture, "wal"))[0];
@@ -387,7 +387,7 @@ describe("Snapshots of a single MemberNode", () => {
     assert.equal(fixture.value("key49"), "x".repeat(300));
   });
 
-  it("cause no failure if one becomes due while the member stops", async () => {
+  it("do not make a shutdown fail if a snapshot becomes due during the shutdown", async () => {
     const fixture = new NodeFixture();
     await fixture.start();
     await fixture.settle(Promise.all(Array.from({ length: 60 }, () => fixture.put("a", "x".repeat(300)))));

@@ -248,7 +248,7 @@ describe("Authorizer", () => {
     { kind: "leaseRevoke", request: { id: 1n } },
   ];
 
-  it("rejects commands without credentials, allows all commands from root or the server itself, and denies admin commands to others", () => {
+  it("requires credentials for every command, and lets only root or the server itself run admin commands", () => {
     const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(
@@ -306,7 +306,7 @@ describe("Authorizer", () => {
     assert.equal(apply({ kind: "leaseRevoke", request: { id: 7n } }, alice), undefined);
   });
 
-  it("caches lease permissions, so alternating users do not rescan the lease's keys", () => {
+  it("scans a lease's keys for write permission only once per user, even if several users take turns using the lease", () => {
     const state = stateWith([{ permType: permissionType.write, key: "a" as ByteString, rangeEnd: OPEN_END }]);
     for (const change of [
       authChange("userAdd", { name: "bob" }),
@@ -339,7 +339,7 @@ describe("Authorizer", () => {
     assert.equal(scans, 2);
   });
 
-  it("yields periodically while checking many leases, even if they have no keys", () => {
+  it("yields periodically while checking a user's permission to read many leases, even if the leases have no keys", () => {
     const state = stateWith([]);
     const ids = Array.from({ length: 20_000 }, (_, at) => BigInt(at + 1));
     for (const id of ids) state.apply({ kind: "leaseGrant", id, ttl: 100, leaseTimeMs: 0 }, true, true, root);

@@ -31,7 +31,7 @@ describe("CatchUp of lagging watchers", () => {
     );
   });
 
-  it("starts a history scan immediately if it is idle, but no sooner than 100 ms after the previous scan", () => {
+  it("starts scanning the history immediately, unless the previous scan was less than 100 ms ago", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -95,7 +95,7 @@ describe("CatchUp of lagging watchers", () => {
     );
   });
 
-  it("reads no history for the watchers of a stream that is full", () => {
+  it("reads no history for a watcher while its stream's send buffer is full", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -107,7 +107,7 @@ describe("CatchUp of lagging watchers", () => {
     assert.equal(fixture.clock.timerCount, 0);
   });
 
-  it("tolerates a watch stream being closed from inside the callback that reports a compacted revision", () => {
+  it('stops cleanly if a watch stream is closed while it is being sent a "compacted" response', () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 5; i++) fixture.put("a");
     fixture.source.compact(4);
@@ -133,7 +133,7 @@ describe("CatchUp of lagging watchers", () => {
   });
 });
 
-describe("CatchUp of lagging watchers, with history pages that load asynchronously", () => {
+describe("Lagging watchers that catch up by reading history from disk in pages", () => {
   const fromTheStart = createRequest({ ...everything, startRevision: 1 });
 
   function createSlowFixture(commits: number, limits: ConstructorParameters<typeof WatchFixture>[0] = {}) {
@@ -145,7 +145,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
   const revisionsOf = ({ sink }: ReturnType<typeof createSlowFixture>): number[] =>
     sink.deliveries.flatMap(({ events }) => events.map(({ event }) => event.kv.modRevision));
 
-  it("schedules nothing while a page is loading and continues when it arrives", async () => {
+  it("wait for a page to load without setting timers, and continue when it arrives", async () => {
     const slow = createSlowFixture(5, { pageRecordsMax: 2 });
     const { source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -161,7 +161,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.openCursors, 0);
   });
 
-  it("catches up even if commits arrive as fast as pages", async () => {
+  it("reach the current revision even if new writes are committed while history is loading", async () => {
     const slow = createSlowFixture(5, { pageRecordsMax: 2, timeSliceMs: 0, stepsPerTimeCheck: 1 });
     const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -184,7 +184,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.openCursors, 0);
   });
 
-  it("delivers each commit once, even if it arrives while commits that were buffered during the scan are being delivered", async () => {
+  it("receive each write exactly once, even if it is committed while earlier buffered writes are being delivered", async () => {
     const slow = createSlowFixture(1, { timeSliceMs: 0, stepsPerTimeCheck: 1 });
     const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -204,7 +204,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.recordsRead, 1);
   });
 
-  it("reads commits that arrive during the scan from history if there are too many to buffer in memory", async () => {
+  it("read newly committed writes from disk if there are too many to buffer in memory", async () => {
     const slow = createSlowFixture(3, { batchBytesMax: 20 });
     const { fixture, source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -222,7 +222,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.openCursors, 0);
   });
 
-  it("counts prev_kv values toward the size limit for commits that are buffered during the scan", async () => {
+  it("read a newly committed write from disk if its previous value (prev_kv) is too large to buffer in memory", async () => {
     const slow = createSlowFixture(1, { batchBytesMax: 100 });
     const { fixture, source, clock, stream } = slow;
     fixture.commit({ kind: "put", key: "a", value: "x".repeat(200) });
@@ -237,7 +237,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(source.recordsRead, 3, "the deletion must be read from history instead of buffered");
   });
 
-  it("loads previous values only if a watcher wants them and they can exist", async () => {
+  it("load previous values only if prev_kv is requested, and not for events at the compaction revision", async () => {
     for (const prevKv of [false, true]) {
       const slow = createSlowFixture(5);
       slow.fixture.source.compact(3);
@@ -258,7 +258,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     }
   });
 
-  it("ignores the result or failure of a page that was loading when a snapshot replaced the store", async () => {
+  it("ignore a page that was still loading when a snapshot replaced the store", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { fixture, source, clock, stream } = slow;
@@ -282,7 +282,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     }
   });
 
-  it("abandons a history scan that is waiting for a page once all its watchers are gone", async () => {
+  it("do not wait for a page that was requested only for watchers that have since been cancelled", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { source, clock, stream } = slow;
@@ -308,7 +308,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     }
   });
 
-  it("cancels watchers whose history is compacted while a page is loading", async () => {
+  it("are cancelled if the revisions that they need are compacted while a page is loading", async () => {
     const slow = createSlowFixture(9);
     const { source, clock, stream } = slow;
     stream.create(fromTheStart);
@@ -323,7 +323,7 @@ describe("CatchUp of lagging watchers, with history pages that load asynchronous
     assert.equal(slow.sink.deliveries.filter(({ compactRevision }) => compactRevision === 6).length, 1);
   });
 
-  it("closes the cursor and ignores the result or failure of a page that was loading when the watch subsystem closed", async () => {
+  it("receive no events from a page that was still loading when the watch subsystem shut down", async () => {
     for (const isFailing of [false, true]) {
       const slow = createSlowFixture(5);
       const { source, clock, stream, sink } = slow;

@@ -2,7 +2,7 @@ import { strict as assert } from "node:assert";
 import { HistoryPin, leaveHistoryPin } from "../../../../src/server/watch/history-pin.ts";
 
 describe("HistoryPin", () => {
-  it("unblocks compaction exactly once, after its creator and all watchers that need the old revisions have released it", () => {
+  it("stops delaying a compaction once everything that needed the old revisions has released the pin", () => {
     let ends = 0;
     const pin = new HistoryPin(5, () => ends++);
     const watchers: { pin: HistoryPin | undefined }[] = [{ pin: undefined }, { pin: undefined }];

@@ -12,7 +12,10 @@ import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 export class YieldQueue {
   #last: Promise<void> = Promise.resolve();
 
-  /** Resolves when it is the caller's turn. Callers are served in order, one per event-loop iteration. */
+  /**
+   * Waits in the queue until the caller may run its task. Callers continue in order of arrival, one per
+   * event-loop iteration.
+   */
   next(clock: Clock): Promise<void> {
     this.#last = this.#last.then(() => yieldToEventLoop(clock));
     return this.#last;

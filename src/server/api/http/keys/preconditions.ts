@@ -39,7 +39,10 @@ export function conditionsOf(key: ByteString, headers: ConditionHeaders): Compar
   return conditions;
 }
 
-/** Returns whether If-None-Match matches the current value, in which case a read responds with 304. */
+/**
+ * Returns whether the If-None-Match header is "*" or lists the key's current ETag. If so, a read responds
+ * with 304 Not Modified.
+ */
 export function isUnchanged(noneMatch: string | undefined, modRevision: number): boolean {
   if (noneMatch === undefined) return false;
   const tags = noneMatch.split(",").map((tag) => tag.trim().replace(/^W\//, ""));

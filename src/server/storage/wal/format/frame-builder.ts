@@ -12,7 +12,7 @@ import {
 } from "./record.ts";
 
 const INITIAL_BYTES = 16 * 1024;
-/** Buffers larger than this are not reused for a later frame. */
+/** Maximum size of a buffer that is kept for reuse after a write to the write-ahead log, in bytes. */
 const KEPT_BYTES_MAX = 1 << 20;
 
 /**
@@ -23,7 +23,10 @@ export class FrameBuilder {
   readonly callbacks: (() => void)[] = [];
   readonly snapshots: SnapshotMetadata[] = [];
   entryCount = 0;
-  /** Index of the log's last entry after this frame, or undefined if the frame does not change it. */
+  /**
+   * Index of the last Raft entry in this write to the write-ahead log, or undefined if the write contains no
+   * entries.
+   */
   lastIndex: number | undefined;
   lastHardState: HardState | undefined;
   #buffer: Buffer;
@@ -56,7 +59,10 @@ export class FrameBuilder {
     this.snapshots.push(metadata);
   }
 
-  /** Completes the frame for file offset `position`. Returns its bytes and the new chained checksum. */
+  /**
+   * Finishes a write-ahead log frame that will be written at file offset `position`. Returns the frame's
+   * bytes and the running checksum, which the next frame continues.
+   */
   seal(sequence: number, position: number, chain: number, seed: number): { bytes: Buffer; chain: number } {
     const size = dataFrameBytes(this.bodyBytes);
     this.#reserve(size - this.#end);

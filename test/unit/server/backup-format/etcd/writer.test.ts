@@ -93,7 +93,7 @@ describe("encodeBackup", () => {
     assert.deepEqual(keys, keys.toSorted());
   });
 
-  it("never exceeds its announced size, for random states and during compaction", async () => {
+  it("never writes more bytes than the backup size that it reports in advance, even during a compaction", async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const state = busyState(seed, 30 * seed);
       await backupOf(state);

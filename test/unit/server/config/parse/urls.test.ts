@@ -118,7 +118,7 @@ describe("comparableUrl", () => {
 });
 
 describe("parseHostPort", () => {
-  it("returns the wildcard address for :PORT, and the default host for a bare port", () => {
+  it('uses 0.0.0.0 as the host for ":9121", and the caller\'s default host for "9121"', () => {
     const shape = (text: string) => {
       const address = parseHostPort(raw(text), "127.0.0.1");
       return [address.host, address.port, address.url, isWildcard(address)];

@@ -102,7 +102,7 @@ describe("LeaderTransfer", () => {
     }
   });
 
-  it("transferAway succeeds even if a member other than the target becomes the leader", async () => {
+  it("counts giving up leadership as successful even if a member other than the chosen successor is elected", async () => {
     const { raw, requested, transfer, pass } = setUp();
     const away = transfer.transferAway(60_000);
     raw.leader = 2n;
@@ -111,7 +111,7 @@ describe("LeaderTransfer", () => {
     assert.deepEqual(requested, [3n]);
   });
 
-  it("transferAway picks the connected voter with the longest log, and does nothing without one", async () => {
+  it("chooses the connected voter with the longest log as the successor, and stays leader if no voter is connected", async () => {
     const { raw, requested, connected, transfer, pass } = setUp();
     const away = transfer.transferAway(100);
     raw.leader = 3n;

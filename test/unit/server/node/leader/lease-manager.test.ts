@@ -107,7 +107,7 @@ describe("LeaseManager", () => {
     assert.equal(manager.expiredTotal, 1);
   });
 
-  it("renews a lease without a log entry after the first keep-alive", async () => {
+  it("writes a Raft log entry only for the first of a lease's regular renewals", async () => {
     const { manager, lessor, pass, settle, kinds } = setUp();
     await manager.grant(1n, 6);
     for (let i = 0; i < 20; i++) {
@@ -118,7 +118,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("proposes a single command for several leases that get their first renewal in the same event-loop iteration", async () => {
+  it("writes one Raft log entry for several leases that are first renewed in the same event-loop iteration", async () => {
     const { manager, settle, kinds } = setUp();
     for (const id of [1n, 2n, 3n]) await manager.grant(id, 60);
     const renewals = [1n, 2n, 3n].map((id) => manager.renew(id));
@@ -126,7 +126,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 1);
   });
 
-  it("proposes a command that advances the replicated lease clock once per second, but not while there are no leases", async () => {
+  it("records the passing of time in the Raft log once per second, but only while leases exist", async () => {
     const { manager, pass, kinds } = setUp();
     await pass(5_000);
     assert.equal(kinds("leaseTick"), 0);
@@ -146,7 +146,7 @@ describe("LeaseManager", () => {
     assert.equal(await settle(late), 0);
   });
 
-  it("retries a failed revocation and times out a renewal that waits for it", async () => {
+  it("keeps trying to revoke an expired lease after a failure, while a renewal of that lease times out", async () => {
     const { manager, lessor, fixture, pass } = setUp();
     await manager.grant(1n, 2);
     fixture.rejection = new RequestError("timeout");
@@ -195,7 +195,7 @@ describe("LeaseManager", () => {
     assert.deepEqual([lessor.size, lessor.has(waiting)], [1, true]);
   });
 
-  it("renews a lease through the Raft log if a proposal to replicate its deadline has timed out and may still be applied", async () => {
+  it("writes a renewal to the Raft log if an earlier proposal to record the lease's expiry time has timed out and may still be applied", async () => {
     const { manager, lessor, proposed, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 10);
     await settle(manager.renew(1n));
@@ -211,7 +211,7 @@ describe("LeaseManager", () => {
     assert.equal([...lessor.openSnapshot().leases][0]!.deadlineMs, undefined);
   });
 
-  it("keeps renewing a lease in memory if the proposal to replicate its deadline was definitely rejected", async () => {
+  it("renews a lease without a Raft log entry if an earlier proposal to record the lease's expiry time was rejected", async () => {
     for (const code of ["tooManyRequests", "notLeader", "requestTooLarge", "leaderChanged"] as const) {
       const { manager, fixture, pass, settle, kinds } = setUp();
       await manager.grant(1n, 10);
@@ -225,7 +225,7 @@ describe("LeaseManager", () => {
     }
   });
 
-  it("splits the simultaneous renewals of more than leasesPerCommandMax leases over several log entries", async () => {
+  it("splits simultaneous lease renewals over several log entries if they exceed the limit per entry (leasesPerCommandMax)", async () => {
     const { manager, lessor, settle, kinds } = setUp();
     const ids = Array.from({ length: limits.leasesPerCommandMax + 1 }, (_, i) => BigInt(i + 1));
     for (const id of ids) lessor.grant(id, 60, 0);
@@ -234,7 +234,7 @@ describe("LeaseManager", () => {
     assert.equal(kinds("leaseFloat"), 2);
   });
 
-  it("on a follower, expires no leases, rejects renewals and grants leases without a replicated deadline", async () => {
+  it("neither expires nor renews leases on a follower, and records no expiry time for a lease granted there", async () => {
     const { manager, lessor, pass } = setUp();
     await manager.grant(1n, 2);
     manager.demote();
@@ -257,7 +257,7 @@ describe("LeaseManager", () => {
     assert.equal(await settle(manager.renew(1n)), 10);
   });
 
-  it("restarts a lease's TTL when the renewal is answered, even if the quorum was slow to confirm the leader", async () => {
+  it("counts a renewed lease's TTL from the time of the response, even if confirming leadership delayed that response", async () => {
     const { manager, lessor, fixture, pass, settle } = setUp();
     await manager.grant(1n, 4);
     const confirmed = createDeferred<void>();
@@ -272,7 +272,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.has(1n), false);
   });
 
-  it("keeps a renewed lease's full TTL across a leader change, even if its old deadline was replicated during the renewal", async () => {
+  it("keeps a renewed lease's full TTL after a leader change, even if its old expiry time was written to the Raft log during the renewal", async () => {
     const { clock, manager, lessor, fixture, pass, settle, kinds } = setUp();
     await manager.grant(1n, 20);
     await settle(manager.renew(1n));
@@ -289,7 +289,7 @@ describe("LeaseManager", () => {
     assert.equal(lessor.timeToLive(1n, clock.nowMs(), false)?.ttlSeconds, 20);
   });
 
-  it("resets a lease whose deadline is not replicated to its full TTL on becoming leader in a new term, but not in the same term", async () => {
+  it("gives a recently renewed lease its full TTL again only when the member becomes leader in a new term", async () => {
     const { manager, clock, settle, lessor } = setUp();
     await manager.grant(1n, 10);
     await settle(manager.renew(1n));
@@ -309,7 +309,7 @@ describe("LeaseManager", () => {
     assert.equal(manager.expiredTotal, count);
   });
 
-  it("yields to the event loop while taking over or listing many leases, and runs one listing at a time", async () => {
+  it("yields to the event loop while a new leader schedules the expiry of many leases, and while it lists them", async () => {
     const { manager, lessor, clock } = setUp();
     for (let i = 1; i <= 20_000; i++) lessor.grant(BigInt(i), 10, -1);
     const defer = clock.defer.bind(clock);
@@ -339,7 +339,7 @@ describe("LeaseManager", () => {
     assert.notEqual(others[0], first);
   });
 
-  it("revokes leases and advances the lease clock after a re-election, even if proposals of its earlier term never complete", async () => {
+  it("resumes expiring leases after the member is re-elected, even if its proposals from the earlier term never complete", async () => {
     const { manager, lessor, pass, fixture, kinds } = setUp();
     for (let id = 1n; id <= 20n; id++) await manager.grant(id, 2);
     await manager.grant(99n, 60);

@@ -85,7 +85,7 @@ describe("ForwardedProposals", () => {
   const proposal = (entries: readonly Entry[]) =>
     makeMessage({ type: messageType.prop, from: 2n, to: 1n, entries });
 
-  it("drops invalid entries and passes on valid entries and other messages", () => {
+  it("removes invalid entries from a follower's forwarded proposal, and leaves valid entries and other Raft messages unchanged", () => {
     const log = new RecordingLog();
     const forwarded = createForwarded({ log });
     const heartbeat = makeMessage({ type: messageType.heartbeat, from: 2n, to: 1n });
@@ -113,7 +113,7 @@ describe("ForwardedProposals", () => {
     assert.equal(log.lines[0]?.fields["peer"], "2");
   });
 
-  it("accepts a command only if its id names a current member and a plausible process (incarnation id), whichever peer forwards it", () => {
+  it("accepts a forwarded command only if it comes from a current member and has a plausible id for that member's process", () => {
     const clock = new SimClock();
     const ahead = clock.wallMs() + 2 ** 42;
     const forwarded = createForwarded({
@@ -167,7 +167,7 @@ describe("ForwardedProposals", () => {
     );
   });
 
-  it("bounds its cache of decoded commands even if the proposals are never applied", () => {
+  it("limits the memory that it uses to cache forwarded commands, even if those commands are never applied", () => {
     const forwarded = createForwarded({ isLeader: () => true });
     const large = (i: number): Entry =>
       command({ kind: "put", request: putRequest(`${i}`, "v".repeat(1_000_000)) });

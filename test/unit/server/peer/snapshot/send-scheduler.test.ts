@@ -31,7 +31,7 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
     return held;
   }
 
-  it("fails a second snapshot to the same peer while the first continues", async () => {
+  it("rejects a second snapshot for a peer that is still receiving the first", async () => {
     const [a, b] = await fixture.cluster(2);
     const held = stallSnapshots(b!);
     const [first, second] = [stateOf(endless()), stateOf(endless())];
@@ -42,7 +42,7 @@ describe("SendScheduler (outgoing snapshot transfers)", () => {
     assert.deepEqual([first.closes(), second.closes()], [0, 1]);
   });
 
-  it("aborts a transfer when a snapshot from a later term is sent, and delivers that snapshot on retry", async () => {
+  it("aborts a running transfer when Raft sends the same peer a snapshot from a later term, so that a retry can deliver the newer one", async () => {
     const [a, b] = await fixture.cluster(2);
     const held = stallSnapshots(b!);
     const [first, second, third] = [stateOf(endless()), stateOf(endless()), stateOf([Buffer.from("x")])];

@@ -30,8 +30,8 @@ function setUp(offset = 5) {
   return { log, lines, indexes };
 }
 
-describe("UnstableLog", () => {
-  it("returns the last index and terms of its entries, or undefined if it is empty", () => {
+describe("UnstableLog (Raft entries and snapshots that are not yet on disk)", () => {
+  it("returns its last index and the term of each entry, or undefined while it is empty", () => {
     const { log } = setUp();
     assert.deepEqual([log.lastIndex(), log.term(4), log.term(5)], [undefined, undefined, undefined]);
     log.truncateAndAppend(entries(5, 6, 1));
@@ -39,7 +39,7 @@ describe("UnstableLog", () => {
     assert.throws(() => log.truncateAndAppend(entries(9, 9, 1)), /leaves a gap/);
   });
 
-  it("returns each entry for persisting once, and returns its replacement after a truncation", () => {
+  it("hands out each entry only once to be written to disk, but hands out a new entry that overwrites the same index", () => {
     const { log, lines, indexes } = setUp();
     log.truncateAndAppend(entries(5, 8, 1));
     log.acceptInProgress();
@@ -55,7 +55,7 @@ describe("UnstableLog", () => {
     assert.match(lines.at(-1)!, /replace the unstable entries from index 3/);
   });
 
-  it("drops entries that have become durable, unless they were replaced during the write", () => {
+  it("releases entries once they are on disk, unless a later term has overwritten them during the write", () => {
     const { log, lines } = setUp();
     log.truncateAndAppend(entries(5, 7, 2));
     log.stableTo(1, 6);
@@ -67,7 +67,7 @@ describe("UnstableLog", () => {
     assert.deepEqual([log.offset, log.length, log.offsetInProgress], [7, 1, 7]);
   });
 
-  it("keeps a snapshot until it is reported as installed, even if the entry at its index is reported as durable", () => {
+  it("keeps a snapshot until the snapshot itself is saved, even if a log entry with the same index is saved first", () => {
     const { log, lines } = setUp();
     log.truncateAndAppend(entries(5, 7, 1));
     log.restore(snapshot(20, 3));

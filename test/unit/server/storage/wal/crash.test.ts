@@ -94,7 +94,7 @@ describe("Crash recovery of the write-ahead log and snapshots", function () {
   const steps = 2000;
   const workload = createWorkload(20_261, steps);
 
-  it("recovers a prefix of the workload with every acknowledged write, after a crash at any point", async () => {
+  it("recovers the writes in order, including every acknowledged write, after a crash at any point", async () => {
     const whole = new SimFs({ seed: 1 });
     const finished = await runWorkload(whole, workload);
     assert.ok(finished.isFinished);
@@ -113,7 +113,7 @@ describe("Crash recovery of the write-ahead log and snapshots", function () {
     console.log(`      ${recoveries} recoveries, ${whole.operations} operations in the workload`);
   });
 
-  it("acknowledges nothing after an I/O error in the log, and loses no acknowledged write after any I/O error", async () => {
+  it("loses no acknowledged write after an I/O error, and stops acknowledging writes if the error was in the log", async () => {
     const whole = new SimFs({ seed: 1 });
     await runWorkload(whole, workload);
     let failures = 0;

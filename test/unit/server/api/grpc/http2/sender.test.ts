@@ -127,7 +127,7 @@ describe("HTTP/2 Sender", () => {
     assert.deepEqual(waiting.taken, [65_536]);
   });
 
-  it("reports each queued message once it is fully sent, and ends the stream after the last", () => {
+  it("notifies a stream as each of its queued messages is fully sent, and ends the stream only after the last message", () => {
     const { sender, written } = createSender();
     const state = new State(1, 15);
     assert.equal(sender.sendMessage(state, contentOf(10)), true);

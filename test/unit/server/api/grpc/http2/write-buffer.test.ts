@@ -12,7 +12,7 @@ function write(output: WriteBuffer, bytes: Buffer): void {
 }
 
 describe("HTTP/2 WriteBuffer", () => {
-  it("writes copied and referenced bytes in order for any sequence of flushes and socket stalls", () => {
+  it("writes all data to the socket in order, for any sequence of writes, flushes and socket stalls", () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant("write" as const), bytes: fc.oneof(fc.nat(50), fc.nat(16_384)) }),
       fc.record({ kind: fc.constant("reference" as const), bytes: fc.oneof(fc.nat(50), fc.nat(40_000)) }),
@@ -46,7 +46,7 @@ describe("HTTP/2 WriteBuffer", () => {
     );
   });
 
-  it("reuses a chunk after the socket has written it", () => {
+  it("reuses its memory for new data once the socket has written the old data", () => {
     const output = new WriteBuffer(new PeerSocket());
     write(output, contentOf(10));
     const { chunk } = output;
@@ -55,7 +55,7 @@ describe("HTTP/2 WriteBuffer", () => {
     assert.equal(output.chunk, chunk);
   });
 
-  it("does not reuse a chunk that the socket still holds, even for another connection", () => {
+  it("does not reuse memory whose data the socket has yet to write, even for another connection", () => {
     const stuck = new PeerSocket();
     stuck.isStuck = true;
     const output = new WriteBuffer(stuck);

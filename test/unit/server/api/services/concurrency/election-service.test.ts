@@ -129,7 +129,7 @@ describe("Election service", () => {
     stream.context.cancel();
   });
 
-  it("tells an observer about a new leader that campaigned before the previous leader's last Proclaim", async () => {
+  it("reports the next leader to an observer, even if the previous leader updated its value while the next one was already waiting", async () => {
     const first = await campaign(0xa1n, "A");
     const stream = api.stream(`${ELECTION}/Observe`, encodeLeaderRequest({ name }));
     const second = campaign(0xb2n, "B");
