@@ -16,9 +16,11 @@ export const memberArg = Args.string({
 /** Base class of commands that change one member and print a confirmation. */
 export abstract class MemberChangeCommand extends ConnectedCommand {
   /**
-   * Looks up a member, applies `change` to it, and prints the result.
+   * Looks up a cluster member, calls `change` to remove, promote or update it, and prints a confirmation.
+   *
    * @param text - The member's name or id, as given by the user.
-   * @param participle - The verb for the confirmation, such as "removed from".
+   * @param participle - The words for the confirmation, such as "removed from" in "Member 1 removed from
+   *   cluster 2".
    */
   protected async change(
     flags: ConnectionFlagValues & OutputFlagValues,

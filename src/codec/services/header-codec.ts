@@ -37,7 +37,7 @@ export function readResponseHeader(reader: Reader): ResponseHeader {
   return header;
 }
 
-/** Writes a response whose only field is `header = 1`. */
+/** Encodes an etcd API response that contains only the response header (protobuf field 1). */
 export function writeHeaderOnlyResponse(writer: Writer, message: HeaderOnlyResponse): void {
   writer.message(0x0a, message.header, writeResponseHeader);
 }

@@ -67,7 +67,7 @@ async function convert(
   const checked = await BackupReader.ofDatabase(database);
   assertClusterVersionKnown(checked.meta.clusterVersion);
   if (checked.header.metadata.index !== restored.members.length)
-    throw usedByEtcd(path, "its database and its WAL are at different indexes");
+    throw usedByEtcd(path, "the etcd database and the write-ahead log are at different Raft indexes");
   const { currentRevision } = checked.meta;
   if (currentRevision > limits.restoredRevisionMax) {
     throw new UsageError(
@@ -103,8 +103,8 @@ function clusterOf(
 }
 
 /**
- * Validates the restored data and returns a hash of its decoded contents. Hashing the database file would not
- * work, because the file's bytes differ between members restored from the same backup.
+ * Validates the database that etcdutl restored from a backup, and returns a hash of its decoded contents. The
+ * file itself is not hashed, because its bytes differ between members restored from the same backup.
  */
 async function digestOf(reader: BackupReader): Promise<{ digest: string; orphans: BackupReport["orphans"] }> {
   const digest = createDigest();

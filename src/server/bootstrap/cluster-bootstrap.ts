@@ -32,8 +32,8 @@ export type ClusterStart =
    */
   | { readonly kind: "restart"; readonly identity: MemberIdentity }
   /**
-   * A founding member of a new cluster. Its log starts with `changes`, which are byte-identical on all
-   * founding members.
+   * A founding member of a new cluster. Its Raft log starts with the configuration changes that add the
+   * initial members. These entries are byte-identical on all founding members.
    */
   | {
       readonly kind: "bootstrap";
@@ -240,8 +240,8 @@ async function join(
 }
 
 /**
- * Fetches the member list from every peer. Returns the response `first` and all others with the same cluster
- * id. Asking one peer is not enough, because that peer may not yet know about the most recently added member.
+ * Fetches the member list from every peer, because a single peer may not yet know the newest member. `first`
+ * is a list that was fetched earlier. Returns that list and every new list that has the same cluster id.
  */
 async function fetchFromAllPeers(
   first: RemoteCluster,
@@ -262,11 +262,14 @@ export function areSameMembers(named: readonly InitialMember[], existing: readon
   );
 }
 
-/** Throws UsageError unless the flags and the cluster list the same members, compared by peer URLs. */
+/**
+ * Throws UsageError unless the command-line flags list exactly the members of the running cluster. Members
+ * are compared by their peer URLs.
+ */
 function checkSameMembers(named: readonly InitialMember[], existing: readonly Member[]): void {
   const hint =
-    "List exactly the members that `metastore member list` shows, with identically spelled peer URLs. A " +
-    "new member must first be added with `metastore member add`.";
+    'In --initial-cluster or --cluster, list exactly the members that "metastore member list" shows, with ' +
+    'identically spelled peer URLs. A new member must first be added with "metastore member add".';
   const missing = named.filter((member) => !existing.some((other) => haveSameUrls(member, other)));
   const unnamed = existing.filter((member) => !named.some((other) => haveSameUrls(member, other)));
   const problems = [

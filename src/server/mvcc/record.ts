@@ -32,7 +32,10 @@ export function putRecord(fields: {
   };
 }
 
-/** Returns a copy of the record with an empty value and the given lease, for keys_only responses. */
+/**
+ * Copies a key-value record for the response to a keys_only Range request. The copy has an empty value and
+ * the given lease id.
+ */
 export function blankRecord(record: VersionedRecord, lease: bigint): VersionedRecord {
   const { key, modRevision, sub, createRevision, version } = record;
   return { key, modRevision, sub, createRevision, version, value: EMPTY, lease, tombstone: false };

@@ -27,8 +27,9 @@ export function assertValidRange(request: RangeRequest): void {
 }
 
 /**
- * Validates a RangeStream request. Throws the errors of assertValidRange, rangeStreamSort or
- * rangeStreamFilter.
+ * Validates a request to RangeStream, the streaming variant of Range. Throws RequestError if the key is empty
+ * or a sort option is invalid. Also throws if the request filters by revision or asks for an order other than
+ * ascending by key.
  */
 export function assertValidRangeStream(request: RangeRequest): void {
   assertValidRange(request);
@@ -59,9 +60,8 @@ export function assertValidDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * Validates a Txn request. Throws the RequestError tooManyOps (also for more than `limits.txnDepthMax`
- * levels), emptyKey, keyNotFound (for an empty operation) or duplicateKey, or the validation error of an
- * operation.
+ * Validates a Txn request. Throws RequestError if the transaction has too many operations, is nested too
+ * deeply or modifies a key twice. Also throws if a key is empty, or if an operation is empty or invalid.
  */
 export function assertValidTxn(request: TxnRequest, operationsMax: number): void {
   assertTxnShape(request, operationsMax, limits.txnDepthMax);
@@ -80,8 +80,9 @@ function operationsIn({ success, failure }: TxnRequest): number {
 }
 
 /**
- * Validates a transaction recursively. A nested transaction's operation limit is its parent's, minus the
- * length of the parent's longest list.
+ * Validates a transaction and its nested transactions. A transaction has three lists: comparisons, success
+ * operations and failure operations. The length of the longest list is subtracted from the operation limit
+ * for the nested transactions.
  */
 function assertTxnShape(request: TxnRequest, operationsMax: number, levelsLeft: number): void {
   if (levelsLeft === 0) throw new RequestError("tooManyOps");

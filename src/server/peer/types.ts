@@ -32,8 +32,8 @@ export interface PeerListenAddress {
  */
 export interface PeerStatus {
   /**
-   * Returns the membership as this member has applied it, or an empty list early in startup. Served at GET
-   * /members.
+   * Returns the cluster's members according to the log entries that this member has applied. The list is
+   * empty early in startup. Peers fetch it with `GET /members`.
    */
   members(): readonly Member[];
   /** Returns true if the member with this id was removed from the cluster. A removed id is never reused. */
@@ -58,14 +58,14 @@ export interface PeerNetworkOptions {
    */
   readonly listen: readonly PeerListenAddress[];
   /**
-   * True if this member's id matches the id derived from its current bootstrap flags, even if more members
-   * were added to the flags later. The member may then have been bootstrapped again on an empty disk. False
-   * after a restore from a backup, which assigns a different id.
+   * True if bootstrapping a new cluster with the current command-line flags would give this member the id
+   * that it has now. In that case, the member might have lost its disk and been bootstrapped a second time.
+   * False after a restore from a backup, which assigns a different id.
    */
   readonly isIdFromFlags: boolean;
   /**
-   * Writes a marker file that prevents later starts from using the data directory, once a peer has shown that
-   * the data is outdated (rule "superseded" in DESIGN.md). Never rejects.
+   * Writes a marker file that prevents this member from starting with its data directory again. Called when a
+   * peer has shown that this member's data is outdated. The promise never rejects.
    */
   readonly markSuperseded?: () => Promise<void>;
   /**

@@ -23,8 +23,8 @@ import {
 } from "./types.ts";
 
 /**
- * Returns true for responses to vote, pre-vote and append requests. Raft may send these only after its
- * pending log and vote changes are on disk.
+ * Returns true for responses to vote, pre-vote and append requests. A member may send these responses only
+ * after it has written its latest log entries and vote to disk.
  */
 function waitsForStorage(type: MessageType): boolean {
   return type === messageType.appResp || type === messageType.voteResp || type === messageType.preVoteResp;
@@ -100,13 +100,14 @@ export class RaftState {
   /** Read index requests that are postponed until this leader has committed an entry in its current term. */
   pendingReads: Message[] = [];
   /**
-   * True if the leader has appended entries and must still acknowledge them to itself in the next Ready. Used
-   * only when appends are batched.
+   * True if the leader has appended entries but has not yet acknowledged them to itself. Used only when
+   * appends are batched, which delays the acknowledgement until Raft produces its next batch of output
+   * (`Ready`).
    */
   isSelfAckDue = false;
   /**
-   * True if the leader must send new entries or a new commit index to its peers in the next Ready. Used only
-   * when appends are batched.
+   * True if the leader still has to send new entries or a new commit index to its followers. Used only when
+   * appends are batched, which delays sending until Raft produces its next batch of output (`Ready`).
    */
   isBroadcastDue = false;
 

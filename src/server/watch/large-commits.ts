@@ -1,4 +1,7 @@
-/** Handles commits that have too many records to match against the watchers in one event-loop iteration. */
+/**
+ * Finds the watchers affected by a write that changes very many keys, such as a large range deletion. The
+ * work is spread over several event-loop iterations.
+ */
 
 import type { Clock, Timer } from "../../lib/clock.ts";
 import type { VersionedRecord } from "../storage/index.ts";
@@ -12,49 +15,54 @@ interface LargeCommit {
   readonly revision: number;
   readonly records: readonly VersionedRecord[];
   /**
-   * Keeps compaction from removing this commit and later ones, because watchers may still have to read them
-   * from history.
+   * Keeps compaction from removing this revision and later ones, because watchers may still have to read
+   * their events from the MVCC history.
    */
   pin: HistoryPin;
 }
 
 export interface LargeCommitsOptions {
-  /** Index of the synced watchers. */
+  /** The watchers that have caught up with the store's current revision, indexed by key range. */
   readonly synced: WatcherIndex;
   readonly clock: Clock;
   readonly limits: Pick<CatchUpLimits, "timeSliceMs" | "stepsPerTimeCheck">;
   readonly pinHistory: () => HistoryPin;
   /**
-   * Switches a watcher to reading history, starting at `revision`. `pin` keeps compaction from removing that
-   * history.
+   * Makes a watcher read its events from the MVCC history, starting at `revision`. `pin` is a handle that
+   * keeps compaction from removing those events.
    */
   readonly readHistory: (watcher: Watcher, revision: number, pin: HistoryPin) => void;
 }
 
 /**
- * Matches large commits against the watchers in time slices. A watcher that matches reads the commit from
- * history. Events of later commits are held back until the matching is complete, so that no watcher receives
- * them out of order. Their watchers then read them from history too.
+ * Finds the watchers affected by a write that changes very many keys, without blocking the event loop. Each
+ * affected watcher then reads the write's events from the MVCC history.
+ *
+ * To keep events in order, the events of later writes are held back until the search is complete. Watchers
+ * read those from the history too.
  */
 export class LargeCommits {
   readonly #options: LargeCommitsOptions;
   /**
-   * The large commits that still have to be matched against the watchers, oldest first. The first
-   * `#matchedCount` records of the oldest are done.
+   * The writes of very many keys whose affected watchers have not all been found yet, oldest first.
+   * `#matchedCount` counts the keys of the oldest write that have been checked.
    */
   #commits: LargeCommit[] = [];
   #matchedCount = 0;
   /**
-   * The groups of watchers that a put has already matched in the large commit being processed. A second set
-   * does the same for deletes.
+   * The groups of watchers (one group per key range) already known to be affected by a put in the current
+   * large write. `#doneDeletes` is the equivalent for deletes.
    */
   readonly #donePuts = new Set<WatchGroup>();
   readonly #doneDeletes = new Set<WatchGroup>();
-  /** Number of records and watchers visited since the last check of whether the time slice is over. */
+  /**
+   * Number of changed keys and watchers processed since the clock was last read. The clock is read
+   * periodically to decide when to yield to the event loop.
+   */
   #steps = 0;
   /**
-   * Watchers whose events are held back until an earlier large commit has been processed. Maps each watcher
-   * to the first revision that was held back.
+   * Watchers whose new events are held back until an earlier write of very many keys has been processed. Maps
+   * each watcher to the first revision that was held back.
    */
   readonly #deferred = new Map<Watcher, number>();
   readonly #found: WatchGroup[] = [];
@@ -69,8 +77,8 @@ export class LargeCommits {
   }
 
   /**
-   * The pin that keeps compaction from removing the large commits that watchers may not have received yet.
-   * Undefined if there are no such commits.
+   * A handle that keeps compaction from removing the events of large writes that watchers may not have
+   * received yet. Undefined if there are no such writes.
    */
   get pin(): HistoryPin | undefined {
     return this.#commits[0]?.pin;
@@ -82,8 +90,9 @@ export class LargeCommits {
   }
 
   /**
-   * Returns whether the watcher's events of `revision` must be held back, because an earlier large commit may
-   * also have events for this watcher. If so, remembers that they were held back.
+   * Returns true if a watcher's events at `revision` must be held back to keep them in order. This is the
+   * case while an earlier large write that may affect the watcher is being processed. Also records that the
+   * events were held back.
    */
   defers(watcher: Watcher, revision: number): boolean {
     const last = this.#commits[this.#commits.length - 1];
@@ -94,13 +103,16 @@ export class LargeCommits {
     return true;
   }
 
-  /** Forgets a watcher that is no longer synced. */
+  /**
+   * Forgets which events were held back for a watcher. Called when the watcher stops receiving live events.
+   */
   remove(watcher: Watcher): void {
     this.#deferred.delete(watcher);
   }
 
   /**
-   * Returns the first revision that a synced watcher may have missed, or undefined if it has missed nothing.
+   * Returns the first revision whose events the watcher may not have received because a large write is still
+   * being processed. Returns undefined if there is none.
    */
   firstMissed(watcher: Watcher): number | undefined {
     const pending = this.#commits.find(({ revision }) => revision >= watcher.nextRevision)?.revision;

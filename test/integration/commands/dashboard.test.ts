@@ -107,7 +107,7 @@ describe("dashboard in a terminal", function () {
     });
   }
 
-  it("restores the terminal on a signal that arrives before Ink has loaded", async () => {
+  it("restores the terminal if SIGTERM arrives before the UI library (Ink) has loaded", async () => {
     const terminal = status();
     await terminal.shows(enters);
     process.kill(terminal.pid, "SIGTERM");

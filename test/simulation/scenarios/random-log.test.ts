@@ -116,13 +116,13 @@ async function runAll(seeds: number, hasManyKeys: boolean): Promise<void> {
   }
 }
 
-describe("A random log", () => {
-  it("produces the same state and results on a crashing disk engine as on the memory engine, except for oversized responses", async function () {
+describe("Applying a random Raft log to the memory and disk storage engines", () => {
+  it("gives the same state and results (oversized responses aside) even if the disk engine crashes", async function () {
     this.timeout(0);
     await runAll(SEEDS, false);
   });
 
-  it("produces the same state and results on both engines when transactions examine very many keys, except for oversized responses", async function () {
+  it("gives the same state and results (oversized responses aside) if transactions examine very many keys", async function () {
     this.timeout(0);
     await runAll(Math.ceil(SEEDS / MANY_KEYS_SHARE), true);
   });

@@ -14,8 +14,8 @@ async function valueIn(database: SimDiskDatabase): Promise<number | undefined> {
   return value?.[0];
 }
 
-describe("SimDiskDatabase", () => {
-  it("fails the chosen operation and all later ones with the same error", async () => {
+describe("The simulated database of the disk storage engine", () => {
+  it("keeps returning the same error for all operations after an injected failure", async () => {
     for (const fail of ["failAt", "failNext"]) {
       const database = new SimDiskDatabase({ seed: 1, ...(fail === "failAt" ? { failAt: 3 } : {}) });
       await write(database, 1);
@@ -32,7 +32,7 @@ describe("SimDiskDatabase", () => {
     }
   });
 
-  it("applies or discards a failed write, depending on the seed", async () => {
+  it("may or may not store the data of a failed write, depending on the random seed", async () => {
     const found = new Set<number | undefined>();
     for (let seed = 0; seed < 30; seed++) {
       const database = new SimDiskDatabase({ seed, failAt: 2 });
@@ -43,7 +43,7 @@ describe("SimDiskDatabase", () => {
     assert.deepEqual([...found].sort(), [1, 2]);
   });
 
-  it("completes no operation that is in progress at a crash or starts after it", async () => {
+  it("never completes pending or new operations after a simulated crash", async () => {
     const database = new SimDiskDatabase({ seed: 1, crashAt: 2 });
     await write(database, 1);
     const iterator = database.iterate({ start: key, end: Buffer.from("l") });

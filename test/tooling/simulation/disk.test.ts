@@ -118,7 +118,7 @@ describe("SimFs (the simulated file system)", () => {
     assert.equal(fs.contentOf(path).toString(), "abcdef");
   });
 
-  it("cannot open files or directories without file descriptors, but keeps open files usable", async () => {
+  it("fails to open files when file descriptors have run out, but keeps open files usable", async () => {
     const { fs, file } = await setUp();
     fs.isWithoutDescriptors = true;
     for (const operation of [
@@ -137,7 +137,7 @@ describe("SimFs (the simulated file system)", () => {
     assert.equal(textAfter(fs, "dropped"), "ab");
   });
 
-  it("still has a full disk and no free file descriptors after a simulated reboot", async () => {
+  it("keeps simulating a full disk and a shortage of file descriptors after a reboot", async () => {
     for (const mode of ["clean", "dropped", "torn"] as const) {
       const { fs } = await setUp();
       Object.assign(fs, { capacityBytes: 0, isWithoutDescriptors: true });

@@ -9,13 +9,16 @@ import type { Caller } from "../../auth/index.ts";
  */
 export interface Tokens {
   /**
-   * Returns the caller of a token from the cache of verified tokens. Returns undefined if the token is not
-   * cached or has expired.
+   * Looks up an authentication token in the cache of verified tokens, and returns the user that it
+   * identifies. Returns undefined if the token is not cached or has expired.
    */
   findCached(token: string): Caller | undefined;
-  /** Verifies a token and returns its caller, or undefined if the token is invalid or has expired. */
+  /**
+   * Verifies an authentication token and returns the user that it identifies. Returns undefined if the token
+   * is invalid or has expired.
+   */
   verify(token: string): Promise<Caller | undefined>;
-  /** Returns a new token for the caller. Rejects if this member has no key to sign tokens. */
+  /** Issues a new authentication token for a user. Rejects if this member has no key to sign tokens. */
   issue(caller: Caller): Promise<string>;
 }
 
@@ -31,7 +34,10 @@ interface CachedToken {
 export class TokenCache {
   readonly #tokens = new Map<string, CachedToken>();
 
-  /** Returns the token's entry unless it has expired at `nowMs` (a time from `Clock.nowMs`). */
+  /**
+   * Returns the cache entry of an authentication token, or undefined if the token is not cached or has
+   * expired.
+   */
   get(token: string, nowMs: number): CachedToken | undefined {
     const known = this.#tokens.get(token);
     if (known === undefined || known.expiresAtMs > nowMs) return known;

@@ -32,9 +32,10 @@ export interface RequestDescription {
 }
 
 /**
- * Converts a decoded request to JSON of bounded size, without values and without fields that have their default.
+ * Converts a decoded request to size-limited JSON for the audit log. Omits the values of keys, and fields
+ * that are empty, zero or false.
  *
- * @param isNameKey - Whether `name` is a byte string, as in the Lock and Election services, rather than text.
+ * @param isNameKey - True if the request's `name` field is a byte string, as in Lock and Election requests.
  */
 export function describeRequest(request: object, isNameKey = false): RequestDescription {
   let bytesLeft = REQUEST_BYTES_MAX;
@@ -101,8 +102,8 @@ function* operationsOf(
 }
 
 /**
- * Yields the name and value of each request field that the audit log shows. A transaction operation yields
- * one field, named after its kind (such as "put").
+ * Yields the name and value of each request field that the audit log shows. For an operation inside a
+ * transaction, yields a single pair, such as "put" and the Put request.
  */
 function* fieldsOf(value: object): Generator<[string, unknown]> {
   if (Array.isArray(value)) for (const element of value) yield ["", element];

@@ -57,11 +57,11 @@ export class EtcdReader {
   }
 
   /**
-   * Opens a database and reads its metadata.
+   * Opens the bbolt database in an etcd backup and reads its metadata.
    *
-   * @param sizeBytes - Size of the database, excluding the trailing SHA-256.
-   * @param pageBytesMax - Maximum size of a page with its overflow. It must exceed the size of the largest
-   *   record.
+   * @param sizeBytes - Size of the database, excluding the SHA-256 checksum at the end of the backup.
+   * @param pageBytesMax - Maximum size of a bbolt page, including its overflow pages. It must exceed the size
+   *   of the largest record.
    */
   static async open(
     file: Pick<FsFile, "read">,
@@ -160,8 +160,9 @@ async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
 }
 
 /**
- * Returns the cluster version recorded in the backup. An unknown older version is treated as the oldest
- * supported one. An unknown newer version yields a number that later validation rejects.
+ * Returns the cluster version recorded in the backup. A version that is too old to be recognised counts as
+ * the oldest supported version. For a version that is too new, returns an unsupported version number, so that
+ * the backup is rejected later.
  */
 async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   const pairs = await pairsIn(bolt, bucketName.cluster);
@@ -193,7 +194,7 @@ function decodeRecord({ key: storageKey, value }: BoltPair): VersionedRecord {
     createRevision > 0 && createRevision <= modRevision && version > 0 && version <= modRevision;
   if (!isConsistent || found.modRevision !== modRevision) {
     throw new DecodeError(
-      `record ${modRevision}/${sub} has inconsistent revisions or version (its mod revision is ${found.modRevision})`,
+      `the key-value record at revision ${modRevision} (sub-revision ${sub}) has an invalid create revision, version or mod revision (mod revision: ${found.modRevision})`,
     );
   }
   return putRecord({ ...found, sub });

@@ -83,8 +83,8 @@ export class SnapshotTransfer {
   }
 
   /**
-   * Sends the current applied state to a follower as a snapshot. The state is at or beyond the index in
-   * Raft's snapshot message.
+   * Sends a snapshot of the state machine's current state to a follower. This snapshot may be newer than the
+   * one that Raft asked to send.
    */
   send(message: Message): void {
     const { metadata, state } = this.#open();
@@ -139,9 +139,9 @@ export class SnapshotTransfer {
   }
 
   /**
-   * Installs a snapshot that Raft has accepted. The steps are: make the WAL's snapshot record durable,
-   * replace the state atomically, release older WAL segments, and remove older snapshot files in the
-   * background. No local snapshot is taken in the meantime.
+   * Installs a snapshot from the leader after Raft has accepted it. First records the snapshot durably in the
+   * write-ahead log, then replaces the state machine's contents atomically. This member takes no snapshot of
+   * its own meanwhile. Older log segments and snapshot files are discarded afterwards.
    */
   async install(metadata: SnapshotMetadata): Promise<void> {
     await this.#snapshotter.pauseFor(async () => {

@@ -14,7 +14,7 @@ import type { UpgradedSocket } from "./connection.ts";
 
 export interface StreamDialerOptions {
   readonly channel: Channel;
-  /** Returns the peer's URLs to try, the most promising first. */
+  /** Returns the peer's URLs in the order in which to try connecting to them. */
   readonly urls: () => readonly string[];
   readonly dialer: Dialer;
   readonly headers: () => OutgoingHttpHeaders;
@@ -26,7 +26,8 @@ export interface StreamDialerOptions {
   readonly onConnected: (upgraded: UpgradedSocket) => void;
   readonly onFailed: (url: string, reason: string) => void;
   /**
-   * Called when every URL has refused the connection, which suggests that the peer's process is not running.
+   * Called when connections to all of a peer's URLs were refused, which suggests that the peer's process is
+   * not running.
    */
   readonly onGone: () => void;
 }
@@ -40,7 +41,7 @@ export interface StreamDialerOptions {
 export class StreamDialer {
   readonly #options: StreamDialerOptions;
   readonly #attempts = new Map<string, ClientRequest>();
-  /** URLs whose latest attempt ended with ECONNREFUSED. */
+  /** The peer's URLs at which the latest connection attempt failed with ECONNREFUSED. */
   readonly #refused = new Set<string>();
   #timer: Timer | undefined;
   #nextUrl = 0;

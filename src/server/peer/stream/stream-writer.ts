@@ -16,9 +16,8 @@ export interface StreamWriterOptions {
 }
 
 /**
- * The sending half of a stream. Messages that are queued in the same callback are batched into one frame and
- * one write, up to the frame limits. Under backpressure, messages wait in a queue that is bounded by size and
- * count, and at most one frame is encoded ahead.
+ * Writes Raft messages to the connection to another member. Messages that are queued together are sent in one
+ * frame if they fit. While the socket is full, messages wait in a queue of limited size and length.
  */
 export class StreamWriter {
   readonly #socket: Duplex;
@@ -26,7 +25,10 @@ export class StreamWriter {
   #queue: Message[] = [];
   #queuedBytes = 0;
   #ping = 0;
-  /** Ping number to echo in the next frame, or undefined if no acknowledgement is due. */
+  /**
+   * The sequence number of the peer's latest ping, which the next outgoing frame echoes. Undefined if no
+   * reply is due.
+   */
   #pong: number | undefined;
   #isBlocked = false;
   #isFlushDue = false;
@@ -50,8 +52,8 @@ export class StreamWriter {
   }
 
   /**
-   * Queues a message, and returns false if the queue is full or the stream is ending. An empty queue accepts
-   * a message of any size.
+   * Queues a Raft message for sending to the peer. Returns false if the queue is full or the connection is
+   * closing. An empty queue accepts a message of any size.
    */
   enqueue(message: Message): boolean {
     const bytes = messageBytes(message);

@@ -30,8 +30,8 @@ export interface LiveSegment {
 }
 
 /**
- * The result of reading the write-ahead log at startup. `segments` is ordered oldest first. `header`, `seed`
- * and `scan` describe the last segment.
+ * The result of reading the write-ahead log at startup. It lists the segment files, oldest first, and has the
+ * details needed to continue writing to the last one.
  */
 export interface RecoveredLog<Replay = LogReplay> {
   readonly segments: readonly LiveSegment[];
@@ -39,12 +39,15 @@ export interface RecoveredLog<Replay = LogReplay> {
   readonly seed: number;
   readonly scan: SegmentScan;
   /**
-   * The raw bytes of the last frames in the write-ahead log, which may not have reached the disk yet. They
-   * start at `scan.durableOffset`.
+   * The raw bytes at the end of the write-ahead log that were read at startup but may not have been synced to
+   * disk yet. Their offset in the last segment file is `scan.durableOffset`.
    */
   readonly unsyncedFrames: Buffer;
   readonly replay: Replay;
-  /** Where to write the end marker of the second-to-last segment, if that marker is missing. */
+  /**
+   * A finished segment of the write-ahead log ends with a marker. If a crash left the second-to-last segment
+   * without its marker, this is the position at which to write it.
+   */
   readonly unended: UnendedSegment | undefined;
 }
 
@@ -77,8 +80,8 @@ interface ReadSegment {
 }
 
 /**
- * Reads and validates all segments. Changes nothing except for removing temporary files. Throws
- * StorageFailure.
+ * Reads and validates all segment files of the write-ahead log. Changes nothing on disk except for removing
+ * temporary files. Throws StorageFailure if the log is corrupt or unreadable.
  */
 export async function recoverLog<Replay extends LogReplay>(
   options: RecoveryOptions,
@@ -124,11 +127,12 @@ export async function recoverLog<Replay extends LogReplay>(
 }
 
 /**
- * Overwrites a torn write with zeros, so that it can never be mistaken for a frame.
+ * Overwrites a partly written (torn) frame at the end of the write-ahead log with zeros, so that it is never
+ * mistaken for valid data.
  *
- * The frame header is zeroed last. If this is interrupted, the header still shows that the bytes after it are
- * torn. The zeros extend to the end of the segment, because after an earlier failed attempt some bytes may be
- * zero only in the page cache.
+ * The frame's header is zeroed last, so the frame is still recognised as torn if zeroing is interrupted. The
+ * whole rest of the segment file is overwritten, even bytes that read as zero: after an earlier failed
+ * attempt, they may be zero only in the page cache.
  */
 export async function zeroTorn(
   file: FsFile,
@@ -223,8 +227,9 @@ function checkContinues(header: SegmentHeader, before: SegmentHeader, scan: Segm
 }
 
 /**
- * Returns the position of the previous segment's end marker if it is missing, as after a crash just after the
- * last segment was created.
+ * Checks whether the second-to-last segment of the write-ahead log lacks the marker that ends a finished
+ * segment. If so, returns the position at which to write the marker. This happens after a crash right after
+ * the last segment was created.
  */
 function unendedBefore(previous: ReadSegment | undefined, isLast: boolean): UnendedSegment | undefined {
   if (!isLast || previous === undefined || previous.scan.isEnded) return undefined;

@@ -77,7 +77,7 @@ describe("The client over TLS", () => {
     await Promise.all(watches);
   });
 
-  it("keeps retrying watches and keep-alives if a previously trusted server presents a wrong certificate (GHSA-h8g9)", async () => {
+  it("keeps retrying watches and lease renewals if the server switches to an invalid certificate (GHSA-h8g9)", async () => {
     const { port } = server.address() as AddressInfo;
     const client = connect({ endpoints: `localhost:${port}`, tls: { ca }, timeoutMs: 200 });
     await assert.rejects(client.kv.get("a"));

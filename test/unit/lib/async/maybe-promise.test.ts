@@ -14,7 +14,7 @@ describe("andThen", () => {
   });
 });
 
-describe("flatMap", () => {
+describe("flatMap over a synchronous or asynchronous iterable", () => {
   const twice = (item: number): number[] => [item, item];
 
   it("maps a synchronous iterable in order, and then appends the items that its end callback returns", () => {
@@ -22,7 +22,7 @@ describe("flatMap", () => {
     assert.deepEqual([...(items as Iterable<number>)], [1, 1, 2, 2, 9]);
   });
 
-  it("returns an asynchronous sequence for an asynchronous source", async () => {
+  it("returns an async iterable if its input is an async iterable", async () => {
     const items = flatMap(later([1, 2]), twice, () => [9]);
     assert.ok(!(Symbol.iterator in items));
     const seen: number[] = [];
@@ -30,7 +30,7 @@ describe("flatMap", () => {
     assert.deepEqual(seen, [1, 1, 2, 2, 9]);
   });
 
-  it("closes the source if the iteration is left early", async () => {
+  it("closes the input iterator if the consumer stops iterating early", async () => {
     for (const source of [now, later]) {
       let isOver = false;
       for await (const _ of flatMap(

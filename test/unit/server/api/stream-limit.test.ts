@@ -39,7 +39,7 @@ describe("The limit on open streams across all connections", () => {
     assert.deepEqual(evicted, ["a2"]);
   });
 
-  it("closes small connections of the host with the most streams instead of another host's large connection", () => {
+  it("makes room by closing connections of the host with the most streams, even if another host has the busiest connection", () => {
     const large = connection("a1", 12);
     for (let i = 0; i < 20; i++) connection(`b${i}`, 1);
     assert.equal(large.acquire(1), true);
@@ -52,20 +52,20 @@ describe("The limit on open streams across all connections", () => {
     assert.deepEqual(evicted, ["a1"]);
   });
 
-  it("closes an authenticated connection that holds all allowed streams to admit a stream on a new connection", () => {
+  it("makes room for a new client by closing a connection that uses the whole limit, even an authenticated one", () => {
     connection("a1", 32).markAuthenticated();
     connection("b1", 1);
     assert.deepEqual(evicted, ["a1"]);
   });
 
-  it("frees a connection's streams only once if they are released after the connection has closed", () => {
+  it("does not subtract streams twice if they end after their connection has closed", () => {
     const closed = connection("a1", 32);
     closed.close();
     closed.release(32);
     assert.equal(connection("a2", 32).acquire(1), false);
   });
 
-  it("grows with the memory for the store, is at least streamsMin, and counts a stream with large headers as several streams", () => {
+  it("scales with memory from a minimum (streamsMin), and counts a stream with large headers as several streams", () => {
     assert.deepEqual([streamsMaxOf(0), streamsMaxOf(2 ** 30)], [limits.streamsMin, 131_072]);
     assert.deepEqual([streamWeightOf(1_500), streamWeightOf(limits.headerBytesMax)], [1, 33]);
   });

@@ -190,7 +190,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
       ],
       [
         { ...files, [database]: await backupOf(source) },
-        usageError(/its database and its WAL are at different indexes/),
+        usageError(/the etcd database and the write-ahead log are at different Raft indexes/),
       ],
       [
         { ...files, [database]: files[database]!.subarray(0, 8_192) },

@@ -76,8 +76,8 @@ function checksumOf(records: readonly VersionedRecord[]): number {
   );
 }
 
-describe("hashKv", () => {
-  it("is the checksum of the bucket name for an empty store", async () => {
+describe("Hashing the key-value store (HashKV)", () => {
+  it('returns the CRC-32C of etcd\'s bucket name "key" if the store is empty', async () => {
     const { store } = createStore();
     assert.deepEqual(await store.hashKv(0), {
       hash: crc32c(Buffer.from("key")),
@@ -86,7 +86,7 @@ describe("hashKv", () => {
     });
   });
 
-  it("reports its duration to the observer, except for a remembered hash or a rejected request", async () => {
+  it("reports its duration as a metric, unless the hash was cached or the request was rejected", async () => {
     let nowMs = 0;
     const hashed: number[] = [];
     const observer = {
@@ -209,7 +209,7 @@ describe("hashKv", () => {
     release();
   });
 
-  it("returns for a compact revision the hash that hashRecords computed before the compaction", async () => {
+  it("returns the same hash for a revision before and after the store is compacted at that revision", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const { store, engine } = createStore();
@@ -235,7 +235,7 @@ describe("hashKv", () => {
     }
   });
 
-  it("does not depend on the progress of a compaction if all keys are deleted", async () => {
+  it("returns the same hash during and after a compaction if all keys have been deleted", async () => {
     const started = createStore({ pauseCompaction: () => new Promise(() => {}) });
     const finished = createStore();
     for (const { store } of [started, finished]) {
@@ -247,7 +247,7 @@ describe("hashKv", () => {
     assert.deepEqual(await started.store.hashKv(0), await finished.store.hashKv(0));
   });
 
-  it("returns the right hash during a compaction, wherever the only surviving old record is in the history", async () => {
+  it("returns the correct hash during a compaction that keeps just one old record, whatever that record's revision", async () => {
     const revisions = 2_000;
     const compactRevision = 1_501;
     for (const position of [2, 255, 256, 257, 511, 512, 769, 1_231, 1_232, 1_744, 1_745, 1_998]) {
@@ -303,7 +303,7 @@ describe("hashKv", () => {
     assert.ok(busy.store.currentRevision > quiet.store.currentRevision);
   });
 
-  it("shares one computation among concurrent requests for the same revision, and runs the others sequentially", async () => {
+  it("computes one hash at a time, and shares the result among concurrent requests for the same revision", async () => {
     let [running, concurrencyMax, passes] = [0, 0, 0];
     const engine = new (class extends MemoryEngine {
       override records(...bounds: Parameters<MemoryEngine["records"]>): ReturnType<MemoryEngine["records"]> {
@@ -324,7 +324,7 @@ describe("hashKv", () => {
     assert.equal(concurrencyMax, 1);
   });
 
-  it("delays a concurrent compaction, and reports the compact revision at its start", async () => {
+  it("is unaffected by a compaction requested meanwhile, which waits until the hash is done", async () => {
     const { store, engine } = createStore();
     for (let i = 0; i < 2_000; i++) store.put(putOf(`k${i % 10}`, "x"));
     const quiet = await store.hashKv(0);
@@ -337,7 +337,7 @@ describe("hashKv", () => {
     assert.equal(engine.stats().records, 511);
   });
 
-  it("starts again on the new contents if the store is restored meanwhile", async () => {
+  it("returns the hash of the restored data if a snapshot is restored during the computation", async () => {
     const other = createStore();
     other.store.put(putOf("other", "content"));
     const { store } = createStore();

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
 import { PeerConnectionLimiter } from "../../../../src/server/peer/connection-limiter.ts";
 
-describe("PeerConnectionLimiter", () => {
-  it("closes the oldest unadmitted connections at the limit, and keeps admitted plain and TLS connections", () => {
+describe("The limit on incoming peer connections", () => {
+  it("is enforced by closing the oldest connections that have not completed the peer handshake", () => {
     const limiter = new PeerConnectionLimiter(3);
     const sockets = Array.from({ length: 6 }, () => new Duplex({ read() {}, write() {} }));
     const [first, second, ...others] = sockets as [Duplex, Duplex, ...Duplex[]];

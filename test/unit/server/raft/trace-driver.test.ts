@@ -20,7 +20,7 @@ function directivesOf(text: string): Directive[] {
   return parseDirectives(text).flatMap((section) => ("directive" in section ? [section.directive] : []));
 }
 
-describe("The Raft trace runner", () => {
+describe("The runner of etcd's data-driven Raft test files", () => {
   it("parses commands, every form of argument, input and expected output", () => {
     const text = `# comment
 
@@ -91,7 +91,7 @@ third
     assert.equal(run(rewritten).difference, undefined);
   });
 
-  it("prints errors in a trace as output, even at log level none", () => {
+  it("prints an error for an invalid command, even if logging is turned off", () => {
     const text = `log-level none
 ----
 ok
@@ -179,7 +179,7 @@ ok
     assert.equal(run(text).difference, undefined);
   });
 
-  it("selects the quorum, configuration change or interaction runner from a file's commands", () => {
+  it("detects from a file's commands whether it tests quorums, configuration changes or interacting nodes", () => {
     assert.equal(run("vote cfg=(1) votes=(y)\n----\nVoteWon\n").difference, undefined);
     assert.equal(run("simple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n").difference, undefined);
     assert.equal(

@@ -97,7 +97,7 @@ describe("Codec of snapshot state chunks", () => {
     );
   });
 
-  it("skips unknown fields", () => {
+  it("skips unknown protobuf fields when decoding", () => {
     const known = encodeStateChunk({ meta: undefined, leases: [], records: [] });
     const later = Buffer.concat([known, Buffer.from([0x7a, 0x02, 0x01, 0x02])]);
     assert.deepEqual(decodeStateChunk(later), { meta: undefined, leases: [], records: [] });

@@ -40,8 +40,8 @@ async function ordered(
   return { live: keysOf(live), dead: keysOf(dead) };
 }
 
-describe("KeyOrder", () => {
-  it("returns empty maps for no records", async () => {
+describe("Sorting the store's keys in batches", () => {
+  it("returns no live keys and no deleted keys if the input is empty", async () => {
     assert.deepEqual(await ordered([]), { live: [], dead: [] });
   });
 
@@ -50,7 +50,7 @@ describe("KeyOrder", () => {
     ["descending", (i: number) => 1_000_000 - i],
     ["scattered", (i: number) => (i * 7_919) % 1_000_003],
   ] as const) {
-    it(`sorts ${name} keys that span several sort batches, and returns live and deleted keys separately`, async () => {
+    it(`returns live and deleted keys separately and in order, given several batches of ${name} keys`, async () => {
       const keys = Array.from({ length: 5 * RUN + 17 }, (_, i) => String(place(i)).padStart(7, "0"));
       const isDead = (key: string): boolean => key.endsWith("3");
       const sorted = [...keys].sort();
@@ -61,7 +61,7 @@ describe("KeyOrder", () => {
     });
   }
 
-  it("merges a key's records from several sort batches into one history, oldest first, and reports each merged record", async () => {
+  it("merges the versions of a key into one history, oldest first, if they are in different batches", async () => {
     const joined: [revision: number, history: KeyHistory][] = [];
     const order = new KeyOrder((record, history) => joined.push([record.modRevision, history]));
     const revisions: number[] = [];

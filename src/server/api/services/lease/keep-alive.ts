@@ -19,11 +19,11 @@ interface PendingRenewal {
 
 /**
  * Serves one LeaseKeepAlive stream. Each request gets one response, in order, unless an error ends the
- * stream. As in etcd, the response header is taken before the renewal.
+ * stream. As in etcd, a response reports the store's revision from before the renewal.
  *
- * The renewals of a stream run concurrently, because a client renews all its leases on one stream and a
- * renewal may have to wait for the Raft log. Reading pauses while too many renewals are pending or the client
- * is not reading responses.
+ * A client renews all its leases on one stream, and a renewal may have to wait for the Raft log. Renewals
+ * therefore run concurrently. The server stops reading requests while too many renewals are pending or the
+ * client is not reading responses.
  */
 export class KeepAliveCall {
   readonly #stream: DuplexStream;
@@ -46,7 +46,9 @@ export class KeepAliveCall {
     this.#context = context;
   }
 
-  /** Starts serving the stream. Throws RequestError if the member cannot accept the call. */
+  /**
+   * Starts serving the LeaseKeepAlive stream. Throws RequestError if this member cannot accept the gRPC call.
+   */
   open(): void {
     this.#stopRequiringLeader = this.#context.guard.checkStreamPreconditions(this.#stream, () =>
       this.#close(),

@@ -28,8 +28,8 @@ export class LargeResponseQueue {
   }
 
   /**
-   * Queues the building of a large response and resolves with the encoded bytes. If the gRPC call is
-   * cancelled meanwhile, may stop early and resolve with an empty buffer.
+   * Builds a large gRPC response after those queued earlier, and resolves with the encoded bytes. The result
+   * may be an empty buffer if the call is cancelled first.
    */
   enqueue(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
     const response = this.#tail.then(() => this.#build(begin, call));

@@ -65,7 +65,7 @@ function* chunksOf(messages: readonly Buffer[], chunkLengths: readonly number[])
 }
 
 describe("gRPC MessageReader", () => {
-  it("yields the same messages for arbitrary chunks, never overwrites them, and releases its buffer", () => {
+  it("delivers the same messages intact however the incoming bytes are split into chunks", () => {
     fc.assert(
       fc.property(lengths, chunkLengths, (lengths, chunkLengths) => {
         const { sink, reader } = createReader();

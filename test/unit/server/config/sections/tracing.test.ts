@@ -6,7 +6,7 @@ const tracingOf = (flags: Record<string, string>) =>
   loadConfig({ flags, env: {}, readFile: () => assert.fail("unexpected read of a config file") }).tracing;
 
 describe("Tracing flags", () => {
-  it("are ignored until tracing is enabled, then have etcd's defaults and are validated", () => {
+  it("are validated and given etcd's defaults only if tracing is enabled", () => {
     assert.equal(tracingOf({ "distributed-tracing-sampling-rate": "5" }), undefined);
     assert.deepEqual(tracingOf({ "enable-distributed-tracing": "true" }), {
       address: "localhost:4317",

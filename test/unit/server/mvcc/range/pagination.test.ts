@@ -25,8 +25,8 @@ function cursorOver(
   };
 }
 
-describe("PageReader", () => {
-  it("closes its cursor immediately and only once if no read is in flight", async () => {
+describe("Closing a reader of paged records", () => {
+  it("closes the storage cursor immediately, and only once, if no read is pending", async () => {
     const cursor = cursorOver(async (index) => pages[index] ?? []);
     const reader = new PageReader(cursor);
     await reader.next(1);
@@ -36,7 +36,7 @@ describe("PageReader", () => {
     assert.throws(() => reader.next(1), { name: "AssertionError" });
   });
 
-  it("closes its cursor after the read in flight has resolved or rejected", async () => {
+  it("closes the storage cursor only after a pending read has succeeded or failed", async () => {
     for (const isFailing of [false, true]) {
       const page = createDeferred<RecordPage>();
       const cursor = cursorOver(() => page.promise);
@@ -52,8 +52,8 @@ describe("PageReader", () => {
   });
 });
 
-describe("pagesKept", () => {
-  it("returns a cursor's non-empty pages, yields to the event loop after empty ones, and runs a check callback before each page", async () => {
+describe("Iterating over the pages of records that survive a compaction", () => {
+  it("skips empty pages and yields to the event loop after each of them", async () => {
     const batches: RecordPage[] = [[], [put("a", 2, 0)], [], [], [put("b", 3, 0)]];
     let [index, yields, checks] = [0, 0, 0];
     const cursor: KeptCursor = {
@@ -74,8 +74,8 @@ describe("pagesKept", () => {
   });
 });
 
-describe("pagesOf", () => {
-  it("returns all pages synchronously or asynchronously, and closes the cursor at the end", async () => {
+describe("Iterating over the pages of a storage cursor", () => {
+  it("returns every page and then closes the cursor, whether the cursor is synchronous or asynchronous", async () => {
     const cursor = cursorOver((index) => pages[index] ?? []);
     const now = pagesOf(new PageReader(cursor), true, () => {});
     assert.deepEqual([...(now as Iterable<RecordPage>)], pages.slice(0, 2));
@@ -87,7 +87,7 @@ describe("pagesOf", () => {
     assert.equal(late.closes, 1);
   });
 
-  it("closes the cursor if the iteration is abandoned or the check() callback throws", async () => {
+  it("closes the cursor if the caller stops early or the caller's per-page callback throws", async () => {
     for (const isInMemory of [true, false]) {
       const cursor = cursorOver((index) => pages[index] ?? []);
       for await (const _ of pagesOf(new PageReader(cursor), isInMemory, () => {})) break;

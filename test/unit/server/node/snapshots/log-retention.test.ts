@@ -9,7 +9,7 @@ import { simIdentity } from "../../../../simulation/members/state-member.ts";
 import { NodeFixture } from "../node-fixture.ts";
 import { message, responseTo, ScriptedNetwork } from "../scripted-network.ts";
 
-describe("LogRetention", () => {
+describe("Raft log retention for followers that are sent a snapshot", () => {
   const bytesMax = 1_000_000;
   let nowMs = 0;
   let lastIndex = 0;
@@ -24,7 +24,7 @@ describe("LogRetention", () => {
     retention = new LogRetention({ clock, log, bytesMax, matchIndexOf: (peer) => matchIndexes.get(peer) });
   });
 
-  it("keeps the log entries that follow a snapshot sent to a follower until that follower has them", () => {
+  it("keeps the entries after the snapshot until the follower has received them", () => {
     assert.equal(retention.droppable(500), 500);
     retention.begin(2n, 100);
     retention.begin(3n, 200);
@@ -45,7 +45,7 @@ describe("LogRetention", () => {
     assert.equal(retention.droppable(900), 900);
   });
 
-  it("releases the entries if this member is no longer the receiver's leader", () => {
+  it("stops keeping entries for a follower if this member is no longer the leader", () => {
     retention.begin(2n, 100);
     matchIndexes.delete(2n);
     assert.equal(retention.droppable(500), 500);
@@ -57,7 +57,7 @@ describe("LogRetention", () => {
     assert.equal(retention.droppable(500), 300);
   });
 
-  it("stops keeping log entries for snapshot receivers when the log reaches its size limit, starting with the oldest snapshot", () => {
+  it("drops the entries kept for the oldest snapshot first when the log reaches its size limit", () => {
     retention.begin(2n, 100);
     retention.begin(3n, 200);
     log.sizeBytes = bytesMax / 2;
@@ -77,7 +77,7 @@ describe("LogRetention", () => {
     assert.equal(retention.droppable(500), 500);
   });
 
-  it("avoids sending a second snapshot if more than catchUpEntries entries are written while the first is in transit", async () => {
+  it("lets a follower catch up without a second snapshot if many entries are written during the transfer", async () => {
     const [self, other, late] = [simIdentity.memberId, 2n, 3n];
     const fixture = new NodeFixture();
     const network = new ScriptedNetwork(() => fixture.clock);

@@ -38,7 +38,7 @@ describe("Snapshot record encoding", () => {
     });
   });
 
-  it("rejects a record that exceeds the limit on listed members by repeating a protobuf field", () => {
+  it("rejects a record that lists too many members, even if the list is split across two copies of a protobuf field", () => {
     const voters = Array.from({ length: 6_000 }, (_, i) => BigInt(i + 1));
     const message = snapshotMessage(1n, 2n);
     const metadata = { index: 9, term: 2, confState: { ...emptyConfState, voters } };

@@ -9,7 +9,7 @@ import { message, PeerFixture, rawStream, type TestMember, until } from "../peer
 const noBounds = { messagesPerFrameMax: 100, entriesPerFrameMax: 100 };
 const frameOf = (...messages: Message[]): Buffer => encodeFrame({ messages, ping: 0, pong: 0 });
 
-describe("A Connection that the peer has dialled", () => {
+describe("An incoming connection from another member", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -43,7 +43,7 @@ describe("A Connection that the peer has dialled", () => {
     await until(() => member.handler.messages.length === 1, "the message");
   });
 
-  it("closes the stream, counts the failure and logs the peer on a protocol violation", async () => {
+  it("is closed if the peer violates the protocol, and the violation is counted and logged", async () => {
     const member = await listener();
     const hugeHeader = Buffer.alloc(8);
     hugeHeader.writeUInt32LE(0x7fff_ffff);
@@ -81,7 +81,7 @@ describe("A Connection that the peer has dialled", () => {
     assert.equal(member.handler.messages.length, 1);
   });
 
-  it("accepts proposals, read index requests and leadership transfers forwarded for another member", async () => {
+  it("accepts proposals, read index requests and leadership transfers that the peer forwards for a third member", async () => {
     const member = await listener();
     const stream = await rawStream(member, 2n);
     const types = [messageType.prop, messageType.readIndex, messageType.transferLeader];
@@ -100,7 +100,7 @@ describe("A Connection that the peer has dialled", () => {
     await until(() => member.handler.messages.length === 2, "messages on both");
   });
 
-  it("closes after linkSilenceHeartbeatsMax keepalive intervals without data", async () => {
+  it("is closed if no data arrives for several keepalive intervals (linkSilenceHeartbeatsMax)", async () => {
     const member = await listener({ linkHeartbeatMs: 20 });
     const stream = await rawStream(member, 2n);
     const startMs = performance.now();
@@ -108,7 +108,7 @@ describe("A Connection that the peer has dialled", () => {
     assert.ok(performance.now() - startMs >= 55);
   });
 
-  it("does not accumulate acknowledgements for a peer that does not read", async () => {
+  it("uses bounded memory if the peer floods it with pings and never reads the replies", async () => {
     const member = await listener({ linkHeartbeatMs: 5_000 });
     const stream = await rawStream(member, 2n);
     stream.socket.pause();

@@ -24,7 +24,7 @@ function logged({ log }: TestMember, text: string): string[] {
   return lines.map(({ fields }) => `${fields["url"]} ${fields["reason"]}`);
 }
 
-describe("StreamDialer", () => {
+describe("A member connecting to a peer", () => {
   const servers: Server[] = [];
   const sockets = new Set<Duplex>();
   const fixture = new PeerFixture();
@@ -68,7 +68,7 @@ describe("StreamDialer", () => {
     socket.on("data", () => socket.write(pong(0)));
   };
 
-  it("reports the peer as gone only if every URL refuses the connection", async () => {
+  it("reports the peer as not running only if all of the peer's URLs refuse the connection", async () => {
     const gone = await open([NOWHERE, "http://127.0.0.1:2"]);
     await until(() => gone.handler.gonePeers.length > 0, "reported");
     let attempts = 0;
@@ -90,14 +90,14 @@ describe("StreamDialer", () => {
     );
   });
 
-  it("reaches a live URL after dialStaggerMs without waiting for dead URLs to time out", async () => {
+  it("connects to a working URL without waiting for unresponsive URLs to time out", async () => {
     const dead = [await peer(() => {}, true), await peer(() => {}, true)];
     const live = await peer((socket, attempt) => (attempt < 3 ? socket.destroy() : acceptAndRespond(socket)));
     const member = await open([...dead, live], { dialTimeoutMs: 600_000, dialStaggerMs: 20 });
     await until(() => isConnected(member, 2n), "connected");
   });
 
-  it("waits about half of redialMsMax or more between attempts after repeated failures", async () => {
+  it("waits at least about half the maximum retry delay (redialMsMax) after repeated failures", async () => {
     const timesMs: number[] = [];
     const url = await peer((socket) => {
       timesMs.push(performance.now());
@@ -108,7 +108,7 @@ describe("StreamDialer", () => {
     assert.ok(timesMs[7]! - timesMs[4]! >= 3 * 39, timesMs.join());
   });
 
-  it("logs the text of a rejection, and accepts a removal notice only from the dialled peer", async () => {
+  it("stops when told that it was removed from the cluster, but only if the response identifies that peer", async () => {
     let sender = "";
     const url = await peer((socket) =>
       socket.end(`HTTP/1.1 410 Gone\r\n${sender}Content-Length: 5\r\n\r\ngone\u0007`),

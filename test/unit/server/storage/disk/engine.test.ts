@@ -104,7 +104,7 @@ describe("DiskEngine", () => {
     assert.equal(database.openIterators, 0);
   });
 
-  it("returns records from disk with the same fields in the same order as appended records", async () => {
+  it("returns a record read from disk with the same properties, in the same order, as when it was written", async () => {
     const database = new PlainDiskDatabase();
     const record = put("k", 5, 0, "v");
     await (await openWith(database, record)).close();
@@ -116,7 +116,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("stores the database's root metadata entry as JSON with format 1", async () => {
+  it("stores its own metadata in the database as JSON with format version 1", async () => {
     const database = new PlainDiskDatabase();
     const engine = await openWith(database, put("k", 5, 1, "v"));
     const [bytes] = await database.getMany([rootKey]);
@@ -128,7 +128,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("fails to open if a field of the database's root metadata entry is missing or has the wrong type", async () => {
+  it("fails to open if a field of its stored metadata is missing or has the wrong type", async () => {
     const database = new PlainDiskDatabase();
     await (await openWith(database, put("k", 5, 1, "v"))).close();
     const [bytes] = await database.getMany([rootKey]);
@@ -220,7 +220,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("skips no record in a history cursor while records are flushed from memory to the database", async () => {
+  it("misses no record when the history is read while records are being flushed to disk", async () => {
     const last = 40;
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
@@ -320,7 +320,7 @@ describe("DiskEngine", () => {
     assert.deepEqual([second.stats().liveKeys, second.stats().records], [2, 3]);
   });
 
-  it("completes a read on the old contents if a snapshot restore is committed meanwhile", async () => {
+  it("returns the old data to a read that began before a snapshot was restored", async () => {
     for (let seed = 1; seed <= 40; seed++) {
       const database = slowDatabase(createPrng(seed), 6);
       const engine = await open(database, undefined, 0);
@@ -368,7 +368,7 @@ describe("DiskEngine", () => {
     }
   });
 
-  it("fetches large old versions in small batches", async () => {
+  it("reads large values from disk in small batches when a range is read at an old revision", async () => {
     const database = new PlainDiskDatabase();
     const engine = await open(database);
     const keys = Array.from({ length: 60 }, (_, i) => `k${i + 10}`);
@@ -396,7 +396,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("ends a page of prefetched records at about a megabyte, even if the page has only a few records", async () => {
+  it("limits a page of range results to about a megabyte if the values are large", async () => {
     const engine = await open(new PlainDiskDatabase());
     const value = "x".repeat(400_000) as ByteString;
     const records = Array.from({ length: 8 }, (_, i) => ({ ...put(`k${i}`, 2 + i, 0), value }));
@@ -432,7 +432,7 @@ describe("DiskEngine", () => {
     await engine.close();
   });
 
-  it("keeps each write batch below a quarter of the read memory limit (readBytesMax), even if the database is slow", async () => {
+  it("keeps each write batch small (under a quarter of readBytesMax) even if the database is slow", async () => {
     const readBytesMax = 160_000;
     const database = new PlainDiskDatabase();
     const write = database.write.bind(database);

@@ -106,7 +106,7 @@ describe("FileSnapshotStore", () => {
     await assert.rejects(later.open(metadata(4)), /cannot read the snapshot .* ENOENT/);
   });
 
-  it("leaves no file behind if the producer or a write fails", async () => {
+  it("leaves no file behind if reading the snapshot's data or writing it to disk fails", async () => {
     const chunk = Buffer.alloc(1 << 20, 7);
     async function* breaksOff(): AsyncGenerator<Uint8Array> {
       yield chunk;
@@ -124,7 +124,7 @@ describe("FileSnapshotStore", () => {
     assert.deepEqual(await fs.readDirectory(snapshotDirectory), []);
   });
 
-  it("stops writing before it has used 5 MiB of the disk space reserved for the log (snapshotSpareBytes)", async () => {
+  it("aborts a snapshot that starts to use the disk space reserved for the write-ahead log (snapshotSpareBytes)", async () => {
     const { fs, store } = await newStore();
     fs.capacityBytes = limits.snapshotSpareBytes + (10 << 20);
     let leastFreeBytes = fs.capacityBytes;
@@ -164,7 +164,7 @@ describe("FileSnapshotStore", () => {
     assert.equal((await fs.readDirectory(snapshotDirectory)).length, 1);
   });
 
-  it("keeps the later of two concurrent writes for the same entry, whichever finishes first", async () => {
+  it("keeps the snapshot that was started last if two are written concurrently for the same log index", async () => {
     // A member takes its own snapshot at the same entry as one that it is still receiving from the leader.
     for (const endsFirst of ["received", "own"]) {
       const { store } = await newStore();
@@ -250,7 +250,7 @@ describe("FileSnapshotStore", () => {
     );
   });
 
-  it("removes older, temporary and unreferenced snapshots, but not foreign files", async () => {
+  it("removes obsolete and temporary snapshot files, but leaves other files in the directory alone", async () => {
     const { fs, store } = await newStore();
     for (const index of [3, 5, 8]) await store.write(metadata(index), [Buffer.from("x")]);
     fs.place(`${snapshotDirectory}/other`, Buffer.from("not ours"));

@@ -51,7 +51,7 @@ describe("encodeSnapshot and readSnapshot", () => {
     );
   });
 
-  it("end a snapshot with the SHA-256 of everything except the chunks' data", async () => {
+  it("use a trailing SHA-256 checksum that covers the snapshot's framing but not the payload of its chunks", async () => {
     const [one, other] = [Buffer.from("one chunk"), Buffer.from("another")];
     const sha256 = (...parts: Uint8Array[]): Buffer => {
       const digest = createDigest();

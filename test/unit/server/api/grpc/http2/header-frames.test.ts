@@ -87,7 +87,7 @@ describe("HTTP/2 HeaderFrames", () => {
       }
     });
 
-    it("may end with trailers only if they are valid regular fields with END_STREAM", () => {
+    it("may have trailers only if they set END_STREAM and contain no invalid fields or pseudo-headers", () => {
       const trailers = (fields: string[], flags: number = frameFlag.endStream) =>
         headersFrame(1, fields, flags);
       const chat = callOf(1, "Chat", nothing, 0);

@@ -22,8 +22,8 @@ const headers = [
   { "if-none-match": "*" },
 ];
 
-describe("valueBytesMax", () => {
-  it("returns a value size that keeps the proposed write within --max-request-bytes, for any key and conditional headers", () => {
+describe("The maximum value size of an HTTP PUT", () => {
+  it("keeps the resulting Raft proposal within --max-request-bytes, whatever the key and conditional headers", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: limits.requestSizeBytesMin, max: 3_000_000 }),

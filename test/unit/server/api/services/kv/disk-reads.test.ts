@@ -71,7 +71,7 @@ describe("Reads from the disk engine", () => {
   const read = async (request: RangeRequest) =>
     decodeRangeResponse(await api.call("/etcdserverpb.KV/Range", encodeRangeRequest(request)));
 
-  it("load only one large range into memory at a time, whatever the number of requests and their limits", async () => {
+  it("hold only one large range in memory at a time when many Range requests arrive together", async () => {
     for (const more of [{}, { limit: KEYS - 1 }, { revision: KEYS }]) {
       const results = await Promise.all(Array.from({ length: 8 }, () => read(list(more))));
       for (const { kvs } of results) assert.ok(kvs.length >= KEYS - 1);
@@ -90,7 +90,7 @@ describe("Reads from the disk engine", () => {
     }
   });
 
-  it("run only as many at a time as fit in loadedResponseBytesMax, and all of them complete", async () => {
+  it("all complete, but only as many run concurrently as fit in the memory limit (loadedResponseBytesMax)", async () => {
     const count = 300;
     const results = await Promise.all(Array.from({ length: count }, () => read(rangeRequest("small"))));
     assert.ok(results.every(({ kvs }) => kvs.length === 1));

@@ -120,7 +120,7 @@ describe("Lease service", () => {
       assert.equal(stream.ended, "ok");
     });
 
-    it("responds in request order even if renewals finish out of order, with the revision at which each request arrived", async () => {
+    it("responds in request order even if the renewals finish out of order", async () => {
       const renewals: ((ttl: number) => void)[] = [];
       node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
       const stream = api.open(`${LEASE}/LeaseKeepAlive`);
@@ -186,7 +186,7 @@ describe("Lease service", () => {
       await until(() => stream.ended instanceof RequestError);
     });
 
-    it("accepts only one renewal at a time per stream while the member has keepAlivesInFlightMax renewals pending", async () => {
+    it("limits each stream to one pending renewal when the member-wide limit (keepAlivesInFlightMax) is reached", async () => {
       const renewals: ((ttl: number) => void)[] = [];
       node.leaseRenew = () => new Promise((resolve) => renewals.push(resolve));
       const flood = (count: number) => {

@@ -5,8 +5,8 @@ import { WatchPermissions } from "../../../../../../src/server/api/services/watc
 import { AuthStore, authChange } from "../../../../../../src/server/auth/index.ts";
 import { until } from "../../fake-call.ts";
 
-describe("WatchPermissions", () => {
-  it("rechecks a watch stream's permissions within a second of an auth change, even behind a thousand slow checks of other streams", async () => {
+describe("Rechecking the permissions of open watch streams", () => {
+  it("reaches a stream within a second of a role change, even if 1,000 other streams are slow to check", async () => {
     const users = new AuthStore();
     const permissions = new WatchPermissions(users, new SystemClock());
     // The delay stands for the read barrier that an unknown token requires.
