@@ -19,7 +19,10 @@ const RUN_HISTORIES = 8_192;
 export interface OrderedHistories {
   readonly live: SortedMap<KeyHistory>;
   readonly dead: SortedMap<KeyHistory>;
-  /** Total size in bytes of the current versions of all keys that are not deleted. */
+  /**
+   * Total size in bytes of the current versions of all keys that are not deleted, including a fixed overhead
+   * per key.
+   */
   readonly latestBytes: number;
 }
 
