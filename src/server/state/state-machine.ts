@@ -73,10 +73,7 @@ export interface StateView {
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
   /** Upper bounds for the number and total size of the key-value records in this copy of the state. */
   readonly stats: EngineStats;
-  /**
-   * Releases this point-in-time copy of the state, so that compaction may remove the old key-value records
-   * that it includes. Call this exactly once.
-   */
+  /** Releases this copy of the state, so that compaction may remove its old records. Call exactly once. */
   close(): void;
 }
 
@@ -149,10 +146,7 @@ export class StateMachine {
   readonly #dedup = new CommandDedup();
   readonly #fingerprint = new ClusterFingerprint();
   #clusterVersion = clusterVersionBaseline;
-  /**
-   * The index and term of the log entry that is being applied. If none is being applied, those of the last
-   * applied entry.
-   */
+  /** The index and term of the log entry being applied, or of the last applied entry if there is none. */
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
   #isTorn = false;
@@ -546,10 +540,7 @@ export class StateMachine {
   }
 }
 
-/**
- * Encodes a snapshot of the state machine as a sequence of chunks: first the metadata, then the leases, then
- * the key-value records.
- */
+/** Encodes a state machine snapshot as chunks: first metadata, then leases, then key-value records. */
 class ChunkWriter {
   #head: { readonly meta: StateMeta; readonly leases: Iterable<LeaseRecord> } | undefined;
   #records: VersionedRecord[] = [];

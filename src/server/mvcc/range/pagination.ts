@@ -87,9 +87,7 @@ export class PageReader {
     this.#cursor = cursor;
   }
 
-  /**
-   * Returns the next batch of at most `countMax` history records. An empty batch means that none are left.
-   */
+  /** Returns the next batch of up to about `countMax` history records, or an empty batch at the end. */
   next(countMax: number): MaybePromise<RecordPage> {
     assert(!this.#isClosed, "the reader is closed");
     const page = this.#cursor.next(countMax);

@@ -187,7 +187,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
-    it("shuts down a member that lost its data if an unknown peer with a leader says so, but only if peer certificates are not checked", () => {
+    it("shuts down a member that lost its data if an unknown peer with a leader says so, but only if the peer port is set to trust every sender", () => {
       const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");
