@@ -29,8 +29,9 @@ export const limits = {
    */
   previousBytesMax: 33_554_432,
   /**
-   * Maximum nesting depth of a transaction. The default limit of 128 operations allows no more than this: 128
-   * levels with one operation each, and an empty innermost level. etcd has no depth limit.
+   * Maximum depth to which transactions may be nested. It is the deepest nesting possible within the default
+   * limit of 128 operations: 128 levels of one operation each, plus an empty innermost transaction. etcd has
+   * no depth limit.
    */
   txnDepthMax: 129,
   /**
@@ -52,15 +53,16 @@ export const limits = {
    */
   leaseRemainingSecondsMin: 5,
   /**
-   * Maximum number of leases in one Raft command that changes whether their deadlines are replicated or known
-   * only to the leader. The command holds fewer if it would exceed --max-request-bytes.
+   * Maximum number of leases in one Raft command that switches how their expiry times are tracked. An expiry
+   * time is either replicated to all members or kept only by the leader. The command lists fewer leases if it
+   * would exceed --max-request-bytes.
    */
   leasesPerCommandMax: 5_000,
   /** Maximum number of expired leases that the leader revokes each time it checks for them. */
   leaseRevokesPerScanMax: 500,
   /**
-   * Maximum total number of users, roles, role grants and permissions. It is limited because each change to
-   * the auth data processes many of these records.
+   * Maximum total number of users, roles, role grants and permissions. The limit keeps changes to users and
+   * roles fast, because their cost grows with this total.
    */
   authRecordsMax: 100_000,
   /**
@@ -78,8 +80,8 @@ export const limits = {
   storageCacheBytes: 268_435_456,
   storageCacheBytesMin: 8_388_608,
   /**
-   * Disk space that must stay free for the WAL, in bytes (two WAL segments). A snapshot that would leave less
-   * is aborted. The disk engine includes this amount in its own reserve of free space.
+   * Disk space that must stay free for the write-ahead log, in bytes (the size of two log files). Writing a
+   * snapshot is aborted if it would leave less. The RocksDB storage engine also keeps this space free.
    */
   snapshotSpareBytes: 33_554_432,
   /** A member rejects new proposals while more than this many committed entries are waiting to be applied. */
@@ -92,9 +94,11 @@ export const limits = {
    */
   proposalBytesInFlightMax: 268_435_456,
   /**
-   * Size of the in-memory log, in bytes, above which applied entries are dropped, unless a follower needs
-   * them after a snapshot. Once the log has grown by this much, the next snapshot no longer waits for a
-   * minimum number of entries. The value is lower on a member with little memory.
+   * Size of the in-memory Raft log above which applied entries are dropped from memory, in bytes. Entries are
+   * kept if a follower needs them to catch up after receiving a snapshot.
+   *
+   * Log growth of this size also lifts the minimum number of entries between two snapshots. The value is
+   * lower on a member with little memory.
    */
   appliedLogBytesMax: 134_217_728,
   /**
@@ -186,9 +190,9 @@ export const limits = {
   /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
   http2PlainRequestsMax: 100,
   /**
-   * Maximum time that the server delays the end of a non-gRPC HTTP/2 response until the client has finished
-   * its request, in milliseconds. The delay lets the server still reset the stream if the request turns out
-   * to be malformed. The limit unblocks clients that wait for the response first.
+   * How long the server waits for a client to finish sending a non-gRPC HTTP/2 request before it ends the
+   * response, in milliseconds. While it waits, the server can still reset the stream if the request proves
+   * malformed. The wait is limited because some clients finish their request only after the response.
    */
   http2ResponseHoldMsMax: 250,
   /**
@@ -271,14 +275,15 @@ export const limits = {
    */
   httpWriteOverheadBytes: 128,
   /**
-   * Maximum size of the partially received HTTP request bodies on all connections, in bytes. Beyond it, the
-   * oldest of the larger requests is rejected, unless it is the only one.
+   * Maximum total size of the partially received HTTP request bodies on all connections, in bytes. Beyond it,
+   * the server rejects one large request, choosing the oldest. A request that is the only one in progress is
+   * not rejected.
    */
   httpUnfinishedBytesMax: 134_217_728,
   /**
-   * Maximum size of the complete HTTP responses that clients have not read, on all connections, in bytes.
-   * Beyond it, the connection with the oldest of the larger responses is closed, unless that response is the
-   * only one.
+   * Maximum total size of the finished HTTP responses that clients have not read yet, in bytes. Beyond it,
+   * the server drops one large response, choosing the oldest, and closes its connection. A response that is
+   * the only unread one is not dropped.
    */
   httpUnreadBytesMax: 134_217_728,
   /**

@@ -18,8 +18,8 @@ export interface PollResult {
   readonly status: MemberStatus | undefined;
   readonly failure: string | undefined;
   /**
-   * True if the status request timed out, but the member has been silent for too short a time to count as
-   * unreachable.
+   * True if the member is considered slow rather than unreachable: its status request timed out, but the
+   * grace period for silent members has not ended yet.
    */
   readonly isLate: boolean;
   readonly responseMs: number | undefined;
@@ -42,13 +42,13 @@ export interface PollTimeouts {
   /** How long one poll waits for the member's response before it returns without it. */
   readonly sampleWaitMs: number;
   /**
-   * Timeout of a status request to a member. The member's previous response is also reused for at most this
-   * long. Must be at least `sampleWaitMs`.
+   * Timeout of a status request to a member. It is also the maximum age of an earlier response that a poll
+   * may return instead of a new one. Must be at least as long as one poll waits (`sampleWaitMs`).
    */
   readonly timeoutMs: number;
   /**
-   * How long a member whose requests time out is reported as slow before it is reported as unreachable.
-   * Default: 0.
+   * Grace period for a member whose status requests time out. The member is reported as slow until it has
+   * been silent for this long, and as unreachable afterwards. Default: 0.
    */
   readonly graceMs?: number;
 }

@@ -58,7 +58,8 @@ export interface TlsRules {
    */
   readonly isSanCheckSkipped?: boolean;
   /**
-   * If true, certificates are self-signed and are not verified. Traffic is encrypted but not authenticated.
+   * If true, this member uses a self-signed certificate and does not verify the other side's certificate.
+   * Traffic is encrypted but not authenticated.
    */
   readonly isSelfSigned?: boolean;
 }

@@ -23,7 +23,7 @@ export interface SnapshotSummary {
   readonly term: number;
   readonly members: readonly Member[];
   readonly alarms: readonly AlarmSummary[];
-  /** The storage version, or "" if the snapshot does not record one. */
+  /** The etcd storage version that the snapshot file records, or "" if it records none. */
   readonly storageVersion: string;
   readonly note: { readonly productVersion: string; readonly takenAtMs: number } | undefined;
 }

@@ -18,7 +18,7 @@ interface ParserError extends Error {
 }
 
 const helpHint = "add --help to the command to see its arguments and flags";
-const dashHint = "put -- before a key or value that starts with a dash";
+const dashHint = 'if a key or value starts with a dash, put "--" before it';
 
 /** Returns the message and hint for an error from oclif's parser. */
 export function parserErrorText(error: ParserError): { readonly message: string; readonly hint: string } {
@@ -65,8 +65,8 @@ const replacements: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * A search-and-replace rule that rewords oclif's error for an invalid integer flag. It must run before the
- * "Parsing --flag" prefix is removed, because only that prefix names the flag.
+ * A regular expression and its replacement text, which reword oclif's error for an invalid integer flag. They
+ * need the flag's name from the error's "Parsing --flag" prefix, so apply them before that prefix is removed.
  */
 const integerWording = [
   /^Parsing (--\S+)\s+Expected an integer (.*) but received: (.*)/,

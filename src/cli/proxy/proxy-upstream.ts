@@ -28,16 +28,16 @@ const PING_TIMEOUT_MS = 4_000;
  */
 const AVOIDED_MS = 10_000;
 /**
- * The proxy switches to another member if the current one has begun no response for this many milliseconds
- * while clients keep cancelling their calls.
+ * How long the gRPC proxy tolerates a silent member, in milliseconds. If clients keep cancelling calls and
+ * the member starts no response for this long, the proxy switches to another member.
  */
 const UNRESPONSIVE_TIMEOUT_MS = 2_000;
 const WATCH_PATH = "/etcdserverpb.Watch/Watch";
 const WINDOW_BYTES = 16 * 1_048_576;
 const STREAM_WINDOW_BYTES = 1_048_576;
 /**
- * Memory limit of an HTTP/2 session. With Node's default, a session rejects calls once a few thousand are
- * open.
+ * Memory limit of an HTTP/2 session, in megabytes. Node's default is too low: it makes a session reject new
+ * calls once a few thousand calls are open.
  */
 export const SESSION_MEGABYTES_MAX = 1_000;
 
@@ -101,7 +101,7 @@ export class ProxyUpstream {
     await closeRejectedConnections(this.#trust, previous, new SystemClock());
   }
 
-  /** True if there is more than one member to connect to. */
+  /** True if the gRPC proxy has more than one member endpoint to choose from. */
   get hasAlternatives(): boolean {
     return this.#endpoints.length > 1;
   }

@@ -2,7 +2,10 @@
 
 import * as codec from "../../codec/index.ts";
 
-/** A unary method: its path and its codecs. */
+/**
+ * Describes a unary gRPC method, including its URL path and the functions that encode its request and decode
+ * its response.
+ */
 export interface UnaryMethod<Request, Response> {
   readonly path: string;
   /** True if the method changes nothing, so that it is safe to retry. */

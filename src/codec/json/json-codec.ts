@@ -62,7 +62,7 @@ interface MessageBudget {
   messages: number;
 }
 
-/** The number of elements that the repeated fields of a request may still contain. */
+/** Limits the total number of array elements in one JSON request, counted over all of its arrays. */
 interface ListBudget {
   readonly entriesMax: number;
   entries: number;

@@ -18,13 +18,14 @@ import { secretUint32 } from "../secure-random.ts";
 
 const POLL_INTERVAL_MS = 10;
 /**
- * When several processes try to lock a directory at once, the earliest waits for the others to give up. This
- * is the maximum number of times that it checks whether they have.
+ * Maximum number of times that a process polls for competing lock files to disappear. If several processes
+ * try to lock a directory at once, the one that came first waits in this way for the others to give up.
  */
 const POLLS_MAX = 200;
 /**
- * Matches the name of a lock file after its prefix. The parts are the creation time, a random number, the
- * owner's process id, a hash of its start time, and the directory's id.
+ * Matches the part of a lock file's name that follows the common prefix. That part holds the file's creation
+ * time, a random number, the owner's process id, a hash of the owner's start time, and an id of the locked
+ * directory.
  */
 const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
 const UNKNOWN_START = "0";
@@ -43,8 +44,8 @@ export class DirectoryLocked extends Error {
 /** A lock that this process has taken. */
 export interface HeldLock {
   /**
-   * Returns false if this process's lock entry is gone. A process on another host cannot see that this
-   * process is alive, and removes the entry as stale.
+   * Returns false if this process's lock file has been deleted. That can happen if a process on another host,
+   * which cannot tell that this one is alive, takes the file for stale.
    */
   isHeld(): Promise<boolean>;
   release(): Promise<void>;
@@ -129,7 +130,9 @@ async function createEntry(path: string, platform: string): Promise<HeldLock> {
   return { isHeld: async () => (await statIfPresent(path)) !== undefined, release };
 }
 
-/** Returns the lock entries in the directory, oldest first. */
+/**
+ * Lists the lock files in the directory, oldest first, and checks whether the owner of each is still running.
+ */
 async function listEntries(prefix: string, platform: string): Promise<LockEntry[]> {
   const directory = dirname(prefix);
   const namePrefix = `${basename(prefix)}.`;

@@ -9,8 +9,8 @@ import { BackupFile } from "./backup-file.ts";
 import { type BackupReport, inspectBackup } from "./reader.ts";
 
 /**
- * Limit on the bytes of a backup written between syncs; a single larger block is still written whole. One
- * large sync at the end would stall the WAL of a member on the same disk.
+ * A backup file is synced to disk after about this many bytes have been written. One large sync at the end
+ * would stall the write-ahead log of a member that uses the same disk.
  */
 const UNSYNCED_BYTES_MAX = 1 << 20;
 

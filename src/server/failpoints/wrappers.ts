@@ -1,6 +1,6 @@
 /**
- * Connects failpoints to a member by wrapping its WAL and snapshot store and by supplying hooks to the node
- * and the store.
+ * Lets tests inject faults into a running member through failpoints, as in etcd. It wraps the write-ahead log
+ * and the snapshot store, and supplies callbacks that other components call at each failpoint.
  */
 
 import type { NodeOptions } from "../node/index.ts";
@@ -41,7 +41,10 @@ export class FailpointHooks {
     return this.#failpoints.trigger(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
   };
 
-  /** Called after a revision is written and before any reader or watcher can see it. */
+  /**
+   * Triggers the failpoint `beforeWritebackBuf`. Called after a revision is written to the key-value store,
+   * before any reader or watcher can see it.
+   */
   revisionWritten(): void {
     this.#failpoints.triggerSync("beforeWritebackBuf");
   }
@@ -50,7 +53,10 @@ export class FailpointHooks {
     this.#failpoints.triggerSync("compactAfterAcquiredBatchTxLock");
   }
 
-  /** Called after a compaction has removed its records and before it is recorded as finished. */
+  /**
+   * Triggers the failpoint `compactBeforeSetFinishedCompact`. Called after a compaction has removed the old
+   * revisions, before it is marked as finished.
+   */
   compactionFinished(): void {
     this.#failpoints.triggerSync("compactBeforeSetFinishedCompact");
   }
@@ -71,7 +77,10 @@ export class FailpointHooks {
   }
 }
 
-/** Wraps the WAL so that `raftAfterSave` can simulate a stalled disk, or a crash right after a write. */
+/**
+ * Wraps the write-ahead log so that the failpoint `raftAfterSave` can simulate a stalled disk, or a crash
+ * right after a write.
+ */
 function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
   // Later completions wait for earlier ones, because the WAL guarantees their order.
   let before: Promise<void> | undefined;

@@ -65,7 +65,10 @@ export interface NodeHost extends Pick<ServerNode, "propose" | "readBarrier"> {
 export class NodeParts {
   readonly network: PeerNetwork;
   readonly electionTicks: number;
-  /** Timeout for proposals, reads and operations on the leader. */
+  /**
+   * Timeout for Raft proposals, linearizable reads and requests that only the leader can execute, in
+   * milliseconds.
+   */
   readonly timeoutMs: number;
   readonly identityInfo: IdentityChecks;
   readonly raw: RawNode;
@@ -367,10 +370,11 @@ export class NodeParts {
   }
 
   /**
-   * Picks a new, higher incarnation id (the id of this process in its commands). The id is normally the
-   * process's start time. If the system clock has gone back, it is lower than the previous process's, and the
-   * state machine skips this process's commands. A random offset keeps the next restart from picking the same
-   * id.
+   * Picks a new, higher id for this process to put in the Raft commands that it proposes.
+   *
+   * The id is normally the process's start time. If the system clock was set back, that id is lower than the
+   * one used before the restart, and the state machine skips the commands as outdated. The new id includes a
+   * random offset, so that the next restart does not pick it again.
    */
   #beginIncarnation(): void {
     const incarnationId =
@@ -385,14 +389,17 @@ export class NodeParts {
   }
 
   /**
-   * Returns a snapshot that has a log position but no content, because the disk engine already holds the
-   * state.
+   * Returns a Raft snapshot that has an index and a term but no data. It is used with the RocksDB storage
+   * engine, which already keeps the data on disk.
    */
   #positionOnly() {
     return { metadata: this.#state.position, state: { chunks: [], close: () => {} } };
   }
 
-  /** Returns the snapshot that Raft offers to a follower that is far behind. The state itself is sent separately. */
+  /**
+   * Returns a Raft snapshot with only metadata, for a follower that is far behind. The snapshot's data is
+   * transferred separately.
+   */
   #currentSnapshot(): Snapshot {
     return { metadata: this.#state.position, data: new Uint8Array(0) };
   }

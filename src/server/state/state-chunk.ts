@@ -36,11 +36,14 @@ export interface StateMeta {
   readonly clusterVersion: number;
   readonly appliedSequences: readonly AppliedSequences[];
   /**
-   * A value that distinguishes this cluster from another one with the same ids (see `ClusterFingerprint`).
+   * A value that tells this cluster apart from any other cluster that has the same cluster id and member ids.
    * Empty if it is not set yet.
    */
   readonly clusterFingerprint: string;
-  /** Ids of the learners that are promoted automatically once they have caught up. */
+  /**
+   * Ids of the Raft learners that will be promoted to voters automatically once they have caught up with the
+   * leader.
+   */
   readonly pendingVoters: readonly bigint[];
   /**
    * The users, roles and authentication settings, encoded as protobuf. Empty if they have never been changed.

@@ -28,21 +28,22 @@ import { costOf } from "./record-cost.ts";
 import { RecordLog } from "./record-log.ts";
 
 /**
- * Number of keys at the start of a range that are each compared with the range's end key. A longer range is
- * counted first and then read without comparisons, which halves the time. For a short range, counting would
+ * Number of keys after which a range read stops comparing each key with the end of the range. It then counts
+ * the keys in the range and reads that many, which takes half the time. For shorter ranges, counting would
  * cost more than it saves.
  */
 const COMPARED_KEYS_MAX = 64;
 
 /**
- * After a restore from a snapshot, the hash table of keys is filled gradually: each append() adds the keys of
- * this many records, unless a compaction is running. That takes a few microseconds.
+ * Number of existing records that each write adds to the hash table used for key lookups, while that table is
+ * being rebuilt after a snapshot restore. This costs a write a few microseconds. Rebuilding pauses during a
+ * compaction.
  */
 const BACKFILL_KEYS = 2;
 
 /**
- * Tracks which keys have been added to the hash table of keys, which is filled gradually after a restore from
- * a snapshot.
+ * Progress of rebuilding the hash table used for key lookups. After a snapshot is restored, the table is
+ * rebuilt a few keys at a time.
  */
 interface TableBackfill {
   readonly newestRevision: number;
@@ -64,11 +65,17 @@ export class MemoryEngine implements Engine {
   #dead = new SortedMap<KeyHistory>();
   readonly #log = new RecordLog();
   #sizeInUseBytes = 0;
-  /** Progress of filling the hash table after a restore. Undefined once the table contains all keys. */
+  /**
+   * Progress of rebuilding the hash table used for key lookups after a snapshot restore. Undefined once the
+   * table contains all keys.
+   */
   #backfill: TableBackfill | undefined = undefined;
   /** Revision of the running or most recent compaction. */
   #compactTarget = -1;
-  /** The last record that the running compaction has examined. Undefined at its start and when it is done. */
+  /**
+   * The last key-value record that the running compaction has examined. Undefined before the compaction has
+   * examined any, and after it has finished.
+   */
   #compactedUpTo: VersionedRecord | undefined = undefined;
   #isCompacted = true;
   /** Revision of the last finished compaction. Each key has at most one record older than this. */
@@ -253,8 +260,9 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Adds a few more keys to the hash table. Filling it takes a second per million keys, which is too long to
-   * delay startup or block the event loop. Until it is complete, #find falls back to the sorted maps.
+   * Adds a few more keys to the lookup hash table, which is rebuilt gradually after a snapshot restore.
+   * Rebuilding it all at once would block for a second per million keys. Until it is complete, lookups fall
+   * back to the sorted index of keys.
    */
   #backfillTable(backfill: TableBackfill): void {
     // During a compaction the log can hold records whose key was removed, or was recreated with a new
@@ -315,8 +323,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Finishes reading a long range at the current revision. `records` holds the records read so far, and
-   * `cursor` is at the next key.
+   * Reads the rest of a range that has many keys, at the current revision. `records` holds the key-value
+   * records read so far, and `cursor` points to the next key.
    */
   #longRange(
     interval: KeyInterval,
@@ -334,8 +342,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Visits the records that were live at `revision` in key order and in time slices, until `visit` returns
-   * false.
+   * Calls `visit` for each key-value record in the range as of `revision`, in key order, until `visit`
+   * returns false. The generator yields after each batch of keys, so that other work can run.
    */
   *#visit(
     { start, end }: KeyInterval,
@@ -350,8 +358,9 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Visits the keys of a range at `revision` for one time slice. For a past revision, this includes keys that
-   * have been deleted since. Returns the key at which to continue, or undefined at the end.
+   * Calls `visit` for one batch of the keys in a range, as they were at `revision`. This can include keys
+   * that have been deleted since. Returns the first key of the next batch, or undefined when there is nothing
+   * more to visit.
    */
   #visitSlice(
     { start, end }: KeyInterval,
@@ -372,8 +381,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Removes the versions of `record`'s key that a compaction at `revision` discards, and returns whether
-   * `record` is kept.
+   * Compacts the version history of one key at `revision`. Returns whether `record`, one version of that key,
+   * survives the compaction.
    */
   #survives(record: VersionedRecord, history: KeyHistory, revision: number): boolean {
     if (!history.compact(revision) && this.#find(record.key) === history) {

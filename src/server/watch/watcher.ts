@@ -8,20 +8,23 @@ import type { WatchBatch } from "./watch-batch.ts";
 
 /**
  * The state of a watcher, which determines where its events come from.
- * - synced: The watcher is up to date and receives each commit as it happens.
- * - unsynced: The watcher reads from history, in the current or the next catch-up pass.
- * - behind: The watcher's stream is full. It receives nothing and keeps only its position until the stream
- *   resumes.
+ * - synced: The watcher is up to date and receives each change as it happens.
+ * - unsynced: The watcher is catching up, or waiting to catch up, by reading past revisions from the store.
+ * - behind: The watcher's gRPC stream has too many unsent responses. The watcher receives nothing until the
+ *   stream has room again, and only remembers the next revision that it needs.
  */
 export type WatcherState = "synced" | "unsynced" | "behind";
 
 /** The operations on a watcher's stream that are needed to deliver events to the watcher. */
 export interface WatcherStream {
-  /** True while the watch stream applies backpressure. No events or progress notifications are sent then. */
+  /**
+   * True while the watch stream has too many unsent responses. No events or progress notifications are sent
+   * then.
+   */
   readonly isFull: boolean;
   /** Sends a response on the watch stream and records whether the stream now applies backpressure. */
   deliver(delivery: WatchDelivery): void;
-  /** Suspends `watcher` until the stream resumes. */
+  /** Stops delivering events to `watcher` until its watch stream has room for more responses. */
   park(watcher: Watcher): void;
   /** Removes a watcher that the server has cancelled. */
   forget(watcher: Watcher): void;
@@ -53,23 +56,33 @@ export interface Watcher {
   readonly stream: WatcherStream;
   readonly range: KeyInterval;
   readonly options: WatchOptions;
-  /** The requested start revision. 0 means the next revision after the watcher was created. */
+  /**
+   * The revision from which the client asked to watch. 0 means that the watcher receives only changes made
+   * after it was created.
+   */
   readonly startRevision: number;
   readonly progressNotify: boolean;
   state: WatcherState;
   /**
-   * The lowest revision that the watcher has not received. It is exact while the watcher is unsynced or
-   * behind. While it is synced this is only a lower bound, and commits below it are skipped.
+   * The lowest revision that the watcher has not received; earlier revisions are never sent to it. The value
+   * is exact while the watcher lags behind the store. While the watcher is up to date, the value may be too
+   * low, because it is not advanced on every write.
    */
   nextRevision: number;
   /**
-   * Keeps compaction from removing the history that the watcher needs. It is set only if the watcher was up
-   * to date and the server made it read a commit from history.
+   * Keeps compaction from removing the past revisions that the watcher still needs. It is set only when the
+   * server itself makes an up-to-date watcher fall behind, by having it read a write's events from the store
+   * instead of delivering them directly.
    */
   pin: HistoryPin | undefined;
-  /** Events collected but not yet sent. Only set during a catch-up pass. */
+  /**
+   * Events that have been read from past revisions for this watcher but not sent yet. Set only while the
+   * watcher is catching up.
+   */
   batch: WatchBatch<Watcher> | undefined;
-  /** Whether the watcher has received events since the stream's progress timer last fired. */
+  /**
+   * Whether the watcher has received events in the current interval between periodic progress notifications.
+   */
   hadEvents: boolean;
 }
 

@@ -38,7 +38,7 @@ systemctl() {
 }
 `;
 
-describe("Operations guides", () => {
+describe("The shell commands in the operations guides", () => {
   let terminal: Terminal;
   beforeEach(() => {
     terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-operations-")));
@@ -48,7 +48,7 @@ describe("Operations guides", () => {
     rmSync(terminal.folder, { recursive: true, force: true });
   });
 
-  it("deploy a TLS cluster, change its members, restart them, rotate its certificates and restore it from a backup", async function () {
+  it("work when run in order, from deploying a TLS cluster through maintaining it to restoring it from a backup", async function () {
     this.timeout(240_000);
     // Fails if a heading in `expectedOutput` has been renamed.
     Object.keys(expectedOutput).forEach(blocksOf);

@@ -114,7 +114,7 @@ describe("snapshot commands", function () {
     assert.deepEqual([corrupt.exitCode, corrupt.out], [74, ""]);
   });
 
-  it("stream through pipes, with messages on stderr", async () => {
+  it('pass a snapshot through a shell pipe if the file name is "-", and keep progress messages on stderr', async () => {
     const env = { METASTORE_ENDPOINTS: server.endpoint };
     const piped = await shell("metastore snapshot save - | gzip | gunzip | metastore snapshot status -", env);
     assert.equal(piped.exitCode, 0, piped.stderr);
@@ -140,7 +140,7 @@ describe("snapshot commands", function () {
     await succeeds(["snapshot", "restore", path, "--data-dir", dataDir]);
   });
 
-  it("save a consistent snapshot under load, whose restored hash matches the source", async () => {
+  it("save a consistent snapshot while clients keep writing", async () => {
     const client = clientOf(server.endpoint);
     let isOver = false;
     let writes = 0;
@@ -189,7 +189,7 @@ describe("snapshot commands", function () {
     }
   });
 
-  it("print a start command with --config-file if the member has a config file", async () => {
+  it("suggest starting the restored member with --config-file if a config file is in use", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "n1.yaml");
     const restore = async (name: string) => {
@@ -264,7 +264,7 @@ describe("snapshot commands", function () {
     await Promise.all(servers.slice(1).map((each) => each.stop()));
   });
 
-  it("report a missing file or a directory without a stack trace, and create nothing (etcd PR 21769)", async () => {
+  it("fail without a stack trace and create nothing if the snapshot path is missing or is a directory (etcd PR 21769)", async () => {
     const [missing, target] = [join(folder, "missing.snap"), join(folder, "not-made")];
     for (const path of [missing, folder])
       for (const args of [
@@ -278,7 +278,7 @@ describe("snapshot commands", function () {
     assert.deepEqual([missing, target].filter(existsSync), []);
   });
 
-  it("exit with 74 and create nothing for a corrupt, truncated or non-snapshot file", async () => {
+  it("exit with code 74 and create nothing if the file is corrupt, truncated or not a snapshot", async () => {
     const whole = readFileSync(backup);
     const prng = createPrng(7);
     const corrupt = join(folder, "damaged.snap");
@@ -337,7 +337,7 @@ describe("snapshot commands", function () {
     assert.equal(existsSync(target), false);
   });
 
-  it("bump the revision by default, so that old watches fail and revisions are not reused", async () => {
+  it("raise the revision on restore by default, so that revision numbers from before the restore are not reused", async () => {
     const { revision } = JSON.parse(await succeeds(["snapshot", "status", backup, "-o", "json"]));
     const restore = async (dataDir: string, flags: readonly string[] = []): Promise<unknown[]> => {
       const args = [
@@ -368,7 +368,7 @@ describe("snapshot commands", function () {
     await restored.stop();
   });
 
-  it("keep the existing file and leave no temporary file after a timeout, a truncated stream or a signal", async () => {
+  it("keep the previous snapshot file and leave no temporary file if saving a new one is interrupted", async () => {
     const half = readFileSync(backup).subarray(0, 3_000);
     const message = encodeSnapshotResponse({ header: undefined, remainingBytes: 9, blob: half, version: "" });
     const silent = await startFakeServer({
@@ -418,7 +418,7 @@ describe("snapshot commands", function () {
     assert.equal(readFileSync(path, "utf8"), "an older backup");
   });
 
-  it("exit with 4 if no server responds", async () => {
+  it("exit with code 4 if no server responds", async () => {
     const { exitCode } = await run(
       ["snapshot", "save", join(folder, "unreachable.snap")],
       `127.0.0.1:${await freePort()}`,

@@ -166,7 +166,7 @@ describe("The linearizability checker for key-value histories", () => {
     assert.equal(kindOf(early), "violation");
   });
 
-  it("reaches the right verdict if either of two deletes with unknown outcomes could have created a revision", () => {
+  it("accepts a history in which either of two unacknowledged deletes could explain a gap in the revisions", () => {
     const operations = history(
       [0, 1, put("a", "x"), wrote(2)],
       [2, never, remove("a"), undefined],
@@ -178,7 +178,7 @@ describe("The linearizability checker for key-value histories", () => {
     assert.equal(kindOf(operations.filter((_, i) => i !== 1)), "violation");
   });
 
-  it("accepts a revision that could stem from a lease revocation but was created by a delete with an unknown outcome", () => {
+  it("accepts a history in which an unacknowledged delete, not a later lease revocation, removed the keys", () => {
     const removeAll: WriteOrRead = { kind: "delete", key: "a", rangeEnd: "\0" };
     const operations = history(
       [0, 1, { kind: "leaseGrant", lease: "1", ttlSeconds: 1000 }, { kind: "done", revision: 1 }],
@@ -213,7 +213,7 @@ describe("The linearizability checker for key-value histories", () => {
     clients: fc.integer({ min: 1, max: 6 }),
   });
 
-  it("reports no violation for random correct histories, with or without a log of each revision's events", function () {
+  it("reports no violation for random correct histories, whether or not it is told which changes each revision made", function () {
     // This takes nine seconds on a slow machine, and CI runs two files at a time.
     this.timeout(120_000);
     fc.assert(

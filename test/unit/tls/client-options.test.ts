@@ -10,7 +10,7 @@ const ca = await createCa("CA");
 const served = await certificate("server", { issuer: ca });
 const own = { ...(await certificate("own", { issuer: ca })), ca: Buffer.from(ca.cert) };
 
-describe("connectTls", () => {
+describe("An outgoing TLS connection", () => {
   let server: Server;
   let port: number;
 
@@ -35,7 +35,7 @@ describe("connectTls", () => {
     return received.toString();
   }
 
-  it("presents the separate client certificate if there is one, and otherwise the server certificate", async () => {
+  it("presents the member's client certificate if one is configured, and the member's server certificate otherwise", async () => {
     assert.equal(await dial(), "own");
     assert.equal(await dial({}, { dialling: await certificate("other", { issuer: ca }) }), "other");
   });

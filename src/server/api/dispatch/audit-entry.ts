@@ -17,7 +17,7 @@ export interface AuditSink {
 export class AuditEntry {
   /** Name of the user for whom permissions were checked. Empty if the request was not authenticated. */
   user = "";
-  /** Details of a successful request, such as the revision of a write. */
+  /** The result fields that the audit log shows for a successful request, such as the revision of a write. */
   result: LogFields | undefined;
   readonly #method: string;
   readonly #peer: string;
@@ -54,7 +54,10 @@ export class AuditEntry {
     if (this.#longTxn !== undefined) this.#longTxn.isExecuted = true;
   }
 
-  /** Records that a command was proposed, and its result once it is applied. */
+  /**
+   * Waits for the request's Raft proposal. Marks the request as executed in the audit record, and adds the
+   * result once the proposal is applied.
+   */
   async track<T>(proposal: PromiseLike<T>): Promise<T> {
     this.setExecuted();
     const response = await proposal;

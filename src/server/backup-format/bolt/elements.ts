@@ -11,7 +11,10 @@ export interface BoltPair {
   readonly isBucket: boolean;
 }
 
-/** Returns the pairs of a leaf. `page` must include its overflow pages. Throws DecodeError. */
+/**
+ * Returns the key-value pairs in a leaf page of a bbolt database. `page` must include its overflow pages.
+ * Throws DecodeError if the page is malformed.
+ */
 export function pairsOf(page: Buffer): BoltPair[] {
   const pairs: BoltPair[] = [];
   for (const at of elementsOf(page)) {
@@ -28,7 +31,7 @@ export function pairsOf(page: Buffer): BoltPair[] {
   return pairs;
 }
 
-/** Returns the ids of a branch's child pages. Throws DecodeError. */
+/** Returns the ids of the child pages of a bbolt branch page. Throws DecodeError if the page is malformed. */
 export function childrenOf(page: Buffer): number[] {
   return elementsOf(page).map((at) => readId(page, at + 8));
 }

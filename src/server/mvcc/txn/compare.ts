@@ -38,9 +38,10 @@ function holdsFor(condition: Compare, record: Comparable): boolean {
 }
 
 /**
- * Returns a negative number, zero or a positive number if the record's field is less than, equal to or
- * greater than the operand. An operand whose type does not match the target counts as zero or empty. An
- * unknown target compares as equal.
+ * Compares one field of a key (the compare's target, such as its version or value) with the operand given in
+ * a transaction. Returns a negative number if the field is less, zero if it is equal, and a positive number
+ * if it is greater. An operand of the wrong type counts as zero or empty. An unknown target compares as
+ * equal.
  */
 function compareTo({ target, union }: Compare, record: Comparable): number {
   switch (target) {

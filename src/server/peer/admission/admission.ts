@@ -12,11 +12,12 @@ import type { PeerLimits } from "../limits.ts";
 import type { PeerIdentity, PeerStatus } from "../types.ts";
 
 /**
- * What the transport has verified about the other end of a connection.
+ * What the TLS certificate of a connecting peer proves about its identity.
  *
- * - `member`: its certificate names the member that it claims to be, or that check is not in use.
- * - `host`: its certificate could belong to a member, but does not name this one.
- * - `client`: its certificate cannot belong to a member.
+ * - `member`: the certificate names the member that the peer claims to be, or names are not checked.
+ * - `host`: the certificate could belong to some member, but does not name the one that the peer claims to
+ *   be.
+ * - `client`: the certificate cannot belong to any member.
  */
 export type Credential = "member" | "host" | "client";
 
@@ -25,7 +26,7 @@ export interface Rejection {
   readonly rule: RuleName;
   readonly status: number;
   readonly message: string;
-  /** Set if the handshake shows that this member must stop. */
+  /** The reason why this member must stop, if the peer's handshake revealed one. */
   readonly stop: StopReason | undefined;
 }
 
@@ -33,7 +34,8 @@ export interface Acceptance {
   readonly isAdmitted: true;
   readonly peer: bigint;
   /**
-   * True if the open connections to the peer belong to a process from before its restart and must be closed.
+   * True if the peer has restarted. The connections that are still open to its previous process must then be
+   * closed.
    */
   readonly replacesProcess: boolean;
   /** Peer URLs from the peer's handshake that this member may dial. */
@@ -52,8 +54,8 @@ export interface AdmissionOptions {
   readonly ownUrls: readonly string[];
   readonly hasPeerTls: boolean;
   /**
-   * True if this member's id matches the id derived from its current bootstrap flags. The member may then
-   * have been bootstrapped again on an empty disk.
+   * True if this member's id is the one that its current bootstrap flags would generate. In that case, the
+   * member might have lost its disk and been bootstrapped again under the same id.
    */
   readonly isIdFromFlags: boolean;
   readonly clock: Pick<Clock, "nowMs">;
@@ -75,15 +77,15 @@ interface Context {
    */
   readonly isKnown: boolean;
   /**
-   * Whether the stricter rules for new peer connections apply: this member has a working leader, and the
-   * sender is not already connected. The sender must then be a known member. If certificates are checked, its
-   * certificate must match that member.
+   * True if this member has a working leader and the sender of the handshake is not connected yet. Such a
+   * sender is accepted only if it is a known member. If certificates are checked, the sender's certificate
+   * must also match that member.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
   /**
-   * The id of the process that is already connected under the member id that the handshake claims. Undefined
-   * if there is none, or if it has been silent for `processSilenceMs`.
+   * If a process is already connected under the member id that the handshake claims, this is its random
+   * process id. Undefined if there is no such process, or if it has sent nothing for `processSilenceMs`.
    */
   readonly liveProcess: string | undefined;
 }
@@ -211,11 +213,14 @@ export type RuleName = (typeof admissionRules)[number]["name"];
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #known = new Set<bigint>();
-  /** The process id from the most recently accepted handshake of each peer. */
+  /**
+   * For each peer, the random id of the process that sent its last accepted handshake. The id changes when
+   * the peer restarts.
+   */
   readonly #processes = new Map<bigint, string>();
   /**
-   * For each peer, the last time that a response from one of its registered URLs showed it to belong to a
-   * different cluster with the same ids.
+   * For each peer, the last time that its response showed it to belong to another cluster, one that reuses
+   * this cluster's cluster id and member ids. Only responses from the peer's URLs in the membership count.
    */
   readonly #foreignAtMs = new Map<bigint, number>();
   /**
@@ -355,9 +360,9 @@ export class Admission {
   }
 
   /**
-   * Records that a peer belongs to a different cluster with the same ids. Returns a reason to stop once this
-   * is true of a majority of the voters, and of at least two. A single voter may have lost its disk, leaving
-   * this member with the only copy of the data.
+   * Records that a peer belongs to another cluster that reuses this cluster's id and member ids. Returns a
+   * reason to stop this member once that is true of a majority of the voters, and of at least two. One such
+   * voter is not enough: it may have lost its disk, leaving this member with the only copy of the data.
    */
   #recordForeign({ peer, status }: Context): StopReason | undefined {
     // Until the log is replayed, the membership may contain outdated URLs that now belong to other servers.
@@ -376,15 +381,15 @@ export class Admission {
 }
 
 /**
- * Where a peer's handshake came from: an incoming request, a response from a URL listed in the membership, or
- * a response from any other URL.
+ * How a peer's handshake arrived: in the peer's own request, in a response from a URL that is listed in the
+ * cluster membership, or in a response from an unlisted URL.
  */
 type Source = "request" | "memberUrl" | "otherUrl";
 
 /**
- * Returns true if a handshake shows that this member has lost or rolled back its data. Among other
- * conditions, its log must list it as the only voter, while the sender is a member that the log never added.
- * No member can join without the only voter's knowledge.
+ * Returns true if a peer's handshake shows that this member's data was lost or rolled back. The main evidence
+ * is that this member's log lists it as the only voter and has no record of adding the peer. With intact data
+ * that is impossible, because the only voter must commit every addition.
  */
 function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Context): boolean {
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
@@ -400,9 +405,11 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
 
 /**
  * Decides what this member does when an unknown peer claims that this member's data is outdated. The claim
- * cannot be verified, so the member normally only suspends service for a while. It exits if it has applied
- * its whole log, has never stored a key, and does not check which member a certificate names (only then does
- * an unknown peer have the `member` credential).
+ * cannot be verified, so the member normally just stops serving for a while. It exits only if all of these
+ * hold:
+ *
+ * - It has applied its whole log and has never stored a key.
+ * - It is not configured to check that a peer's certificate names a member.
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };
@@ -410,9 +417,12 @@ function supersededStopReason({ credential, options, status }: Context): StopRea
 }
 
 /**
- * Decides whether this member, which has no data, must stop because a peer says that it has run in the
- * cluster before. The peer must pass the certificate check, if any. It must also be a known member or have a
- * leader, because the members listed in the flags may all have been replaced.
+ * Decides whether this member must stop because it has lost its data. That is suspected when it has no data,
+ * but a peer reports that it has run in the cluster before.
+ *
+ * The report is believed only if the peer passes the certificate check, if any, and is a known member or has
+ * a leader. An unknown peer can be right, because all members listed in the bootstrap flags may have been
+ * replaced.
  */
 function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
   return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;

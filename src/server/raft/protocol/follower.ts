@@ -115,8 +115,9 @@ function forwardProposal(raft: RaftState, message: Message): boolean {
 }
 
 /**
- * Tries to batch a follower's proposal into the last message that is queued for the leader. Returns false if
- * batching (`coalesceAppends`) is off or the proposal needs a message of its own.
+ * Tries to add a proposal to the last message that this follower has queued for the leader, so that several
+ * proposals are forwarded together. Returns false if batching is disabled or that message cannot take the
+ * proposal.
  */
 function coalesceForwarded({ settings, messages, leader }: RaftState, { from, entries }: Message): boolean {
   const last = messages[messages.length - 1];

@@ -36,17 +36,21 @@ import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
 import { undoAfter } from "./undo.ts";
 
 /**
- * After a compaction, the database files are rewritten if the records removed since the last rewrite exceed
- * this fraction of the remaining records. A rewrite copies all remaining data, so it is too expensive to run
- * after every small compaction.
+ * Threshold for rewriting the RocksDB files to reclaim space after a compaction of old revisions. The files
+ * are rewritten once the ratio of records removed since the last rewrite to records remaining exceeds this
+ * value. A rewrite copies all remaining data, so it is too expensive to run every time.
  */
 const REWRITE_SHARE = 0.3;
 /**
- * defragment() rewrites the files only if records were removed, or the files grew by this fraction, since the
- * last rewrite.
+ * Growth of the database files, as a fraction of their size after the last rewrite, above which
+ * defragmentation rewrites them. With less growth, defragmentation does nothing unless records have been
+ * removed since then.
  */
 const GROWTH_SHARE = 0.1;
-/** Number of records of an incoming snapshot that are buffered before they are written to the database. */
+/**
+ * Number of key-value records that are buffered before each database write while a snapshot is being
+ * installed.
+ */
 const REPLACEMENT_BATCH_RECORDS = 8_192;
 const FIRST_GENERATION = 1;
 
@@ -56,19 +60,20 @@ const FIRST_GENERATION = 1;
  */
 export interface SideChange {
   readonly name: Uint8Array;
-  /** The new value, or undefined to delete the entry. */
+  /** The new value of the named database entry, or undefined to delete that entry. */
   readonly value: Uint8Array | undefined;
 }
 
 /**
- * The state machine's own state (everything but the key-value records) after all records appended so far. It
- * is written atomically with those records.
+ * A checkpoint of the state machine's data other than keys and values, such as its applied index. It is
+ * written to the database atomically with the key-value records appended before it, so that the two stay
+ * consistent.
  */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
   /**
-   * Changes since the previous checkpoint to the named entries that the state machine stores alongside the
-   * key-value records.
+   * Changes to the named database entries in which the state machine keeps data other than keys and values.
+   * Only changes since the last save are listed.
    */
   readonly changes: readonly SideChange[];
 }
@@ -77,7 +82,7 @@ export interface EngineCheckpoint {
  * The state machine's data, other than key-value records, that was found in the database when it was opened.
  */
 export interface RecoveredEngine {
-  /** Metadata of the last durable checkpoint, or undefined for a new database. */
+  /** The state machine's encoded metadata, as last saved in the database. Undefined for a new database. */
   readonly meta: Buffer | undefined;
   readonly side: readonly { readonly name: Buffer; readonly value: Buffer }[];
   readonly attachments: readonly { readonly lease: bigint; readonly key: ByteString }[];
@@ -88,8 +93,8 @@ export interface DiskEngineOptions {
   /** Size of the cache of keys' newest records, in bytes. The database has a separate block cache. */
   readonly cacheSizeBytes: number;
   /**
-   * Approximate limit on the memory that one read may use for the records it loads, in bytes. It also limits
-   * the size of the in-memory batches of unwritten records. Default: unlimited.
+   * Approximate limit on the memory for the key-value records that one read loads from disk, in bytes. The
+   * same limit applies to the batches of records that wait in memory to be written. Default: unlimited.
    */
   readonly readBytesMax?: number;
   /**
@@ -119,19 +124,21 @@ export class DiskEngine implements Engine {
   readonly recovered: RecoveredEngine;
   readonly #options: DiskEngineOptions;
   #store: RecordStore;
-  /** Metadata of the latest checkpoint, or the metadata found at startup. */
+  /**
+   * The state machine's encoded metadata, as last supplied for saving or as read from the database at
+   * startup.
+   */
   #meta: Uint8Array;
   #checkpointSource: (() => EngineCheckpoint) | undefined;
   #removedSinceRewrite = 0;
-  /** Size of the database files after the last rewrite. */
+  /** Size of the database files just after they were last rewritten to reclaim space, in bytes. */
   #rewrittenBytes = 0;
   #rewriting: Promise<void> | undefined;
-  /**
-   * Resolves when all reads and writes have finished on the generations of the data that a snapshot has
-   * replaced.
-   */
+  /** Resolves when no read or write is still using the old data that installing a snapshot has replaced. */
   #retired: Promise<unknown> = Promise.resolve();
-  /** Resolves when the old data that a snapshot replaced has been deleted from the database. */
+  /**
+   * Resolves when the old data that was replaced by installing a snapshot has been deleted from the database.
+   */
   #clearing: Promise<void> = Promise.resolve();
   #hasFailed = false;
   /**
@@ -247,8 +254,9 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Registers the function that supplies checkpoints. It is called between two commands, and its result is
-   * written atomically with all records appended up to then.
+   * Registers the function that returns the state machine's data other than keys and values. The engine calls
+   * it between two Raft commands, and writes the result atomically with the key-value records appended up to
+   * then.
    */
   setCheckpointSource(source: () => EngineCheckpoint): void {
     this.#checkpointSource = source;
@@ -259,7 +267,9 @@ export class DiskEngine implements Engine {
     this.#store.flushSoon();
   }
 
-  /** Resolves once everything appended so far is durable. */
+  /**
+   * Resolves once all key-value records appended so far have been written to the database and synced to disk.
+   */
   sync(): Promise<void> {
     return this.#store.flush(true);
   }
@@ -330,8 +340,9 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Deletes the old data that snapshots have replaced, once all reads of it have finished. Old data is
-   * everything stored under a generation number below `generation`.
+   * Deletes the data that was replaced by installing a snapshot, once no read uses it any more. Each
+   * installed snapshot is stored under a higher number, its generation. Everything below `generation` is
+   * deleted.
    */
   #clearBefore(generation: number): void {
     this.#clearing = this.#retired
@@ -382,7 +393,10 @@ export class DiskEngine implements Engine {
     });
   }
 
-  /** Starts a rewrite of the database files, or joins the rewrite that is in progress. */
+  /**
+   * Starts rewriting the database files to reclaim space. If a rewrite is already running, returns its
+   * promise instead.
+   */
   #rewrite(): Promise<void> {
     this.#rewriting ??= this.#rewriteAll().finally(() => {
       this.#rewriting = undefined;

@@ -17,8 +17,8 @@ const BUCKET_KEYS_MAX = 512;
  */
 const MERGED_KEYS_MAX = BUCKET_KEYS_MAX / 2;
 /**
- * Maximum number of merges of key-count buckets in one takeChanges() call. Merging is slow, because it shifts
- * all later buckets in the array.
+ * Keys are counted in buckets of adjacent keys. This is the maximum number of bucket merges each time the
+ * counts are saved. A merge is slow, because it shifts all later buckets in the array.
  */
 const MERGES_PER_CALL_MAX = 64;
 
@@ -26,8 +26,8 @@ interface Bucket {
   readonly start: ByteString;
   count: number;
   /**
-   * The keys created or deleted in this bucket's key range while the bucket is being split. Undefined if no
-   * split is in progress.
+   * Keys are counted in buckets of adjacent keys. While this bucket is being split, this lists the keys that
+   * are created or deleted in its range. Otherwise it is undefined.
    */
   changesDuringSplit: { readonly key: ByteString; readonly change: number }[] | undefined;
 }
@@ -45,15 +45,17 @@ export interface Uncounted {
  */
 export class KeyCounts {
   /**
-   * The buckets in which keys are counted, in ascending order of their start keys. The first one starts at
-   * the empty key.
+   * The key space, divided into consecutive ranges (buckets) that each store their number of keys. They are
+   * sorted by start key, and the first starts at the empty key.
    */
   #buckets: Bucket[] = [{ start: EMPTY, count: 0, changesDuringSplit: undefined }];
-  /** The key-count buckets whose counts have changed since the last takeChanges() call. */
+  /**
+   * The key ranges (buckets) whose key counts have changed since the counts were last collected for saving.
+   */
   readonly #changed = new Set<Bucket>();
-  /** The key-count buckets that have grown too large and may need to be split. */
+  /** The key ranges (buckets) that hold too many keys and may need to be split. */
   readonly #full = new Set<Bucket>();
-  /** The key-count buckets that hold so few keys that they may be merged with a neighbour. */
+  /** The key ranges (buckets) that hold so few keys that they may be merged with a neighbouring range. */
   readonly #sparse = new Set<Bucket>();
   #total = 0;
 
@@ -83,12 +85,13 @@ export class KeyCounts {
     if (change < 0 && bucket.count <= MERGED_KEYS_MAX) this.#sparse.add(bucket);
     bucket.changesDuringSplit?.push({ key, change });
     this.#total += change;
-    assert(bucket.count >= 0, "the key count of a bucket became negative");
+    assert(bucket.count >= 0, "the stored number of keys in a key range became negative");
   }
 
   /**
-   * Counts the keys in [start, end) as far as the stored per-bucket counts allow. Returns the total of the
-   * buckets that lie entirely inside the range, and the leftover ranges that the caller must scan.
+   * Counts the keys in [start, end) from the counts that are stored for buckets of adjacent keys. Returns the
+   * sum over the buckets that lie entirely inside the range. Also returns the parts of the range that those
+   * buckets do not cover, which the caller must scan.
    */
   count(start: ByteString, end: ByteString): { readonly count: number; readonly rest: readonly Uncounted[] } {
     const from = start === OPEN_END ? EMPTY : start;
@@ -110,9 +113,9 @@ export class KeyCounts {
   }
 
   /**
-   * Merges small key-count buckets, and returns the counts that have changed since the last call. `count` is
-   * undefined for a bucket that no longer exists. Write the changes atomically, or the keys of merged buckets
-   * would be counted twice.
+   * Returns the changes to save to the database since the last call: the new key count of each changed key
+   * range (bucket). Small buckets are merged first, and a bucket that was merged away has an undefined
+   * `count`. Save all changes atomically, or the keys of merged buckets would be counted twice.
    */
   takeChanges(): { readonly start: ByteString; readonly count: number | undefined }[] {
     const merged = this.#mergeSparse().map((start) => ({ start, count: undefined }));
@@ -122,8 +125,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges key-count buckets that hold few keys, so that deletes do not leave empty buckets behind. Returns
-   * the start keys of the removed buckets.
+   * Merges neighbouring key ranges (buckets) that hold few keys, so that deletes do not leave empty buckets
+   * behind. Returns the start keys of the removed buckets.
    */
   #mergeSparse(): ByteString[] {
     const removed: ByteString[] = [];
@@ -140,8 +143,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges the key-count bucket at `index` with the next one, if possible. Returns the start key of the
-   * removed bucket, or undefined if nothing was merged.
+   * Merges the key range (bucket) at `index` with the next one and adds up their key counts, if possible.
+   * Returns the start key of the removed bucket, or undefined if nothing was merged.
    */
   #mergeWithNext(index: number): ByteString | undefined {
     const [bucket, next] = [this.#buckets[index], this.#buckets[index + 1]];
@@ -158,8 +161,9 @@ export class KeyCounts {
   }
 
   /**
-   * Starts splitting a key-count bucket that has grown too large, and returns its key range. Returns
-   * undefined if no bucket is too large. Changes to the bucket are tracked until endSplit().
+   * Picks a key range (bucket) that holds too many keys, and returns it so that the caller can scan it for a
+   * split. Returns undefined if there is none. Keys created or deleted in the range are tracked until
+   * endSplit() completes the split.
    */
   beginSplit(): Uncounted | undefined {
     for (const bucket of this.#full) {
@@ -172,15 +176,15 @@ export class KeyCounts {
   }
 
   /**
-   * Completes the split of a key-count bucket. `keys` are the keys that were live in the bucket when
-   * beginSplit() was called, in ascending order.
+   * Splits a key range (bucket) that holds too many keys into smaller ranges, each with its own key count.
+   * `keys` are the keys that existed in the range when beginSplit() selected it, in ascending order.
    */
   endSplit({ start }: Uncounted, keys: readonly ByteString[]): void {
     const index = this.#indexOf(start);
     const bucket = this.#buckets[index] as Bucket;
     assert(
       bucket.start === start && bucket.changesDuringSplit !== undefined,
-      "endSplit() has no matching beginSplit()",
+      "cannot finish splitting a key range: beginSplit() was not called for that range",
     );
     const parts: Bucket[] = [];
     const step = BUCKET_KEYS_MAX / 2;
@@ -213,7 +217,7 @@ export class KeyCounts {
     return this.#buckets[index]?.start ?? EMPTY;
   }
 
-  /** Returns the index of the key-count bucket whose range contains `key`. */
+  /** Returns the position of the key range (bucket) that contains `key` in the sorted list of ranges. */
   #indexOf(key: ByteString): number {
     let low = 0;
     let high = this.#buckets.length;

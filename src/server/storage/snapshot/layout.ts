@@ -27,7 +27,7 @@ import {
 const FORMAT_VERSION = 2;
 export const chunkHeaderBytes = 8;
 export const footerBytes = 24 + digestBytes;
-/** Offset of the digest within the footer. */
+/** Byte offset of the SHA-256 digest within the footer of a snapshot file. */
 export const footerDigestAt = 24;
 /**
  * Combined size of the first three fields of a snapshot file: magic number, format version and header size.
@@ -106,14 +106,17 @@ export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeade
   return { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), metadata };
 }
 
-/** Computes the checksum of a header, which also seeds the checksum of the first chunk. */
+/**
+ * Computes the checksum of a snapshot file's header. The checksum of the file's first data chunk continues
+ * from this value.
+ */
 export function headerChecksum(header: Buffer): number {
   return crc32(header, 0, 0, header.length - 4);
 }
 
 /**
- * Encodes a chunk header, whose checksum is at offset 4. With empty `data`, the result is the start of the
- * footer.
+ * Encodes the 8 bytes that precede a data chunk in a snapshot file: the size of `data` and a checksum. The
+ * file's footer starts with the same 8 bytes, encoded for empty `data`.
  */
 export function encodeChunkHeader(data: Uint8Array, checksum: number): Buffer {
   const bytes = Buffer.alloc(chunkHeaderBytes);
@@ -122,7 +125,7 @@ export function encodeChunkHeader(data: Uint8Array, checksum: number): Buffer {
   return bytes;
 }
 
-/** Encodes the footer, except for the digest. */
+/** Encodes the footer of a snapshot file, without the SHA-256 digest at its end. */
 export function encodeFooter(checksum: number, chunkCount: number, dataBytes: number): Buffer {
   const bytes = Buffer.alloc(footerDigestAt);
   encodeChunkHeader(new Uint8Array(0), checksum).copy(bytes);

@@ -33,8 +33,8 @@ const snapshotName = /^([0-9a-f]{16})-([0-9a-f]{16})\.snap(\.tmp)?$/;
 export class FileSnapshotStore {
   readonly #options: SnapshotStoreOptions;
   /**
-   * Writes in progress. A snapshot may arrive from the leader while the member writes its own, even for the
-   * same entry.
+   * The snapshot files that are being written. There can be several, even for the same log index, because the
+   * leader may send a snapshot while this member writes its own.
    */
   readonly #inFlight = new Set<SnapshotTarget>();
   #writes = 0;
@@ -153,8 +153,8 @@ export class FileSnapshotStore {
   }
 
   /**
-   * Returns a unique temporary path for writing a snapshot file. The name has a counter where the final name
-   * has the Raft term.
+   * Returns a unique temporary path for writing a snapshot file. The file name consists of the snapshot's log
+   * index and a counter.
    */
   #tempPath({ index }: SnapshotMetadata): string {
     const write = (this.#writes++).toString(16).padStart(15, "0");
@@ -180,7 +180,7 @@ function hex(value: number): string {
 }
 
 /**
- * Converts a system error to StorageFailure. Returns other errors, such as those of the chunk producer,
+ * Converts a file system error to a StorageFailure with a hint for the operator. Any other error is returned
  * unchanged.
  */
 function asFailure(error: unknown, what: string): unknown {

@@ -8,7 +8,10 @@ import { writeZeros } from "../../../lib/fs/file-operations.ts";
 import type { Fs, FsFile } from "../../../lib/fs/fs.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
-/** A zero-filled file with a temporary name, open for durable writes. */
+/**
+ * A preallocated file that will become the next segment of the write-ahead log. It is filled with zeros, has
+ * a temporary name, and is open for durable writes.
+ */
 export interface PreparedFile {
   readonly file: FsFile;
   readonly path: string;
@@ -35,7 +38,10 @@ export class SegmentPreparer {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** Starts creating the next file in the background, unless that has already been done. */
+  /**
+   * Starts preallocating the next write-ahead log file in the background, unless that has already been
+   * started.
+   */
   begin(): void {
     this.#next ??= this.#create(this.#sizeBytes).catch((error: unknown) => {
       // This is not fatal yet. take() tries again, and the log fails only if that attempt fails too.
@@ -47,7 +53,10 @@ export class SegmentPreparer {
     });
   }
 
-  /** Returns the preallocated file, or creates one if there is none of this size. */
+  /**
+   * Returns a file of `sizeBytes` for the next write-ahead log segment. Uses the preallocated file if it has
+   * that size, and otherwise creates a new one.
+   */
   async take(sizeBytes: number): Promise<PreparedFile> {
     if (sizeBytes !== this.#sizeBytes) return this.#create(sizeBytes);
     const next = this.#next;

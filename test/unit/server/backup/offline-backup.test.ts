@@ -60,7 +60,7 @@ describe("Backup of a stopped member", () => {
     );
   });
 
-  it("includes several megabytes of uncommitted entries if the records are on disk", async () => {
+  it("includes several megabytes of uncommitted log entries if the member uses the on-disk storage engine", async () => {
     const fixture = new StoppedMemberFixture(true).ofThree();
     for (let i = 0; i < 5; i++) fixture.put(`k${i}`, "v".repeat(1_000_000));
     assert.equal((await save(await fixture.write(5))).keys, 6);

@@ -44,8 +44,8 @@ async function memberIn(fs: SimFs, decide: () => Promise<ClusterStart>): Promise
 const untouched: HardState = { term: 0, vote: 0n, commit: 0 };
 const first: Entry = { term: 1, index: 1, type: entryType.normal, data: Buffer.alloc(0) };
 
-describe("openByFlags (opening a data directory left by an earlier start)", () => {
-  it("re-creates the directory with the identity from the flags if the member has never seen an election", async () => {
+describe("Opening a data directory left by an earlier start", () => {
+  it("takes the member id from the command-line flags if the member has never taken part in an election", async () => {
     assert.equal(await memberIn(new SimFs({ seed: 1 }), decided), flagged.memberId);
     assert.equal(await memberIn(await leftBehind(untouched, []), decided), flagged.memberId);
     assert.equal(
@@ -54,7 +54,7 @@ describe("openByFlags (opening a data directory left by an earlier start)", () =
     );
   });
 
-  it("keeps the stored member id, whatever the flags say, once the member has voted or received a leader's entry", async () => {
+  it("keeps the stored member id regardless of the command-line flags if the member has voted or received an entry from a leader", async () => {
     const entry = { ...first, term: 2 };
     assert.equal(
       await memberIn(await leftBehind({ term: 2, vote: 7n, commit: 0 }, []), decided),
@@ -66,7 +66,7 @@ describe("openByFlags (opening a data directory left by an earlier start)", () =
     );
   });
 
-  it("joins the cluster instead of bootstrapping it if the directory holds a Raft vote", async () => {
+  it("joins the existing cluster instead of bootstrapping a new one if the member has already voted in an election", async () => {
     const bootstrap = async (): Promise<ClusterStart> => ({
       ...{ kind: "bootstrap", identity: flagged, members: [], changes: [] },
     });
@@ -77,7 +77,7 @@ describe("openByFlags (opening a data directory left by an earlier start)", () =
     assert.deepEqual(begin?.identity, before);
   });
 
-  it("keeps the stored member id if the flags are rejected; if the log is empty, it fails instead and removes the member's data", async () => {
+  it("falls back to the stored member id if the bootstrap flags are invalid, but fails and discards the data if the log is empty", async () => {
     const waiting = await leftBehind({ term: 1, vote: 0n, commit: 1 }, [first]);
     assert.equal(await memberIn(waiting, rejected), before.memberId);
     const empty = await leftBehind(untouched, []);

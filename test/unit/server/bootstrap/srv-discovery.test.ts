@@ -20,8 +20,8 @@ function resolverOf(records: Records) {
 const find = (records: Records, ownUrl: string, suffix = "") =>
   membersInDns({ domain: "example.org", suffix }, { name: "m2", peerUrls: [ownUrl] }, resolverOf(records));
 
-describe("membersInDns", () => {
-  it("returns one member per valid SRV record, with its own URL spelled as in the record", async () => {
+describe("Member discovery through DNS SRV records", () => {
+  it("returns one member per valid record, and takes the spelling of the local member's host name from its record", async () => {
     const records = {
       "_etcd-server._tcp.example.org": ["n1.example.org.:2380", "N2.example.org:2380", ".:0", "a/b:1"],
     };
@@ -37,7 +37,7 @@ describe("membersInDns", () => {
     assert.deepEqual(self?.peerUrls, ["https://n1.example.org:2380"]);
   });
 
-  it("fails if there are no records, none matches this member, or the lookup times out", async () => {
+  it("fails if there are no records, if no record matches the local member's peer URL, or if the lookup times out", async () => {
     const usageError = (message: RegExp) => (error: unknown) =>
       error instanceof UsageError && message.test(error.message) && error.hint !== "";
     await assert.rejects(find({}, "http://n1:2380"), usageError(/no member SRV records found/));

@@ -42,8 +42,8 @@ function perform(heap: ExpiryHeap<HeapNode>, nodes: HeapNode[], model: Map<HeapN
   }
 }
 
-describe("ExpiryHeap", () => {
-  it("matches a Map-based model and pops the earliest node first after random operations", () => {
+describe("The min-heap of lease expiry times", () => {
+  it("returns its entries in order of expiry after any random sequence of operations", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const heap = new ExpiryHeap<HeapNode>();
@@ -68,7 +68,7 @@ describe("ExpiryHeap", () => {
     );
   });
 
-  it("throws for a node that is in another heap", () => {
+  it("throws if asked to update or remove an entry that belongs to another heap", () => {
     const [first, second] = [new ExpiryHeap<HeapNode>(), new ExpiryHeap<HeapNode>()];
     const node = createNode(1);
     first.set(node, 5);

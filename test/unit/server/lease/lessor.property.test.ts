@@ -211,8 +211,8 @@ const step = fc.oneof(
   },
 );
 
-describe("Lessor across simulated leader crashes", () => {
-  it("expires each lease exactly once, never early and never too late", () => {
+describe("Lease expiry across simulated leader crashes", () => {
+  it("happens exactly once for each lease, neither before its TTL has passed nor later than the allowed delay", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
         const simulation = new Simulation();
@@ -229,7 +229,7 @@ describe("Lessor across simulated leader crashes", () => {
     );
   });
 
-  it("extends a lease by at most one lease clock tick (1 s) per leader change, apart from the guaranteed minimum", () => {
+  it("is delayed by at most one second per leader change, unless the lease is extended to give its client time to reconnect", () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 30 }),

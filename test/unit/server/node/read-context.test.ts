@@ -5,8 +5,8 @@ import { decodeOwnReads, encodeReadContext } from "../../../../src/server/node/r
 const nonces = fc.integer({ min: 0, max: 0xffff_ffff });
 const contexts = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
-describe("ReadIndex context", () => {
-  it("round-trips for the same nonce and is ignored for any other", () => {
+describe("The context bytes that identify a Raft ReadIndex request", () => {
+  it("are decoded only if they carry the random id of the process that decodes them", () => {
     fc.assert(
       fc.property(nonces, nonces, contexts, (nonce, other, context) => {
         const states = [{ index: 9, context: encodeReadContext(nonce, context) }];
@@ -16,13 +16,13 @@ describe("ReadIndex context", () => {
     );
   });
 
-  it("is decoded correctly at an offset within a larger buffer", () => {
+  it("are decoded correctly if they start at an offset within a larger buffer", () => {
     const buffer = Buffer.concat([Buffer.alloc(3, 0xff), encodeReadContext(5, 6)]);
     assert.deepEqual(decodeOwnReads(5, [{ index: 1, context: buffer.subarray(3) }]), [
       { index: 1, context: 6 },
     ]);
   });
-  it("is ignored if it has the wrong length", () => {
+  it("are ignored if they have the wrong length", () => {
     for (const length of [0, 3, 11, 13]) {
       assert.deepEqual(decodeOwnReads(0, [{ index: 1, context: new Uint8Array(length) }]), []);
     }

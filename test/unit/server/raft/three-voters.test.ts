@@ -157,7 +157,7 @@ describe("A three-member Raft cluster", () => {
     }
   });
 
-  it("does not confirm reads on a deposed leader", () => {
+  it("does not complete a ReadIndex request on an isolated leader that has been replaced", () => {
     const cluster = new TestCluster(3, production);
     const old = cluster.elect();
     cluster.isolated.add(old.id);
@@ -208,7 +208,7 @@ describe("A three-member Raft cluster", () => {
     assert.deepEqual(next.texts, ["a"]);
   });
 
-  it("sends each peer one append for all proposals between two Readys", () => {
+  it("batches all proposals made since the last Ready into one append message per follower", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     for (let i = 0; i < 100; i++) leader.raw.propose(Buffer.from(`${i}`));
@@ -226,7 +226,7 @@ describe("A three-member Raft cluster", () => {
     );
   });
 
-  it("sends a new commit index once per Ready to peers that need no entries", () => {
+  it("sends each up-to-date follower only one message if the commit index advances twice before the next Ready", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const { term } = leader.raw;

@@ -15,14 +15,14 @@ function createHistory(): KeyHistory {
 const newest = (history: KeyHistory): (number | undefined)[] =>
   [1, 2, 3, 4, 6, 7, 8, 9, 10, 11].map((revision) => history.newest(revision)?.modRevision);
 
-describe("KeyHistory", () => {
+describe("The version history of one key", () => {
   it("finds the newest record up to any revision", () => {
     assert.deepEqual(newest(createHistory()), [undefined, 2, 2, 4, 6, 6, 8, 8, 10, 10]);
     assert.equal(createHistory().latest.modRevision, 10);
     assert.equal(new KeyHistory(put("a", 2, 0)).newest(1), undefined);
   });
 
-  it("compact() keeps the key's version that is current at the compact revision and drops older versions", () => {
+  it("keeps the version that is current at the compaction revision and drops older versions", () => {
     const history = createHistory();
     assert.equal(history.compact(1), true);
     assert.equal(history.newest(2)?.modRevision, 2);
@@ -33,7 +33,7 @@ describe("KeyHistory", () => {
     assert.equal(history.compact(4), true);
   });
 
-  it("compact() keeps a tombstone at the compact revision and drops one below it", () => {
+  it("keeps a tombstone when compacted at the tombstone's revision, and drops it when compacted at a later one", () => {
     const history = createHistory();
     assert.equal(history.compact(8), true);
     assert.equal(history.newest(8)?.modRevision, 8);
@@ -42,7 +42,7 @@ describe("KeyHistory", () => {
     assert.equal(history.newest(10)?.modRevision, 10);
   });
 
-  it("keeps() predicts which records a compaction keeps, regardless of earlier compactions", () => {
+  it("predicts which versions a compaction will keep, regardless of earlier compactions", () => {
     for (let revision = 1; revision <= 11; revision++) {
       for (const earlier of [0, 3, 7, revision]) {
         const [history, records] = [createHistory(), createHistory()];
@@ -61,7 +61,7 @@ describe("KeyHistory", () => {
     }
   });
 
-  it("stores a few older records without reserving spare array capacity", () => {
+  it("allocates no spare array capacity if the key has only a few old versions", () => {
     setFlagsFromString("--expose-gc");
     const collectGarbage = runInNewContext("gc") as () => void;
     const record = put("a", 2, 0);
@@ -75,7 +75,7 @@ describe("KeyHistory", () => {
     assert.ok(bytes < 120, `${bytes.toFixed(0)} bytes per key`);
   });
 
-  it("compact() reports an empty history once the compact revision is past a final tombstone", () => {
+  it("becomes empty if the key was deleted and is then compacted at a later revision", () => {
     const history = new KeyHistory(put("a", 2, 0));
     history.push(tombstone("a", 3, 0));
     assert.equal(history.compact(3), true);

@@ -3,8 +3,8 @@ import { RecordEvents } from "../../../../src/server/mvcc/index.ts";
 import { WatchBatch } from "../../../../src/server/watch/watch-batch.ts";
 import { ModelSource } from "./watch-fixture.ts";
 
-describe("WatchBatch", () => {
-  it("ignores an event that is added twice in a row, and can return the events before its last revision", () => {
+describe("A batch of watch events", () => {
+  it("stores an event only once if it is added twice in a row, and can list its events without those of the newest revision", () => {
     const source = new ModelSource();
     const eventOf = (key: string) =>
       source

@@ -12,7 +12,7 @@ const COMPRESSED_FACTOR = 4;
 /** Maximum number of frames in one header block. A header list within the size limit needs far fewer. */
 const FRAMES_MAX = 64;
 
-/** The properties of a header block that come from its HEADERS frame. */
+/** The stream id and flags from the HTTP/2 HEADERS frame that starts a header block. */
 export interface BlockStart {
   readonly streamId: number;
   readonly isEnd: boolean;
@@ -37,7 +37,8 @@ export class HeaderBlock implements BlockStart {
   }
 
   /**
-   * Appends a copy of `source[start, end)`. Throws ConnectionError if the block has too many bytes or frames.
+   * Copies one frame's part of an HTTP/2 header block, `source[start, end)`, to the parts received so far.
+   * Throws ConnectionError if the header block has too many bytes or frames.
    */
   append(source: Buffer, start: number, end: number, headerBytesMax: number): void {
     this.#bytes += end - start;

@@ -6,7 +6,7 @@
 import type { Duplex } from "node:stream";
 import { responseBudget } from "../../transport/response-budget.ts";
 
-/** Size of the pooled chunks that small frames are written into. */
+/** Size of each reusable buffer in which small outgoing HTTP/2 frames are collected, in bytes. */
 const CHUNK_BYTES = 16_384;
 /** Maximum number of unused 16 KiB write buffers that are kept for reuse (4 MiB in total). */
 const CHUNKS_KEPT_MAX = 256;
@@ -25,8 +25,8 @@ const noBytes = Buffer.alloc(0);
  */
 export class WriteBuffer {
   /**
-   * The buffer that outgoing frames are written into. Use it only right after calling `reserve`, because
-   * other methods may replace it.
+   * The buffer that outgoing HTTP/2 frames are written into. Call `reserve` right before each use, because
+   * other methods may switch to a new buffer.
    */
   chunk: Buffer = noBytes;
   /**
@@ -36,7 +36,8 @@ export class WriteBuffer {
 
   readonly #socket: Duplex;
   /**
-   * Offset in the current write buffer of the first byte that has not yet been set aside for a socket write.
+   * Offset in the current write buffer at which the newest frames begin. The bytes before it have already
+   * been written to the socket or queued for writing.
    */
   #start = 0;
   #parts: Buffer[] | undefined;
@@ -75,7 +76,7 @@ export class WriteBuffer {
     return this.#partBytes + this.offset - this.#start + this.#socket.writableLength;
   }
 
-  /** Whether there is anything to flush. */
+  /** True if some buffered HTTP/2 frames have not been written to the socket yet. */
   get hasUnflushed(): boolean {
     return this.#partBytes > 0 || this.offset > this.#start;
   }
@@ -89,8 +90,8 @@ export class WriteBuffer {
   }
 
   /**
-   * Estimated total of the bytes that have left the socket's write queue: all bytes written to the socket,
-   * minus the last measured size of that queue.
+   * Estimated number of bytes that the socket has passed to the kernel so far. It is the total written to the
+   * socket, minus the last measured size of the socket's write queue.
    */
   get drainedBytes(): number {
     return this.#flushedBytes - this.#heldBytes;
@@ -140,7 +141,7 @@ export class WriteBuffer {
     this.#heldBytes = held;
   }
 
-  /** Drops all unflushed frames. */
+  /** Discards the buffered HTTP/2 frames that have not been written to the socket yet. */
   discard(): void {
     this.#parts = undefined;
     this.#usedChunks = undefined;

@@ -26,8 +26,8 @@ export interface GatewayOptions {
   /** Maximum size of a protobuf request message, in bytes. The JSON body may be 1.5 times as large. */
   readonly messageBytesMax: number;
   /**
-   * Returns whether gRPC calls are authenticated by the client certificate. The gateway never does this,
-   * because the certificate may belong to a proxy that serves many users.
+   * Returns whether the server identifies gRPC users by their client certificates. The JSON gateway never
+   * identifies users that way, because a certificate may belong to a proxy that serves many users.
    */
   isCertificateUser(): boolean;
   readonly clock: Clock;

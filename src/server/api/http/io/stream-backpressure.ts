@@ -8,16 +8,17 @@ import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
 
 /**
- * Interval between checks of how fast a client reads a streaming HTTP response. While memory for unread
- * responses is exhausted, a client is disconnected unless it reads a tenth of its unread bytes per interval.
+ * Interval between checks of how fast a client reads a streaming HTTP response. If the server's memory limit
+ * for unread responses is reached, a client must read a tenth of its pending data in each interval, or it is
+ * disconnected.
  */
 const CHECK_INTERVAL_MS = 10_000;
 
 /**
- * Tracks the data that has been written to a streaming response but not yet read by the client.
+ * Tracks the data that has been written to a streaming HTTP response but not yet read by the client.
  *
- * The backlog counts toward the budget for unread responses that is shared with gRPC. While that budget is
- * exhausted, clients that read little or nothing are disconnected.
+ * This data counts toward one memory limit for all unread HTTP and gRPC responses. While that limit is
+ * reached, clients that read little or nothing are disconnected.
  */
 export class StreamBackpressure {
   readonly #res: ServerResponse;
@@ -26,8 +27,8 @@ export class StreamBackpressure {
   #bytes = 0;
   #messages = 0;
   /**
-   * The most response bytes that the client has left unread since its reading speed was last checked. To
-   * count as reading, the client must read a tenth of that amount by the next check.
+   * Peak number of unread response bytes since the last periodic check of the client's reading speed. The
+   * client counts as stalled if it reads less than a tenth of this amount by the next check.
    */
   #baselineBytes = 0;
   /**

@@ -6,9 +6,9 @@ import { clientFlags } from "../../../../lib/client-flags.ts";
 /**
  * Returns the "metastore serve" command line that starts a newly added member.
  *
- * `--cluster` lists the first peer URL of each member, and `--id` normally is the new member's position in
- * that list. If the member's number differs from its position, the command also passes the member's own peer
- * URL.
+ * In that command, `--cluster` lists one peer URL per member, and `--id` gives the new member's number. The
+ * number normally selects the member's URL by its position in the list. If it would select the wrong one, the
+ * command passes the right URL explicitly.
  */
 export function joinCommand(number: string, id: bigint, members: readonly Member[]): string {
   const ordered = members

@@ -15,8 +15,8 @@ const PAGE_BYTES = 1 << 20;
 const KEY_OVERHEAD_BYTES = 64;
 
 /**
- * A range response whose keys are delivered page by page. `more` and `count` refer to the whole range, not to
- * one page.
+ * An etcd Range response whose keys are delivered page by page. The response's `more` and `count` fields
+ * describe the whole range, not one page.
  */
 export interface PagedList extends Omit<RangeResponse, "kvs"> {
   readonly pages: Iterable<readonly KeyValue[]> | AsyncIterable<readonly KeyValue[]>;

@@ -8,7 +8,7 @@ export interface RocksSession {
   read(options: { capacity: number; autoDestroy: boolean }): RocksReadBatch;
   write(options: { capacity: number }): RocksWriteBatch;
   iterator(range: RocksRange, options: RocksIteratorOptions): RocksStream;
-  /** Takes a snapshot synchronously. */
+  /** Synchronously creates a RocksDB snapshot, a read-only view of the database at this moment. */
   snapshot(): RocksSession;
   close(): Promise<void>;
 }
@@ -43,13 +43,15 @@ export interface RocksIteratorOptions {
   readonly reverse: boolean;
   readonly values: boolean;
   readonly limit: number;
-  /** Number of pairs that one native read fetches. */
+  /** Number of key-value pairs that the iterator fetches from RocksDB at a time. */
   readonly capacity: number;
 }
 
 /** A readable stream of key-value pairs. It fetches more once the buffered pairs have been read. */
 export interface RocksStream {
-  /** Returns the next buffered key-value pair, or null if the buffer is empty. */
+  /**
+   * Returns the next key-value pair that has already been fetched from RocksDB, or null if none is waiting.
+   */
   read(): { key: Buffer; value: Buffer | null } | null;
   destroy(): void;
   on(event: "readable", listener: () => void): void;
@@ -67,7 +69,10 @@ export function readFailure(path: string, error: unknown): StorageFailure {
   );
 }
 
-/** Returns the message of the innermost cause, because the binding wraps RocksDB's errors. */
+/**
+ * Returns the message at the end of an error's `cause` chain. The `rocksdb-native` package wraps RocksDB's
+ * own errors, so that message gives the real reason.
+ */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? reasonOf(error.cause) : error.message;

@@ -27,8 +27,8 @@ const run = promisify(execFile);
 
 describeTransport("GrpcServer", createGrpcServer);
 
-describe("GrpcServer under connection churn", () => {
-  it("lets V8 collect closed connections in the young generation", async function () {
+describe("GrpcServer with thousands of short-lived connections", () => {
+  it("frees closed connections early enough that V8's old-generation heap barely grows", async function () {
     this.timeout(60_000);
     // Use a new process, because earlier tests with many concurrent calls may have taught V8 to allocate
     // these objects in old space.
@@ -208,7 +208,7 @@ describe("GrpcServer after 30 connections that violated the protocol", () => {
     "with plaintext HTTP on the TLS port": Buffer.from("GET /health HTTP/1.1\r\nHost: x\r\n\r\n"),
   };
   for (const [how, bytes] of Object.entries(cases)) {
-    it(`still responds at once to a well-behaved client from the same address (violations ${how})`, async () => {
+    it(`still responds immediately to a well-behaved client from the same IP address (the earlier connections failed ${how})`, async () => {
       const tls = {
         rules: { isClientCertRequired: false },
         material: { cert: tlsFile("localhost.cert.pem"), key: tlsFile("localhost.key.pem") },

@@ -120,7 +120,7 @@ describe("ConnectionLimiter", () => {
     assert.equal(metricsConnectionsMax(256), 32);
   });
 
-  it("keeps descriptorsReserved file descriptors free of client connections, but at most half of all descriptors", () => {
+  it("reserves some file descriptors (descriptorsReserved) for uses other than client connections, but never more than half", () => {
     assert.equal(clientConnectionsMax(20_000), 20_000 - limits.descriptorsReserved);
     assert.equal(clientConnectionsMax(256), 128);
     assert.equal(clientConnectionsMax(Number.POSITIVE_INFINITY), Number.POSITIVE_INFINITY);

@@ -20,7 +20,7 @@ describe("toStatus (converts an error to a gRPC status)", () => {
     }
   });
 
-  it("sets the flag that a request was certainly not applied only for the NOSPACE and CORRUPT errors", () => {
+  it("marks only the NOSPACE and CORRUPT errors as guaranteeing that the request was not applied", () => {
     const unapplied = (Object.keys(errorTable) as ErrorName[]).filter(
       (name) => toStatus(new RequestError(name), silentLogger).isUnapplied,
     );
@@ -32,7 +32,7 @@ describe("toStatus (converts an error to a gRPC status)", () => {
     assert.deepEqual(toStatus(error, silentLogger), { code: grpcCode.unimplemented, text: "not here" });
   });
 
-  it("uses grpc-go's text for a request that cannot be decoded", () => {
+  it("reports an undecodable request with the same error message as Go's gRPC library", () => {
     assert.deepEqual(toStatus(new DecodeError("a varint is cut short"), silentLogger), {
       code: grpcCode.internal,
       text: "grpc: error unmarshalling request: a varint is cut short",

@@ -89,7 +89,7 @@ describe("holds (evaluation of a transaction's compare)", () => {
     }
   });
 
-  it("treats an unknown operator as true and an unknown target as equal for an existing key, as etcd does", () => {
+  it("follows etcd for invalid enum values: an unknown operator yields true, and an unknown field of an existing key compares as equal", () => {
     assert.equal(check(compareOf("a", { result: 9 })), true);
     assert.equal(check(compareOf("x", { result: 9, target: compareTarget.value })), false);
     assert.equal(check(compareOf("a", { target: 9, result: compareResult.equal })), true);

@@ -40,7 +40,7 @@ function endOf(
   return encodeSnapshotRecord({ kind: "end", end });
 }
 
-describe("SnapshotHandler", () => {
+describe("The HTTP endpoint that receives Raft snapshots from peers", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -139,7 +139,7 @@ describe("SnapshotHandler", () => {
     assert.equal(member.observer.count("snapshotReceiveEnded false", 2n), cases.length);
   });
 
-  it("throws DecodeError from the chunk iterator if the sender disconnects", async () => {
+  it("reports a DecodeError to the code that reads the snapshot if the sender disconnects midway", async () => {
     const member = await listener();
     let failure: unknown;
     let taken = 0;
@@ -168,7 +168,7 @@ describe("SnapshotHandler", () => {
     assert.equal(member.observer.count("snapshotReceiveEnded false", 2n), 1);
   });
 
-  it("replaces a peer's transfer in flight with its newer transfer", async () => {
+  it("aborts a running transfer if the same peer starts a new one", async () => {
     const member = await listener();
     const older = await begin(member);
     write(older, head);
@@ -178,7 +178,7 @@ describe("SnapshotHandler", () => {
     assert.equal(member.handler.snapshots.length, 1);
   });
 
-  it("responds with 503 if snapshotReceptionsMax transfers are in flight", async () => {
+  it("responds with 503 if the maximum number of transfers (snapshotReceptionsMax) is already running", async () => {
     const member = await listener();
     const [second, third] = [await begin(member, 2n), await begin(member, 3n)];
     await delay(30);
@@ -200,7 +200,7 @@ describe("SnapshotHandler", () => {
     clearInterval(feeding);
   });
 
-  it("sends 100 Continue only to an admitted sender", async () => {
+  it('sends "100 Continue" to a known member but not to an unknown sender', async () => {
     const member = await listener();
     const welcome = await begin(member, 2n, { Expect: "100-continue" });
     await until(() => welcome.received.length > 0, "100 Continue");
@@ -211,7 +211,7 @@ describe("SnapshotHandler", () => {
     for (const { socket } of [welcome, unknownPeer]) socket.destroy();
   });
 
-  it("passes the announced size to the handler, and responds with 507 if the disk is full", async () => {
+  it("responds with 507 if there is not enough disk space for the snapshot that the sender announces", async () => {
     const member = await listener();
     let announcedBytes: number | undefined;
     member.handler.onSnapshot = async (_message, _chunks, contentBytes) => {

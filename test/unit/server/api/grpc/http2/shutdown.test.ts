@@ -16,7 +16,7 @@ import {
 import { assertServes, echoed, nothing, opened } from "./connection-fixture.ts";
 
 describe("An HTTP/2 connection", () => {
-  it("stays open for one second after sending GOAWAY for an error, and stops reading after another 64 KiB", () => {
+  it("reads about 64 KiB more at most and closes one second later, once it has sent GOAWAY for an error", () => {
     const peer = opened();
     assert.deepEqual(peer.send(windowUpdate(0, 2_147_483_647)), ["GOAWAY 0 FLOW_CONTROL_ERROR"]);
     assert.deepEqual(peer.send(Buffer.alloc(65_536)), []);
@@ -46,7 +46,7 @@ describe("An HTTP/2 connection", () => {
     assert.equal(peer.socket.destroyed, true);
   });
 
-  it("cancels unfinished calls when the shutdown grace period ends, and waits stopResponsesMsMax for finished responses to be sent", async () => {
+  it("cancels running calls when the shutdown grace period ends, but allows extra time (stopResponsesMsMax) to send completed responses", async () => {
     const peer = opened();
     let cancelled = 0;
     peer.send(callOf(1, "Pour", uint32(100_000)), callOf(3, "Stream", nothing));
@@ -120,7 +120,7 @@ describe("An HTTP/2 connection", () => {
     assertServes(peer, 3);
   });
 
-  it("ignores request trailers that arrive after the response was sent, even hundreds of streams later", () => {
+  it("ignores request trailers for a stream that it has already responded to, even if hundreds of newer streams exist", () => {
     const peer = opened();
     const streams = Array.from({ length: 300 }, (_, at) => 1 + 2 * at);
     for (const stream of streams) peer.send(callOf(stream, "Echo", nothing, 0));
@@ -130,7 +130,7 @@ describe("An HTTP/2 connection", () => {
     assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["GOAWAY 601 PROTOCOL_ERROR"]);
   });
 
-  it("does not reset a stream whose END_STREAM arrives in the same event-loop iteration as its request", () => {
+  it("sends no RST_STREAM if the client ends its request in a separate frame within the same event-loop iteration", () => {
     const peer = opened();
     assert.deepEqual(
       peer.send(callOf(1, "Echo", nothing, 0), dataFrame(1, nothing, frameFlag.endStream)),

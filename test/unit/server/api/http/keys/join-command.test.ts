@@ -6,8 +6,8 @@ function member(id: bigint, name: string) {
   return { id, name, peerUrls: [`http://10.0.0.${id}:2380`], clientUrls: [], isLearner: false };
 }
 
-describe("joinCommand", () => {
-  it("returns a command line that starts the new member under its own name and peer URL, even if members are not numbered consecutively", () => {
+describe("The command line that is suggested for starting a newly added member", () => {
+  it("gives the new member the right name and peer URL, even if the existing members' names are not consecutive numbers", () => {
     for (const [names, number] of [
       [["1", "2", "3"], "4"],
       [["1", "3"], "4"],

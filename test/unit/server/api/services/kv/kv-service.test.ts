@@ -54,7 +54,7 @@ describe("KV service", () => {
     decodeTxnResponse(await txn(limits.txnDepthMax));
   });
 
-  it("waits for a read barrier before it rejects a serializable read for a future revision", async () => {
+  it("catches up with the leader (ReadIndex) before it rejects a serializable read of a future revision", async () => {
     await put("a", "1");
     const future = encodeRangeRequest(rangeRequest("a", { serializable: true, revision: 3 }));
     await assert.rejects(api.call(`${KV}/Range`, future), { code: "futureRevision" });
@@ -194,7 +194,7 @@ describe("KV service", () => {
       node.quotaBytes = 0;
     });
 
-    it("proposes the NOSPACE alarm only once, and rejects even an invalid write with the no-space error", async () => {
+    it("rejects every put with the no-space error, even an invalid one, and raises the NOSPACE alarm only once", async () => {
       const rejections = [
         api.rejects(`${KV}/Put`, encodePutRequest(putRequest("", "x")), "noSpace"),
         api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace"),
@@ -212,7 +212,7 @@ describe("KV service", () => {
       assert.deepEqual(node.activeAlarms, [{ memberId: node.memberId, alarm: alarmType.noSpace }]);
     });
 
-    it("rejects writes with noSpace even if proposing the alarm fails, and proposes it again on the next write", async () => {
+    it("still rejects writes if raising the NOSPACE alarm fails, and retries the alarm on the next write", async () => {
       node.proposeError = new RequestError("timeout");
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
       await api.rejects(`${KV}/Put`, encodePutRequest(putRequest("a", "x")), "noSpace");
@@ -235,7 +235,7 @@ describe("KV service", () => {
     const compact = (revision: number, physical: boolean) =>
       api.call(`${KV}/Compact`, encodeCompactionRequest({ revision, physical }));
 
-    it("responds immediately, or after the old revisions are removed if physical is set", async () => {
+    it("waits for the old revisions to be removed only if the request sets physical=true", async () => {
       await put("a", "1");
       await put("a", "2");
       const response = decodeCompactionResponse(await compact(2, false));
@@ -246,7 +246,7 @@ describe("KV service", () => {
       assert.equal(node.compactionWaits, 1);
     });
 
-    it("waits for a running compaction to finish even if it rejects a request with physical=true", async () => {
+    it("waits for the running compaction before it rejects a physical=true request for an already compacted revision", async () => {
       await put("a", "1");
       await compact(2, false);
       await api.rejects(

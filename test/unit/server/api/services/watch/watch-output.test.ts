@@ -100,7 +100,7 @@ describe("A watch response with very many events", () => {
     );
   });
 
-  it("makes another watcher on the same stream fall behind instead of queueing its events, and that watcher later gets them all", async () => {
+  it("delays the events of another watcher on the same stream without buffering or losing them", async () => {
     const stream = api.open(PATH);
     stream.receive(create("k", whole));
     stream.receive(create("o"));
@@ -119,7 +119,7 @@ describe("A watch response with very many events", () => {
     );
   });
 
-  it("is dropped if its stream is cancelled, while another stream still receives the same events", async () => {
+  it("still reaches a second watch stream if the first stream is cancelled before the response is sent", async () => {
     const [gone, stays] = [api.open(PATH), api.open(PATH)];
     gone.receive(create("k", whole));
     stays.receive(create("k", whole));
