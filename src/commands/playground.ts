@@ -126,7 +126,10 @@ async function observe({ endpoints }: LocalCluster): Promise<ClusterObserver> {
   });
 }
 
-/** Polls until the cluster has a leader or `stopped` resolves, and returns the last model. */
+/**
+ * Polls the cluster until it has a leader or the playground is stopped. Returns the cluster state from the
+ * last poll.
+ */
 async function observeLeader(observer: ClusterObserver, stopped: Promise<undefined>): Promise<ClusterModel> {
   for (let isStopped = false; ; ) {
     const model = updateModel(undefined, await observer.sample());

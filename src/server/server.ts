@@ -102,8 +102,8 @@ interface Components {
   readonly failpointHooks: StartContext["failpointHooks"];
   readonly tracing: StartContext["tracing"];
   /**
-   * Closes the member's storage. The full storage object is not kept here, because it would keep the log
-   * entries read at startup in memory.
+   * A handle for closing the member's storage. Keeping the whole storage object instead would prevent the log
+   * entries read at startup from being garbage-collected.
    */
   readonly storage: Pick<MemberStorage, "close">;
   network?: SocketPeerNetwork;

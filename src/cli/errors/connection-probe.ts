@@ -24,9 +24,10 @@ export interface Handshake {
   /** The OpenSSL or Node error code if the server's certificate failed verification. */
   readonly verifyError: string | undefined;
   /**
-   * What the server appears to have rejected during the TLS connection. "http2" means the HTTP/2 protocol.
-   * "client" means the client certificate, which is assumed after any other TLS alert or an immediate close.
-   * Undefined if nothing was rejected.
+   * The likely reason why the server refused a test connection over TLS, or undefined if it did not refuse.
+   * - "http2": The server does not accept HTTP/2.
+   * - "client": The server does not accept the client certificate. This is assumed for all other TLS alerts,
+   *   and if the server closes the connection at once.
    */
   readonly rejects: "client" | "http2" | undefined;
 }

@@ -377,8 +377,8 @@ function shareEvenly<V>(left: Leaf<V>, right: Leaf<V>): void {
 }
 
 /**
- * Merges two sibling inner nodes if together they have at most `MERGED_NODE_ENTRIES_MAX` children, and
- * otherwise redistributes their children evenly. Returns true if they were merged.
+ * Merges two adjacent inner nodes of the B+tree if together they have at most `MERGED_NODE_ENTRIES_MAX`
+ * children. Otherwise divides the children evenly between them. Returns true if they were merged.
  */
 function rebalanceInners<V>(parent: Inner<V>, index: number): boolean {
   const left = parent.children[index] as Inner<V>;

@@ -18,16 +18,16 @@ export class LeaseView implements LeaseSnapshot {
   /** Number of leases that existed when this point-in-time view was opened. */
   readonly count: number;
   /**
-   * The leases as they were when this point-in-time view was opened. They can be iterated once. Iteration
-   * throws "leaderChanged" if the member has installed a Raft snapshot in the meantime.
+   * The leases as they were when this lease snapshot was taken. They can be iterated only once. Iteration
+   * throws "leaderChanged" if a Raft snapshot has replaced the member's state in the meantime.
    */
   readonly leases: Iterable<LeaseRecord>;
   readonly #leases: ReadonlyMap<bigint, Lease>;
   readonly #lastSerial: number;
   readonly #onClose: (view: LeaseView) => void;
   /**
-   * The serial number of the last lease that the reader has reached. Leases up to it need not be copied
-   * before they change.
+   * How far this lease snapshot has been read, as the serial number of the last lease reached. Leases are
+   * numbered and read in order of creation.
    */
   #readSerial = 0;
   /**
@@ -37,10 +37,11 @@ export class LeaseView implements LeaseSnapshot {
   #isReplaced = false;
 
   /**
-   * Opens a point-in-time view of the leases.
+   * Takes a copy-on-write snapshot of the leases.
    *
-   * @param leases - The live leases, in order of their serial numbers.
-   * @param moment - The lease clock and the newest serial number when the view is opened.
+   * @param leases - The member's current leases, in order of creation.
+   * @param moment - The current time on the clock for lease deadlines, and the serial number of the newest
+   *   lease.
    */
   constructor(
     leases: ReadonlyMap<bigint, Lease>,
@@ -56,8 +57,8 @@ export class LeaseView implements LeaseSnapshot {
   }
 
   /**
-   * Keeps a copy of a lease that has not been read yet, so that the reader sees it unchanged. Call this
-   * before the lease is changed or revoked.
+   * Copies a lease before it is changed or revoked, so that this snapshot still returns its old state. Does
+   * nothing if the lease has already been read or copied, or is newer than the snapshot.
    */
   save(lease: Lease): void {
     const { serial } = lease;

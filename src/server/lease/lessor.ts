@@ -1,10 +1,12 @@
 /**
- * Holds all leases of a member, like etcd's server/lease package. Unlike in etcd, a leader change does not
- * reset every TTL. Deadlines are measured on the *lease clock*, a millisecond counter that the leader
- * advances through the Raft log.
+ * Holds all leases of a member, like etcd's server/lease package.
  *
- * A lease is *fixed* if its deadline is in the Raft log, and *floating* if its renewals are only in the
- * leader's memory. DESIGN.md explains both and lists the invariants I1 to I6.
+ * Unlike in etcd, a leader change does not reset every TTL, because lease deadlines can be stored in the Raft
+ * log. They are measured on the *lease clock*, a millisecond counter that the leader advances through log
+ * entries.
+ *
+ * A lease with a stored deadline is called *fixed*. A lease whose deadline only the leader knows is called
+ * *floating*. See DESIGN.md for details and for the invariants I1 to I6.
  */
 
 import { assert } from "../../lib/assert.ts";
@@ -23,9 +25,10 @@ import { createLease, recordOf } from "./lease-record.ts";
 import { LeaseView } from "./lease-view.ts";
 
 /**
- * The result of a renewal, which determines what the caller does next.
- * - renewed: The lease was renewed in memory. Confirm leadership, then respond with `ttlSeconds`.
- * - needsFloat: Propose a leaseFloat command for the id, and call `renew` again once it is applied.
+ * The outcome of a lease renewal on the leader, which tells the caller what to do next.
+ * - renewed: Confirm leadership with a quorum, then respond with `ttlSeconds`.
+ * - needsFloat: The old deadline is, or is about to be, stored in the Raft log. Remove it with a leaseFloat
+ *   command, then renew again.
  * - expiring: The lease has expired. Respond with TTL 0 once its revocation is applied.
  * - unknown: The lease does not exist. Confirm leadership, then respond with TTL 0 if it is still missing.
  */
@@ -36,8 +39,8 @@ export type RenewOutcome =
   | { readonly kind: "unknown" };
 
 /**
- * The body of a leaseTick command. It advances the replicated clock for lease deadlines, and records in the
- * Raft log the deadlines of leases that are no longer being renewed.
+ * A periodic Raft command from the leader. It tells all members the current time on the clock that measures
+ * lease deadlines. It also lists the deadlines of leases that clients have stopped renewing.
  */
 export interface LeaseTick {
   readonly leaseTimeMs: number;
@@ -118,10 +121,11 @@ export class Lessor implements LeaseDirectory {
   // ---- Applied commands, which have the same effect on every member.
 
   /**
-   * Creates a lease that expires `ttlSeconds` after the current time on the replicated lease clock. If
-   * `leaseTimeMs` is LEASE_TIME_UNKNOWN, only the leader's memory holds the deadline. The proposer must have
-   * chosen `id` and enforced the minimum TTL.
+   * Applies a lease grant from the Raft log by creating the lease. The id and the minimum TTL must have been
+   * settled before the grant was proposed.
    *
+   * @param leaseTimeMs - The time of the grant on the cluster-wide clock for lease deadlines. If it is
+   *   LEASE_TIME_UNKNOWN, only the leader keeps a deadline, in memory.
    * @throws RequestError "leaseExists" or "leaseTtlTooLarge".
    */
   grant(id: bigint, ttlSeconds: number, leaseTimeMs: number): void {
@@ -163,8 +167,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Removes the replicated deadlines of the given leases, so that the leader can renew them in memory without
-   * writing to the Raft log.
+   * Clears the deadlines that all members store for the given leases. The leader then keeps those deadlines
+   * only in memory, so renewals need no Raft log entry.
    */
   float(ids: readonly bigint[]): void {
     for (const id of ids) {
@@ -301,12 +305,11 @@ export class Lessor implements LeaseDirectory {
   // ---- Leader only: expiry times in memory.
 
   /**
-   * Makes this member responsible for lease expiry. Call this once it is leader and has applied all entries
-   * of earlier terms.
+   * Makes this member responsible for expiring leases. Call this once it is leader and has applied all
+   * entries of earlier terms. Then call `takeOver` to start tracking the existing leases.
    *
-   * A lease whose deadline is in the Raft log keeps its remaining time, but gets at least 5 seconds, or its
-   * TTL if that is shorter. Any other lease gets its full TTL. A lease cannot expire until `takeOver` or a
-   * renewal has started tracking it.
+   * A lease whose deadline is stored in the Raft log keeps its remaining time. That time is raised to at
+   * least 5 seconds, but not beyond the TTL. All other leases restart with their full TTL.
    */
   promote(nowMs: number): void {
     this.demote();
@@ -317,8 +320,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Starts tracking the expiry of up to `countMax` more of the leases that existed when this member became
-   * leader. Returns false once none is left.
+   * Starts tracking expiry for the next batch of leases that this member inherited when it became leader. A
+   * batch has at most `countMax` leases. Returns false when all have been handled.
    */
   takeOver(countMax: number): boolean {
     const leader = this.#primary();
@@ -351,8 +354,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Returns the time on the replicated lease clock to put in a lease grant proposed at `nowMs`. Returns
-   * LEASE_TIME_UNKNOWN if this member is not the leader.
+   * Returns the timestamp for a new lease grant: `nowMs` converted to the cluster-wide clock that measures
+   * lease deadlines. Only the leader can do this conversion, so other members return LEASE_TIME_UNKNOWN.
    */
   proposalLeaseTimeMs(nowMs: number): number {
     // Round down, so that no lease appears older than it is.
@@ -377,8 +380,9 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Records that a quorum has confirmed this member's leadership since it renewed the lease at `renewedAtMs`.
-   * The renewal is now safe, because no later leader will expire the lease earlier.
+   * Marks the lease renewal made at `renewedAtMs` as confirmed. Call this once a quorum has acknowledged,
+   * after the renewal, that this member is still the leader. No later leader will then expire the lease
+   * before its renewed deadline.
    */
   confirmed(id: bigint, renewedAtMs: number): void {
     const lease = this.#leases.get(id);
@@ -387,11 +391,11 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Returns the next command that advances the replicated lease clock, or undefined if no lease needs one.
-   * The leader calls this about once per second.
+   * Builds the periodic Raft command that tells all members the current time for lease deadlines. Returns
+   * undefined if no lease needs it. The leader calls this about once per second.
    *
-   * The command also carries the deadlines of up to `fixedMax` leases that are no longer being renewed. If it
-   * certainly did not enter the log, pass it to `tickFailed`.
+   * The command also lists the deadlines of up to `fixedMax` leases that clients have stopped renewing. If
+   * the proposal definitely fails, pass the command to `tickFailed`.
    */
   nextTick(nowMs: number, fixedMax: number = limits.leasesPerCommandMax): LeaseTick | undefined {
     const leader = this.#primary();
@@ -416,8 +420,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Records that a command carrying lease deadlines will never be applied, so that the deadlines are proposed
-   * again later. Do not call this after a timeout, because the command may then still be applied.
+   * Handles a rejected proposal to store lease deadlines in the Raft log, by scheduling them to be proposed
+   * again. Do not call this after a timeout, because the proposal may then still be applied.
    */
   tickFailed(tick: LeaseTick): void {
     if (this.#leader === undefined) return;
@@ -473,8 +477,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Returns the remaining time of a lease, or undefined if it does not exist. A follower reports only what
-   * the log implies.
+   * Returns the remaining time of a lease, or undefined if the lease does not exist. On a follower this is an
+   * estimate, because only the leader sees renewals.
    */
   timeToLive(id: bigint, nowMs: number, withKeys: boolean): TimeToLive | undefined {
     const lease = this.#leases.get(id);
@@ -544,8 +548,8 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Schedules a check of whether the lease is still being renewed. A check that is already scheduled stays as
-   * it is: if it comes too early, it reschedules itself.
+   * Schedules a check of whether the client has stopped renewing the lease. Does nothing if a check is
+   * already scheduled.
    */
   #scheduleIdleCheck(lease: Lease): void {
     if (lease.idle.heapIndex < 0) this.#idles.set(lease.idle, this.#idleAtMs(lease));

@@ -27,8 +27,8 @@ const REMEMBERED_HASHES_MAX = 10;
 const HASHED_RECORDS_MAX = 10_000;
 
 /**
- * The hash of the history that a compaction processed. As in etcd, HashKV returns it when asked for that
- * revision.
+ * A hash of the key history, computed during a compaction. As in etcd, the HashKV RPC returns this hash when
+ * asked for the revision of that compaction.
  */
 export interface CompactionHash {
   readonly hash: number;
@@ -67,11 +67,15 @@ export interface CompactorOptions {
    * Pauses between two batches of a compaction.
    *
    * @param batchMs - How long the last batch took, or 0 if batches are not timed.
-   * @param isBehind - True if the next compaction already covers more than half as many revisions as the
-   *   running one. Long pauses would then let the backlog grow.
+   * @param isBehind - True if compaction is falling behind, so that long pauses should be avoided. This means
+   *   that the next scheduled compaction is already more than half the size of the running one, counted in
+   *   revisions.
    */
   readonly pause: (batchMs: number, isBehind: boolean) => Promise<void>;
-  /** Maximum number of records per compaction batch. It can only lower the default. */
+  /**
+   * Optional limit on the number of records per compaction batch. A value above the default batch size has no
+   * effect.
+   */
   readonly batchRecordsMax?: number | undefined;
   readonly observed?:
     | { readonly clock: Pick<Clock, "nowMs">; readonly observer: CompactionObserver }
@@ -88,8 +92,8 @@ export class Compactor {
   #scheduledRevision: number;
   #finishedRevision: number;
   /**
-   * False if a restart or restore may have interrupted a compaction. The history is then partly removed, so
-   * the next compaction computes no hash of it.
+   * False if a restart or snapshot restore may have interrupted a compaction. Some old key versions may then
+   * be missing, so the next compaction does not compute the hash used for corruption checks.
    */
   #isHistoryIntact = true;
   /** Incremented when the store is restored, which cancels work on the previous contents. */
@@ -143,11 +147,11 @@ export class Compactor {
   }
 
   /**
-   * Keeps compaction from removing any record until the returned `release` is called. This is for readers
-   * that copy the stored records as they are.
+   * Pauses the removal of old key versions by compaction, so that the caller can copy the stored data. Call
+   * the returned `release` to resume.
    *
-   * The reader must first await the returned `begun`, which resolves when the running compaction batch has
-   * ended. Otherwise the reader could see a key's put but miss the later tombstone, which that batch removes.
+   * Await the returned `begun` before copying. It resolves when the compaction batch in progress has ended.
+   * Without that wait, the copy could contain a key's put but miss its later deletion.
    */
   hold(): { readonly begun: Promise<void>; readonly release: () => void } {
     this.#holds++;
@@ -173,9 +177,10 @@ export class Compactor {
   }
 
   /**
-   * Cancels all compactions, because a snapshot is replacing the store's contents. `finishedRevision` is the
-   * revision of the snapshot's last completed compaction. If the snapshot's compact revision is higher, call
-   * schedule() after the snapshot is installed.
+   * Cancels all compactions, because a snapshot is replacing the store's contents. If the snapshot contains
+   * an unfinished compaction, call schedule() after installing it.
+   *
+   * @param finishedRevision - The revision of the last compaction that was completed in the snapshot.
    */
   reset(finishedRevision: number): void {
     this.#epoch++;
@@ -187,8 +192,8 @@ export class Compactor {
   }
 
   /**
-   * Runs the scheduled compactions. Stops if the storage engine is closed or has reported a failure. Any
-   * other error is left unhandled to crash the process.
+   * Runs the scheduled compactions one after another. Stops quietly if the storage engine is closed or has
+   * failed. Any other error is rethrown and crashes the process.
    */
   async #run(): Promise<void> {
     this.#isRunning = true;
@@ -259,8 +264,8 @@ export class Compactor {
   }
 
   /**
-   * The number of stored records minus the number of records ever written. Writes leave it unchanged, so a
-   * decrease shows how many records compaction has removed.
+   * The current number of stored records minus the number of records ever written. Only compaction changes
+   * this value, so its decrease is the number of records that compaction has removed.
    */
   get #unremoved(): number {
     const { engine, recordsWritten } = this.#options;

@@ -129,8 +129,8 @@ export interface Message {
   readonly reject: boolean;
   readonly rejectHint: number;
   /**
-   * Holds "CampaignTransfer" in the vote requests of a leadership transfer. In heartbeats and their
-   * responses, it identifies the read index requests that they confirm. Empty otherwise.
+   * Extra data of a Raft message, usually empty. Vote requests caused by a leadership transfer carry the text
+   * "CampaignTransfer". Heartbeats and their responses carry the id of the ReadIndex request being confirmed.
    */
   readonly context: Uint8Array;
   /** The hard state to persist. Set on a storageAppend if the term, vote or commit index changed. */
@@ -144,13 +144,13 @@ export interface Message {
 }
 
 /**
- * A batch of work that the Raft core passes to its caller. The caller always handles `softState` and
- * `readStates`.
+ * A batch of work that the Raft core passes to its caller, like etcd's Ready. The caller always handles
+ * `softState` and `readStates`. The rest depends on the `asyncStorageWrites` option:
  *
- * With `asyncStorageWrites`, the remaining work is in `messages`: the messages for peers, at most one
- * storageAppend and at most one storageApply. The caller delivers a storage message's responses after
- * completing it. Without that option, the caller persists `hardState`, `snapshot` and `entries`, sends
- * `messages`, applies `committedEntries`, and calls `advance()`.
+ * - If it is off, the caller persists `hardState`, `snapshot` and `entries`, sends `messages`, applies
+ *   `committedEntries`, and calls `advance()`.
+ * - If it is on, `messages` also holds the local work: at most one request to append to the log and one to
+ *   apply entries. After completing such a request, the caller delivers the responses attached to it.
  */
 export interface Ready {
   readonly softState: SoftState | undefined;

@@ -127,12 +127,12 @@ export class Credentials {
   }
 
   /**
-   * Identifies the caller, runs the permission `check`, and returns the result of `next`. If authentication
-   * is disabled, only `next` runs.
+   * Authenticates the client and checks its permissions with `check`. Then runs the operation `next` and
+   * returns its result. If authentication is disabled, only `next` runs.
    *
-   * If `check` throws a RequestError, it runs once more after a read barrier, because the permission may have
-   * been granted by an entry that this member has not applied yet. An error from that second check is passed
-   * on. If the read barrier fails, the first error is passed on.
+   * This member may not have applied a recently granted permission yet. So if `check` throws a RequestError,
+   * the member catches up with the leader and checks once more. If it cannot catch up, the original error is
+   * thrown.
    */
   authorize<T>(
     call: CallContext,

@@ -29,7 +29,10 @@ export type MethodTableOptions = Pick<
 > & {
   /** Destination of the audit log (--audit-log). */
   readonly auditLog?: AuditSink | undefined;
-  /** Creates the tracing observer for the calls of one method (--enable-distributed-tracing). */
+  /**
+   * Returns an observer that records the calls of the given gRPC method as trace spans
+   * (--enable-distributed-tracing).
+   */
   readonly tracer?: ((path: string) => CallObserver) | undefined;
 };
 
@@ -87,8 +90,8 @@ function handlerFor({ path, kind }: RpcRow, served: MethodHandler | undefined): 
 }
 
 /**
- * Wraps the handler of a method that requires an authenticated user or the root role, regardless of the
- * request's content.
+ * Adds an access check to an RPC handler if the method always requires an authenticated user or the root
+ * role. Other handlers are returned unchanged.
  */
 function withAccessCheck(
   { path, access }: RpcRow,

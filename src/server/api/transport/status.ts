@@ -17,7 +17,10 @@ import type { Logger } from "../../../lib/logger.ts";
 export interface CallStatus {
   readonly code: GrpcCode;
   readonly text: string;
-  /** Set if the request certainly changed nothing, although the status code alone does not guarantee that. */
+  /**
+   * True if the failed request is known to have changed no data, in cases where the gRPC status code does not
+   * tell the client so.
+   */
   readonly isUnapplied?: true;
 }
 

@@ -17,11 +17,14 @@ import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /**
- * Per time slice, a transaction may examine this many times as many keys as a Range request reads. Examining
- * is cheaper, because few of the keys are copied.
+ * Multiplier for the number of keys that a transaction may examine before it yields to the event loop. It is
+ * applied to the corresponding limit for Range requests, which do more work per key.
  */
 const VISITS_PER_READ = 2;
-/** Deleting a key costs as much as examining this many keys. */
+/**
+ * Weight of one deleted key when measuring a transaction's work, to decide when to yield to the event loop.
+ * Reading a key has weight 1.
+ */
 const KEYS_PER_DELETE = 20;
 
 /** Tracks how much a transaction has read and deleted since it last yielded to the event loop. */
@@ -30,8 +33,9 @@ export class TxnTimeSlice {
   #keys = 0;
 
   /**
-   * Starts tracking a transaction's work per time slice. `keysPerSlice` is the number of keys that a Range
-   * request reads in one time slice.
+   * Creates the work counter that tells a long transaction when to yield to the event loop.
+   *
+   * @param keysPerSlice - The number of keys that a Range request reads between two yields.
    */
   constructor(keysPerSlice: number) {
     this.#keysMax = VISITS_PER_READ * keysPerSlice;
@@ -46,7 +50,7 @@ export class TxnTimeSlice {
   }
 
   /**
-   * Returns whether the transaction has used up its time slice. If so, the count is reset and the caller must
+   * Returns true, and resets the work counter, if the transaction has processed so many keys that it must
    * yield to the event loop.
    */
   isUsedUp(): boolean {
@@ -70,11 +74,10 @@ export interface ChosenTxn {
 type ChosenOperation = Exclude<RequestOp, { case: "txn" | undefined }> | { case: "txn"; chosen: ChosenTxn };
 
 /**
- * Evaluates a transaction's compares and chooses its branches. Recursion is safe because validation has
- * limited the nesting depth.
+ * Evaluates a transaction's compares and chooses the success or failure branch, including in nested
+ * transactions. Request validation limits the nesting depth, so the recursion is safe.
  *
- * @param prefetcher - Loads data step by step. Given only if the transaction's read set was not prefetched in
- *   advance.
+ * @param prefetcher - Loads keys as the transaction needs them. Omit it if they were all loaded in advance.
  */
 export function chooseTxn(
   request: TxnRequest,
@@ -161,9 +164,10 @@ export function* assertRunnable(
 }
 
 /**
- * Runs the chosen operations in one write transaction. The response header of each range, put and delete has
- * the revision that the operation saw or created. If no client is waiting (`isAwaited` is false), ranges are
- * skipped, since they change nothing.
+ * Runs the operations in the selected branches of a Txn request as one atomic write. Each operation's
+ * response carries the revision that it saw or created.
+ *
+ * @param isAwaited - Whether a client waits for the response. If not, Range operations are skipped.
  */
 export function* runTxn(
   chosen: ChosenTxn,

@@ -18,8 +18,9 @@ const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
 /**
- * Errors which guarantee that a proposed lease clock update will never be applied. After `leaderChanged` its
- * entry may be in the log, but the state machine skips it as outdated (see `Proposer.beginIncarnation`).
+ * Errors which guarantee that the leader's periodic proposal of the lease time and deadlines will never take
+ * effect. With `leaderChanged`, the entry may still reach the log, but the state machine skips it (see
+ * `Proposer.beginIncarnation`).
  */
 const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
@@ -52,8 +53,8 @@ interface FloatBatch {
 }
 
 /**
- * The lease proposals that this member has in flight as leader: revocations and the lease clock update. Each
- * period of leadership has its own instance, so that late results from an earlier period can be ignored.
+ * Tracks the leader's pending work on leases, such as revocations. A new instance is created each time this
+ * member becomes leader, so that late results from an earlier term can be ignored.
  */
 interface LeadershipEpoch {
   revokesInFlight: number;
@@ -65,10 +66,10 @@ interface LeadershipEpoch {
 const newEpoch = (): LeadershipEpoch => ({ revokesInFlight: 0, due: [], isTicking: false });
 
 /**
- * Serves lease requests and performs the leader's lease duties (see `lease/DESIGN.md`).
+ * Serves lease requests (see `lease/DESIGN.md`).
  *
- * On the leader it proposes leaseRevoke commands for expired leases, advances the replicated lease clock and
- * handles renewals. Followers use it only to grant and list leases.
+ * On the leader, it also handles renewals, revokes expired leases, and periodically replicates the time
+ * against which lease deadlines are measured. Followers use it only to grant and list leases.
  */
 export class LeaseManager {
   readonly #lessor: Lessor;
@@ -86,19 +87,18 @@ export class LeaseManager {
   readonly #timeoutMs: number;
   readonly #leasesPerCommandMax: number;
   #timers: Timer[] = [];
-  /** The Raft term in which this member last took over the leader's lease duties. */
+  /** The Raft term in which this member, as leader, last became responsible for expiring leases. */
   #term = 0;
   #epoch = newEpoch();
   #idCount: bigint;
   /**
-   * Collects the leases being renewed whose deadlines are in the Raft log. At the end of the event-loop
-   * iteration, one command is proposed to remove all those deadlines. The renewals continue once it is
-   * applied.
+   * The next batch of leases whose stored deadlines must be cleared before the leases can be renewed. One
+   * Raft proposal clears the whole batch at the end of the current event-loop iteration.
    */
   #floatBatch: FloatBatch | undefined;
   /**
-   * The commands in flight that remove replicated lease deadlines. Renewals of those leases wait until the
-   * commands are applied.
+   * The pending Raft proposals that clear the stored deadlines of leases. Renewals of those leases wait until
+   * the proposals are applied.
    */
   readonly #floating = new Set<Deferred<void>>();
   /** Renewals of leases that have already expired, by lease id. They wait for the revocation. */
@@ -117,10 +117,7 @@ export class LeaseManager {
     readonly clock: Clock;
     readonly log: Logger;
     readonly propose: ServerNode["propose"];
-    /**
-     * Proposes a command like `propose`, but rejects with `notLeader` instead of forwarding it to another
-     * member.
-     */
+    /** Proposes a command to Raft only if this member is the leader. Otherwise rejects with `notLeader`. */
     readonly proposeAsLeader: ServerNode["propose"];
     /**
      * Waits for a ReadIndex round (see `ServerNode.readBarrier`). When it resolves, a quorum has confirmed
@@ -164,8 +161,8 @@ export class LeaseManager {
   }
 
   /**
-   * Starts the leader's lease duties: expiry and the lease clock. Call this once this member, as leader, has
-   * applied the first entry of `term`.
+   * Starts the timers with which the leader expires leases and replicates the time for lease deadlines. Call
+   * this once the new leader has applied the first entry of `term`.
    */
   promote(term: number): void {
     if (this.#lessor.isPrimary && this.#term === term) return;
@@ -266,9 +263,9 @@ export class LeaseManager {
   }
 
   /**
-   * Renews a lease once more, just before responding to the client. Clients count the TTL from the response,
-   * and confirming leadership with a quorum may have been slow. If the lease's old deadline was written to
-   * the Raft log meanwhile, this also removes it.
+   * Renews a lease a second time, just before the keep-alive response is sent. The client counts the TTL from
+   * that response, and the leadership check after the first renewal may have been slow. Also clears any old
+   * deadline that was stored in the Raft log meanwhile.
    * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
   async #renewAgain(id: bigint): Promise<boolean> {
@@ -298,8 +295,8 @@ export class LeaseManager {
   }
 
   /**
-   * Returns all lease ids, ordered by remaining time, shortest first. Only one listing runs at a time, and
-   * callers that arrive during it share the next one.
+   * Returns all lease ids, ordered by remaining time, shortest first. Only one such list is built at a time.
+   * Calls made in the meantime wait, and all receive the next list.
    */
   leases(): Promise<bigint[]> {
     if (this.#nextListing === undefined) {
@@ -434,9 +431,9 @@ export class LeaseManager {
   }
 
   /**
-   * Schedules a retry of a failed lease revocation, for after the log is applied up to `loggedIndex`. The
-   * first attempt may still be in that part of the log. An earlier retry could then revoke a new lease that
-   * reuses the id.
+   * Schedules a retry of a failed lease revocation. The retry waits until the log is applied up to
+   * `loggedIndex`, because the first attempt may still take effect until then. Otherwise the retry could
+   * revoke a new lease with the same id.
    */
   #retryRevokeLater(id: bigint, epoch: LeadershipEpoch, loggedIndex: number): void {
     this.#clock.after(this.#timeoutMs, () => {

@@ -25,8 +25,8 @@ const COMPACTIONS_PER_RETENTION = 5;
 /** Interval between automatic compactions in revision mode (the same as etcd's). */
 const REVISION_COMPACT_MS = 300_000;
 /**
- * In revision mode, automatic compaction runs ahead of schedule once too many surplus revisions have
- * accumulated. The threshold is this number or a fifth of the retained revisions, whichever is larger.
+ * With --auto-compaction-mode=revision, compaction runs early once the history exceeds the configured
+ * retention by this many revisions. If a fifth of the retention is larger, that is used instead.
  */
 const REVISIONS_BEYOND_MIN = 10_000;
 const REVISION_POLL_MS = 1_000;
@@ -84,8 +84,10 @@ export class AutoCompactor {
   }
 
   /**
-   * Records the current revision, and compacts the history to the revision that was recorded one retention
-   * period ago. That period is `intervals` calls long.
+   * Runs one step of periodic compaction. Records the current revision, and compacts to the revision that was
+   * recorded one retention period ago.
+   *
+   * @param intervals - The number of steps in one retention period.
    */
   #sample(intervals: number): void {
     this.#samples.push(this.#node.kv.currentRevision);

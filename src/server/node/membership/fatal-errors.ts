@@ -54,9 +54,9 @@ export function dataLostError(member: StartedMember): UsageError {
 }
 
 /**
- * Returns the error for a member that lost its data and restarted as a single-member cluster, although its
- * real cluster has more members. The same error occurs if the member has taken over an address from another
- * cluster with the same cluster and member ids.
+ * Returns the error for a member that lost its data and restarted as a new single-member cluster, while its
+ * original cluster still exists. The error also occurs if a new member reuses the address and ids of a member
+ * of another cluster.
  */
 export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
@@ -74,8 +74,8 @@ function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
 }
 
 /**
- * Returns the error for a member that finds that a majority of the voters belong to another cluster with the
- * same ids. This happens if they were bootstrapped with the same flags or restored from the same backup.
+ * Returns the error for a member whose peers have formed a new cluster without it. This happens if a majority
+ * of the voters were bootstrapped again with the same flags, or restored again from the same backup.
  */
 export function otherClusterError(others: readonly Member[]): UsageError {
   return new UsageError(

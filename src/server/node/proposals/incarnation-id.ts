@@ -8,16 +8,20 @@ import { sequenceReader } from "../../state/index.ts";
 
 export interface EarlierIncarnations {
   readonly memberId: bigint;
-  /** The highest process id (incarnation id) under which a command of this member has been applied. */
+  /**
+   * The highest incarnation id among this member's applied commands. An incarnation id identifies one run of
+   * the member's process.
+   */
   readonly applied: number;
   /** The log entries recovered at startup. */
   readonly entries: readonly Entry[];
 }
 
 /**
- * Returns the id that marks this process's commands in the log. It is the start time `startMs`, incremented
- * while an earlier process of this member is known to have used it. That can happen on a host that boots with
- * the same clock time again.
+ * Returns an id that distinguishes this run of the member from its earlier runs in the Raft log.
+ *
+ * The id is the process's start time, incremented past any value that an earlier run is known to have used.
+ * Start times can repeat on a host whose clock resets at boot.
  */
 export function incarnationIdAt(
   startMs: number,

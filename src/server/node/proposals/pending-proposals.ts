@@ -81,13 +81,13 @@ export class PendingProposals {
   #sizeBytes = 0;
   #sendCount = 0;
   /**
-   * Position, in sending order, of the latest proposal that has been applied. Pending proposals that were
-   * sent earlier may have been lost.
+   * Proposals are numbered in the order in which they are sent to the leader. This is the number of the
+   * latest one that has been applied. Pending proposals with lower numbers may have been lost.
    */
   #completedSendOrder = 0;
   /**
-   * The last proposal that was sent to the leader again as a test. If it completes while earlier proposals do
-   * not, the leader has probably lost those.
+   * The overdue proposal that was last resent to find out whether the leader is slow or has lost proposals.
+   * If it is applied while earlier ones are still pending, those were probably lost.
    */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
   /** Resolves when no proposal is pending. Exists only while `drain` waits. */
@@ -150,7 +150,10 @@ export class PendingProposals {
     return this.#bySequence.get(sequence) !== undefined;
   }
 
-  /** Returns whether `data`, the bytes of a log entry, is exactly the command that is pending under `sequence`. */
+  /**
+   * Returns whether the bytes of a log entry are identical to this member's pending proposal with the given
+   * sequence number.
+   */
   matches(sequence: number, data: Uint8Array): boolean {
     const proposal = this.#bySequence.get(sequence);
     if (proposal === undefined) return false;
@@ -171,11 +174,11 @@ export class PendingProposals {
   }
 
   /**
-   * Passes the proposals that were waiting for a leader to `propose`, in order, until it returns false.
-   * `term` is that leader's term.
+   * Submits the proposals that were queued while there was no leader. Calls `propose` for each in order, and
+   * stops when that returns false. `term` is the current leader's term.
    *
-   * Proposals that have timed out are skipped. If a client has given up on its request, the proposal is
-   * dropped and fails with a timeout. It could otherwise overwrite a newer write by that client.
+   * Skips proposals that have timed out. A proposal whose client has given up fails with a timeout instead of
+   * being sent, because it could overwrite a newer write by that client.
    */
   flushQueued(term: number, propose: (data: Uint8Array) => boolean): void {
     let taken = 0;
@@ -196,9 +199,11 @@ export class PendingProposals {
   }
 
   /**
-   * Queues the pending proposals that were sent to leaders of earlier terms to be proposed again, if they are
-   * safe to repeat. Call this once the first entry of `term` is applied. A proposal that is still pending
-   * then is missing from the new leader's log, unless it arrived inside a snapshot.
+   * After a leader change, queues the proposals that were sent to earlier leaders and are still pending, so
+   * that they are sent again. Proposals that are unsafe to repeat are left out.
+   *
+   * Call this once the first entry of the new term is applied. By then, proposals that survived the leader
+   * change have normally completed.
    */
   requeueFromEarlierTerms(term: number): void {
     const lost = this.#bySequence
@@ -210,11 +215,11 @@ export class PendingProposals {
   }
 
   /**
-   * Queues overdue proposals to be sent to the leader again. They may have been lost with a connection or
-   * during a leadership transfer. Call this only on a follower.
+   * On a follower, resends proposals that have had no result for too long, because they may never have
+   * reached the leader's log.
    *
-   * Unless a later proposal has completed, the leader may only be slow. In that case just the newest overdue
-   * proposal is sent again, as a test.
+   * If a later proposal has already been applied, the overdue ones before it are all resent. Otherwise the
+   * leader may just be slow, so only the newest overdue proposal is resent.
    */
   requeueLost(term: number): void {
     if (this.#requeueOvertaken(term)) return;

@@ -21,7 +21,10 @@ import {
 import type { ClientCall } from "../types.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
 
-/** Bytes that a command may add to the request it carries, for its id and kind. */
+/**
+ * Allowance in bytes for the metadata (command id and kind) that is added to a client request when it becomes
+ * a Raft log entry.
+ */
 const COMMAND_OVERHEAD_BYTES = 64;
 
 export interface ProposerOptions {
@@ -42,7 +45,8 @@ export interface ProposerOptions {
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
   /**
-   * Returns the highest sequence number among the applied commands of one process lifetime of a member, or 0.
+   * Returns the sequence number of the newest applied command that the given run of a member's process has
+   * proposed, or 0 if there is none.
    */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
@@ -52,8 +56,8 @@ export interface ProposerOptions {
   /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
   /**
-   * Returns whether proposals are suspended because a peer has claimed that this member's data directory is
-   * outdated (see "Superseded members" in `peer/DESIGN.md`).
+   * Returns whether this member must hold back proposals because a peer has claimed that its data directory
+   * is outdated. See "Superseded members" in `peer/DESIGN.md`.
    */
   readonly isSuspended: () => boolean;
 }
@@ -61,9 +65,8 @@ export interface ProposerOptions {
 /**
  * Turns this member's commands and membership changes into Raft proposals.
  *
- * This is the first step of a write. `submitCommand` passes the command to Raft and wakes the Raft loop.
- * `RaftLoop.runCycle` then replicates and persists the entry, and `Applier.applyEntries` completes the
- * pending result.
+ * This is the first step of a write. `RaftLoop.runCycle` then replicates and persists the log entry. Finally,
+ * `Applier.applyEntries` applies the entry and delivers the result to the waiting caller.
  */
 export class Proposer {
   readonly #options: ProposerOptions;
@@ -127,7 +130,10 @@ export class Proposer {
     return pending;
   }
 
-  /** Proposes a command like `submitCommand`, but returns a promise and reports all errors as rejections. */
+  /**
+   * Proposes a command to Raft and resolves with the result of applying it. All errors are reported by
+   * rejecting the promise.
+   */
   propose(command: Command, isForLeaderOnly: boolean, caller?: Caller, call?: ClientCall): Promise<unknown> {
     try {
       return this.submitCommand(command, isForLeaderOnly, caller, call).promise();
@@ -137,8 +143,8 @@ export class Proposer {
   }
 
   /**
-   * Proposes a membership change and resolves with the member list after the change. Rejects with `stopped`,
-   * `noLeader`, `leaderChanged`, `memberChangeUnderWay`, a timeout, or the state machine's rejection.
+   * Proposes a membership change and resolves with the new member list. Rejects if the change is invalid or
+   * times out, or with `stopped`, `noLeader`, `leaderChanged` or `memberChangeUnderWay`.
    */
   proposeChange(type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): Promise<Member[]> {
     const { raw, proposals, wake, isEnded } = this.#options;
@@ -178,9 +184,9 @@ export class Proposer {
   }
 
   /**
-   * Returns an unused sequence number for a command, also taking the applied log into account. A virtual
-   * machine that was reverted to an earlier memory snapshot could otherwise reuse numbers, and its commands
-   * would be dropped as duplicates.
+   * Returns the sequence number for this process's next command. It is higher than any that the process has
+   * used in an applied log entry. Without that check, a virtual machine reverted to a snapshot could reuse
+   * numbers, and its commands would be dropped as duplicates.
    */
   #nextSequence(): number {
     const { proposals, lastAppliedSequence } = this.#options;
@@ -200,8 +206,8 @@ export class Proposer {
 /**
  * Returns the bytes to propose again if a proposal is lost, or undefined if the command must not be repeated.
  *
- * Commands that only the leader may propose are not repeated, except lease grants. A repeated grant omits its
- * timestamp, which would shift the clock on which the next leader measures lease deadlines.
+ * Commands that only the leader may propose are not repeated, except lease grants. A repeated grant omits the
+ * old leader's timestamp, because that would distort the new leader's clock for lease deadlines.
  */
 function retryDataOf(
   { command, ...proposed }: ProposedCommand,
@@ -214,8 +220,8 @@ function retryDataOf(
 }
 
 /**
- * Returns whether the command is a put, a delete or a transaction. Its decoded request is never modified, so
- * it is safe to cache.
+ * Returns whether the command is a put, a delete or a transaction. These commands are never modified after
+ * decoding, so they are safe to cache.
  */
 function isClientWrite({ kind }: Command): boolean {
   return kind === "put" || kind === "deleteRange" || kind === "txn";

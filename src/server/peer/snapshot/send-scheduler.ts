@@ -22,7 +22,10 @@ export interface SendSchedulerOptions {
   readonly limits: PeerLimits;
   readonly log: Logger;
   readonly observer: PeerObserver;
-  /** Reports the outcome of each snapshot exactly once, and never synchronously from `send()`. */
+  /**
+   * Called exactly once per outgoing snapshot, with whether the transfer succeeded. It is never called
+   * synchronously from `send()`.
+   */
   readonly onEnd: (peer: bigint, succeeded: boolean) => void;
 }
 
@@ -42,11 +45,11 @@ export class SendScheduler {
   }
 
   /**
-   * Starts sending a snapshot to a peer. If it cannot be sent now, `state` is closed and a failure is
-   * reported. While retries to that peer are being delayed, the report waits until the delay ends.
+   * Starts sending a snapshot to a peer. If that is not possible now, closes the snapshot `state` and reports
+   * a failure. During the backoff after a failed transfer to this peer, the report is delayed until the
+   * backoff ends.
    * @param contentBytes approximate lower bound for the snapshot's size.
-   * @param urls the peer's URLs, or undefined if no snapshot may be sent to it. That failure is reported
-   *   without the delay.
+   * @param urls the peer's URLs. Pass undefined to fail the transfer without waiting for the backoff.
    */
   send(
     message: Message,
@@ -118,8 +121,8 @@ export class SendScheduler {
   }
 
   /**
-   * Ends the backoff before the next snapshot to a peer. A peer that reconnects may have been restarted with
-   * more disk space.
+   * Clears the retry delay that follows failed snapshot transfers to a peer. This is useful when the peer
+   * reconnects, because the cause, such as a full disk, may have been fixed.
    */
   resetBackoff(peer: bigint): void {
     this.#backoff.reset(peer);

@@ -14,19 +14,24 @@ import { isBefore } from "./scan.ts";
 const PAGE_BYTES = 1_048_576;
 
 /**
- * The interface through which a cursor over the history reads the disk engine's records. The records keep
- * changing while the cursor is open.
+ * Gives a cursor access to the key history in the RocksDB storage engine. The history keeps changing while
+ * the cursor is open.
  */
 export interface History {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  /** Returns the layers (in-memory batches of records) that are not yet in the database, oldest first. */
+  /**
+   * Returns the batches of recent changes that are still in memory and not yet written to RocksDB, oldest
+   * first.
+   */
   layers(): readonly DiskLayer[];
   /** Returns the position of the last record in the database. */
   written(): RecordPosition;
   /**
-   * Returns why the record store is no longer in use: "replaced" by a snapshot, or "closed". Returns
-   * undefined while it is in use. A cursor ends normally in the first case and fails in the second.
+   * Returns whether the database is still in use, and if not, why:
+   * - undefined: It is still in use.
+   * - "replaced": A snapshot has replaced it. Open cursors end normally.
+   * - "closed": It was closed. Open cursors fail.
    */
   end(): "replaced" | "closed" | undefined;
   /**
@@ -37,8 +42,8 @@ export interface History {
 }
 
 /**
- * Reads the disk engine's records in revision order, first from the database and then from the in-memory
- * layers.
+ * Reads the key history in revision order: first from RocksDB, then from the recent changes that are still
+ * only in memory.
  */
 export class HistoryCursor implements RecordCursor {
   readonly #history: History;
@@ -46,8 +51,8 @@ export class HistoryCursor implements RecordCursor {
   /** Position of the last record returned. Reading continues after it. */
   #after: RecordPosition;
   /**
-   * The open database iterator. `upTo` is the position of the last record in the database when the iterator
-   * was created.
+   * The open RocksDB iterator, and the position (`upTo`) of the newest record that the database held when the
+   * iterator was created.
    */
   #open: { readonly iterator: DiskIterator; readonly upTo: RecordPosition } | undefined;
   #reading: Promise<unknown> = Promise.resolve();

@@ -5,7 +5,10 @@
 export class ReceiveWindow {
   readonly #sizeBytes: number;
   #leftBytes: number;
-  /** Bytes that have been consumed but not yet returned as credit. */
+  /**
+   * Number of received bytes that have been processed but not yet reported to the client in an HTTP/2
+   * WINDOW_UPDATE.
+   */
   #owedBytes = 0;
 
   constructor(sizeBytes: number) {
@@ -13,7 +16,10 @@ export class ReceiveWindow {
     this.#leftBytes = sizeBytes;
   }
 
-  /** Subtracts received bytes from the window. Returns false if the client has exceeded the window. */
+  /**
+   * Subtracts received bytes from the HTTP/2 flow-control window. Returns false if the client has sent more
+   * than the window allows.
+   */
   receive(bytes: number): boolean {
     this.#leftBytes -= bytes;
     return this.#leftBytes >= 0;

@@ -55,7 +55,10 @@ export interface Acquisition extends Waiter {
   readonly lease: bigint;
   /** Response header of the transaction that put the client's key in the queue of the lock or election. */
   readonly enqueueHeader: ResponseHeader | undefined;
-  /** Response header of the request that showed that the waiter's key is the oldest in the queue. */
+  /**
+   * Response header of the request which confirmed that the client now holds the lock or has won the
+   * election.
+   */
   readonly header: ResponseHeader | undefined;
 }
 
@@ -118,8 +121,10 @@ export class WaitQueue {
   }
 
   /**
-   * Creates the lock or election key for `lease`. If the key already exists, writes it again to change its
-   * mod revision. An earlier call with the same lease then leaves the key alone when it fails and cleans up.
+   * Adds the client to the queue of a lock or election by creating a key attached to its lease.
+   *
+   * An earlier call with the same lease may already have created that key. The key is then rewritten to
+   * change its mod revision, so that the earlier call does not delete it on failure.
    */
   async #enqueue(
     name: ByteString,
@@ -257,7 +262,10 @@ export class WaitQueue {
     }
   }
 
-  /** Revokes the lease that was granted for a call that failed with `error`. This also deletes the key, if it was created. */
+  /**
+   * Revokes the lease that the server granted for a Lock or Campaign call, after that call has failed. This
+   * also deletes the call's lock or election key, if it was created.
+   */
   async #revoke(lease: bigint, error: unknown): Promise<void> {
     try {
       await this.#context.node.propose<"leaseRevoke">(
@@ -292,8 +300,10 @@ function removalOf({ key, createRevision }: Waiter): TxnRequest {
 /**
  * Returns the transaction that deletes the key of a failed Lock or Campaign call.
  *
- * The key is kept if another call with the same lease may hold the lock. That is the case if a later call has
- * rewritten the key, or if an earlier call created the key and it is now first in the queue.
+ * Calls with the same lease share one key, so the transaction keeps the key if another call may hold the lock
+ * through it:
+ * - A later call has rewritten the key.
+ * - An earlier call created the key, and no other client is ahead of it in the lock's queue.
  */
 function cleanupOf(name: ByteString, waiter: EnqueuedWaiter): TxnRequest {
   const { key, createRevision, modRevision } = waiter;

@@ -7,8 +7,8 @@ import type { Fs } from "../../../../lib/fs/fs.ts";
 /** Name of RocksDB's compaction threads. Flushes, which writes may wait for, run on other threads. */
 const COMPACTING_THREAD = "rocksdb:low";
 /**
- * Nice value for compaction threads, which gives them about a tenth of a contended CPU. With less, they would
- * hold locks for too long.
+ * Nice value for RocksDB's compaction threads. It gives them about a tenth of a busy CPU. At a lower
+ * priority, they would hold locks for too long.
  */
 const NICENESS = 10;
 /** Buffer size for a thread name, which Linux limits to 15 bytes. */
