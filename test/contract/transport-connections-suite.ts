@@ -85,7 +85,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       }
     });
 
-    it("closes a silent or slow connection whose protocol is unknown after protocolSniffMsMax (GHSA-6vch-q96h-7gc3)", async () => {
+    it("closes a connection that has not sent enough bytes to identify its protocol within protocolSniffMsMax (GHSA-6vch-q96h-7gc3)", async () => {
       const timers: { delayMs: number; fn: () => void }[] = [];
       const clock = new SystemClock();
       clock.after = (delayMs, fn) => {
@@ -206,7 +206,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
   });
 
   describe("gRPC transport with hostile clients", () => {
-    it("rejects a header that declares 100 MB without buffering it, and closes the connection", async () => {
+    it("closes the connection instead of buffering a request header whose declared length is 100 MB", async () => {
       const clock = new SystemClock();
       const sweeps: (() => void)[] = [];
       clock.every = (_periodMs, fn) => {
@@ -293,7 +293,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal((await call(client, "/t.T/Echo", Buffer.from("alive"))).toString(), "alive");
     });
 
-    it("serves all calls of a client that reads late, and (except with grpc-js) delays new calls while unread responses exceed http2QueuedBytesMax", async () => {
+    it("delays new calls while a client's unread responses exceed http2QueuedBytesMax (except on grpc-js), but serves them all eventually", async () => {
       const responses = 96;
       let served = 0;
       const { port } = await start({
@@ -322,7 +322,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal(served, responses);
     });
 
-    it("keeps serving after an illegal frame that follows the headers of a known or unknown call", async () => {
+    it("keeps serving other clients if one sends an illegal HTTP/2 frame right after its request headers", async () => {
       const { client, port } = await start({ "/t.T/Echo": echo });
       const headers = (path: string, contentType: string): Buffer => {
         const text = (value: string): Buffer => Buffer.from([value.length, ...Buffer.from(value)]);
@@ -369,7 +369,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal(odd["grpc-status"], "12");
     });
 
-    it("sends GOAWAY too_many_pings to a client that pings too often, but not to one that receives responses between pings", async () => {
+    it("sends GOAWAY too_many_pings for frequent pings, unless the client receives responses between them", async () => {
       const { port } = await start({ "/t.T/Echo": echo });
       const rude = rawSession(port);
       await once(rude, "connect");
@@ -392,7 +392,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       assert.equal(hasGoaway, false);
     });
 
-    it("lets a client cancel thousands of calls without a GOAWAY", async function () {
+    it("keeps the connection open when a client cancels thousands of calls", async function () {
       // Node versions before 24 enforce nghttp2's reset limit (a burst of 1,000, then 33 per second) and
       // cannot configure it.
       skipIf(

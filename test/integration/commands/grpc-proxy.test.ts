@@ -89,7 +89,7 @@ describe("metastore grpc-proxy", function () {
     assert.deepEqual(get.stdout, Buffer.from([0xff, 0x00]));
   });
 
-  it("returns its own address for MemberList, unless --advertise-client-url is empty", async () => {
+  it("answers MemberList with the proxy's address instead of the members', unless --advertise-client-url is empty", async () => {
     const urlsBehind = async (at: string): Promise<string[]> => {
       const { members } = await through(at).cluster.memberList();
       return members.flatMap(({ clientUrls }) => clientUrls);
@@ -121,7 +121,7 @@ describe("metastore grpc-proxy", function () {
     assert.equal((await through(server.endpoint).kv.get("where"))?.value.toString(), "first");
   });
 
-  it("survives calls cancelled at any moment, and is not blocked by a client that does not read", async () => {
+  it("keeps serving other clients when one cancels its calls or stops reading responses", async () => {
     const reader = through(address);
     await reader.kv.put("large", "x".repeat(1_000_000));
     const headers = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
@@ -171,7 +171,7 @@ describe("metastore grpc-proxy", function () {
     assert.match(stderr, /every client of the proxy would be authenticated as that user/);
   });
 
-  it("rejects a --cert certificate whose common name is combined with another subject field", async () => {
+  it("refuses to start if its client certificate (--cert) has a common name, even inside a multi-valued subject field", async () => {
     const tls = fileURLToPath(new URL("../../support/fixtures/tls/", import.meta.url));
     const cert = ["--cert", `${tls}hidden-name.cert.pem`, "--key", `${tls}localhost.key.pem`];
     const { exitCode, stderr } = await metastore(["grpc-proxy", ...cert]);
@@ -216,7 +216,7 @@ describe("metastore grpc-proxy", function () {
     }
   });
 
-  it("moves away from a silent member, even if clients use short timeouts", async () => {
+  it("switches to another member if one never responds, even when clients use short timeouts", async () => {
     const at = await startProxy(
       "--endpoints",
       await startFailingMember(undefined),

@@ -11,7 +11,7 @@ describe("data directory shared by two containers", function () {
   after(cleanUp);
 
   for (const engine of ["memory", "rocksdb"]) {
-    it(`is used by one server at a time, and by the next one after kill -9 (${engine})`, async function () {
+    it(`stays locked against a second server until the first one is killed (${engine} engine)`, async function () {
       const skipReason = pidNamespaceSkipReason ?? (engine === "rocksdb" ? rocksSkipReason : undefined);
       skipIf(this, skipReason);
       const flags = ["--listen-peer-urls=http://127.0.0.1:0", `--storage=${engine}`];

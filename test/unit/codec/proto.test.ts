@@ -32,7 +32,7 @@ describe("The files in proto/", () => {
     assert.ok(Object.keys(packages).length > 0);
   });
 
-  it("define the etcd API's messages and fields exactly as a reference list does", () => {
+  it("define exactly the expected messages and fields of the etcd API", () => {
     assert.deepEqual(definitions(messageFormat), [...messageSpecs.keys()].sort());
     for (const [name, fields] of messageSpecs) {
       const { field } = descriptor(name) as MessageDescriptor;
@@ -40,7 +40,7 @@ describe("The files in proto/", () => {
     }
   });
 
-  it("define the etcd API's enum values exactly as a reference list does", () => {
+  it("define exactly the expected enum values of the etcd API", () => {
     const loaded = new Map(definitions(enumFormat).map((name) => [name, descriptor(name) as EnumDescriptor]));
     for (const message of definitions(messageFormat)) {
       for (const nested of (descriptor(message) as MessageDescriptor).enumType) {
@@ -58,7 +58,7 @@ describe("The files in proto/", () => {
     }
   });
 
-  it("define the etcd API's methods exactly as a reference list does", () => {
+  it("define exactly the expected RPC methods of the etcd API", () => {
     const loaded = new Map(services().flatMap(([, service]) => methodsOf(service)));
     assert.deepEqual([...loaded.keys()].sort(), [...methodSpecs.keys()].sort());
     for (const [path, spec] of methodSpecs) {
@@ -76,7 +76,7 @@ describe("The files in proto/", () => {
     }
   });
 
-  it("are compared with a reference list that has as many messages, enums and methods as etcd 3.8's client API", () => {
+  it("are tested against a complete list of the etcd 3.8 API, judging by its number of messages, enums and methods", () => {
     const etcd = (name: string): boolean => !name.includes("grpc.health");
     const messages = [...messageSpecs].filter(([name]) => etcd(name));
     const enums = [...enumSpecs].filter(([name]) => etcd(name));

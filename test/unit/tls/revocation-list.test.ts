@@ -11,7 +11,7 @@ const ca = await createCa("CA");
 const derOf = (pem: Buffer): Buffer =>
   Buffer.from(pem.toString().replaceAll(/-----.*-----|\n/g, ""), "base64");
 
-describe("readRevocationList", () => {
+describe("Reading a certificate revocation list", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-crl-"));
   before(function () {
     requireOpenssl(this);
@@ -27,7 +27,7 @@ describe("readRevocationList", () => {
     assert.deepEqual(await readRevocationList(both), serialsOf(a, b, c));
   });
 
-  it("returns serial number 0 in Node's format", async () => {
+  it("formats serial number 0 as Node's X509Certificate does", async () => {
     const args = "req -x509 -newkey ed25519 -nodes -subj /CN=zero -set_serial 0 -keyout zero.key".split(" ");
     const cert = execFileSync("openssl", args, { cwd: folder, encoding: "utf8", stdio: "pipe" });
     const serials = await readRevocationList(revocationList(folder, ca, [cert]));

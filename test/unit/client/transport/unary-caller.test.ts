@@ -95,7 +95,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     await client.kv.get("a");
   });
 
-  it("still accepts a slow member's response to a read after the retry on another member has failed", async () => {
+  it("keeps waiting for a slow member to answer a read if a parallel attempt on another member fails", async () => {
     let respondNow = (): void => undefined;
     let onRejection = (): void => respondNow();
     const slow = await startFakeServer({
@@ -370,7 +370,7 @@ describe("UnaryCaller (the client's unary RPCs)", () => {
     assert.deepEqual(tokens, ["token-1", "token-2", "token-2"]);
   });
 
-  it("authenticates only once more if many concurrent calls have their token rejected", async () => {
+  it("fetches just one new token when many concurrent calls are rejected for an invalid token", async () => {
     let logins = 0;
     const server = await startFakeServer({
       unary: {

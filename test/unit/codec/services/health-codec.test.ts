@@ -6,8 +6,8 @@ import {
 } from "../../../../src/codec/index.ts";
 import { referenceCodec } from "../reference.ts";
 
-describe("The health codec", () => {
-  it("encodes and decodes the status map as proto-loader does", () => {
+describe("The protobuf codec for gRPC health checks", () => {
+  it("encodes and decodes a HealthListResponse compatibly with @grpc/proto-loader", () => {
     const list = referenceCodec("grpc.health.v1.HealthListResponse");
     const statuses = new Map([
       ["", { status: servingStatus.serving }],
@@ -27,7 +27,7 @@ describe("The health codec", () => {
     assert.deepEqual(decodeHealthListResponse(bytes).statuses.get("a"), { status: servingStatus.serving });
   });
 
-  it("decodes a map entry without key and value as the default values", () => {
+  it("decodes an empty map entry as an empty service name with status 0", () => {
     assert.deepEqual(decodeHealthListResponse(Buffer.from([0x0a, 0])).statuses.get(""), { status: 0 });
   });
 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ByteSemaphore } from "../../../../src/lib/async/byte-semaphore.ts";
 
 describe("ByteSemaphore", () => {
-  it("grants requests in order, and makes them wait until they fit within its limit", async () => {
+  it("makes callers wait in arrival order until the bytes they ask for are available", async () => {
     const budget = new ByteSemaphore(100);
     const given: string[] = [];
     const take = (name: string, bytes: number) => void budget.acquire(bytes).then(() => given.push(name));

@@ -9,8 +9,8 @@ function* counted(slices: number, seen: string[]): Steps<string> {
   return "done";
 }
 
-describe("runSync and runSliced", () => {
-  it("run a generator to its end, and runSliced awaits a callback at each yield", async () => {
+describe("Running a generator to completion", () => {
+  it("returns the generator's result, either without pausing (runSync) or with a pause at each yield (runSliced)", async () => {
     const seen: string[] = [];
     assert.equal(runSync(counted(2, seen)), "done");
     const later = runSliced(counted(3, seen), async () => void seen.push("yield"));
@@ -18,7 +18,7 @@ describe("runSync and runSliced", () => {
     assert.deepEqual(seen.slice(2), ["slice 1", "yield", "slice 2", "yield", "slice 3"]);
   });
 
-  it("runSliced returns or throws synchronously if the generator never yields", async () => {
+  it("finishes synchronously in runSliced if the generator never yields", async () => {
     const noYield = (): never => assert.fail("the callback must not be called");
     assert.equal(runSliced(counted(1, []), noYield), "done");
     function* failing(afterSlices: number): Steps<void> {

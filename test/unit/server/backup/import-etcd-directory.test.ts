@@ -30,7 +30,7 @@ const path = "/data";
 const segment = "member/wal/0000000000000000-0000000000000000.wal";
 const database = "member/snap/db";
 
-describe("importEtcdDirectory, on a data directory restored by etcdutl", function () {
+describe("Importing a data directory that etcdutl has restored", function () {
   this.timeout(120_000);
   const source = busyState(3, 60);
   let folder: string;
@@ -104,7 +104,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
   }
 
   for (const storage of ["memory", "rocksdb"]) {
-    it(`forms a three-member cluster with or without --initial-cluster, and survives a restart (${storage})`, async function () {
+    it(`yields a working three-member cluster that keeps its data across a restart (${storage} engine)`, async function () {
       skipIf(this, storage === "rocksdb" && rocksSkipReason);
       const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
       const cluster = { "initial-cluster": urls.map((url, i) => `m${i}=${url}`).join(",") };
@@ -125,7 +125,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
     });
   }
 
-  it("preserves --bump-revision and --mark-compacted, up to restoredRevisionMax", async function () {
+  it("keeps the revisions set by --bump-revision and --mark-compacted, unless they exceed restoredRevisionMax", async function () {
     if (etcdutl === undefined) skip(this, "etcdutl is not on the PATH");
     const bumped = async (by: number) =>
       open(await diskWith(filesOf(restore({ "bump-revision": `${by}`, "mark-compacted": "true" }))));
@@ -138,7 +138,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
     );
   });
 
-  it("derives a cluster id that differs from that of an empty cluster, another cluster token or another backup", async () => {
+  it("derives a cluster id that depends on the backup and the cluster token, and differs from a new cluster's id", async () => {
     const idOf = async (flags = {}) => (await open(await diskWith(filesOf(restore(flags))))).clusterId;
     const id = await idOf();
     assert.equal(await idOf(), id);
@@ -173,7 +173,7 @@ describe("importEtcdDirectory, on a data directory restored by etcdutl", functio
     }
   });
 
-  it("rejects the directory, leaving it unchanged, if its WAL or database differs from what a restore writes", async () => {
+  it("fails without changing the directory if the WAL or database is not as etcdutl wrote it", async () => {
     const files = filesOf(restore());
     const flipped = Buffer.from(files[segment]!);
     flipped[flipped.indexOf("localhost")]! ^= 1;

@@ -80,7 +80,7 @@ const usage = (pattern: RegExp) => (error: unknown) => {
   return true;
 };
 
-describe("restoreSnapshot", function () {
+describe("Restoring a backup into a data directory", function () {
   this.timeout(isFull ? 3_600_000 : 20_000);
   let source: StateMachine;
   let backup: Buffer;
@@ -89,7 +89,7 @@ describe("restoreSnapshot", function () {
     backup = await backupOf(source);
   });
 
-  it("preserves keys, history, leases and the lease clock, and replaces the members", async () => {
+  it("preserves the keys, their history and the leases, but replaces the member list", async () => {
     const fs = new SimFs({ seed: 1 });
     const restored = await restore(fs, backup);
     const { state, storage } = await opened(fs.reboot("dropped", { seed: 2 }));
@@ -223,7 +223,7 @@ describe("restoreSnapshot", function () {
     assert.match(await warningsAt(state.sizeBytes - 1), /exceeds the storage quota.*--quota-backend-bytes/);
   });
 
-  it("warns if the data exceeds the default quota for the available memory, unless RocksDB is used", async () => {
+  it("warns if the memory engine is selected and the data exceeds its default storage quota", async () => {
     const state = createState();
     for (let i = 0; i < 5; i++) state.store.put(putRequest(`k${i}`, "v".repeat(1_000_000)));
     const large = await backupOf(state);
@@ -234,7 +234,7 @@ describe("restoreSnapshot", function () {
     assert.equal(await warningsWith("rocksdb"), "");
   });
 
-  it("makes later backups store the revision from --bump-revision as the last entry of the key bucket, where etcdutl reads it", async () => {
+  it("applies --bump-revision so that later backups record the raised revision where etcdutl looks for it", async () => {
     const fs = new SimFs({ seed: 1 });
     const { revision } = await restore(fs, backup, { bumpRevision: 1_000 });
     const { state, storage } = await opened(fs);
@@ -246,14 +246,14 @@ describe("restoreSnapshot", function () {
     assert.deepEqual([again.revision, again.backup.keys], [revision, source.store.stats().liveKeys]);
   });
 
-  it("derives a different cluster id for a different revision bump, so that such members cannot mix", async () => {
+  it("derives different cluster ids for different values of --bump-revision", async () => {
     const [bumped, unbumped] = await Promise.all(
       [1_000, 0].map((bumpRevision) => restore(new SimFs({ seed: 1 }), backup, { bumpRevision })),
     );
     assert.notEqual(bumped!.clusterId, unbumped!.clusterId);
   });
 
-  it("derives ids that differ from an empty cluster's with the same flags, and that depend on the cluster token", async () => {
+  it("derives a cluster id that depends on the cluster token and differs from that of a newly bootstrapped cluster", async () => {
     const alone = { name: "default", peerUrls: ["http://localhost:2380"] };
     const initial = { self: alone, members: [alone], state: "new", token: "second" } as const;
     const { identity: empty } = newClusterOf(initial);
@@ -343,7 +343,7 @@ describe("restoreSnapshot", function () {
     await storage.close();
   });
 
-  it("creates the directory for the engine in --storage, which defaults to memory", async () => {
+  it("uses the storage engine given by --storage, or the memory engine by default", async () => {
     const fs = new SimFs({ seed: 1 });
     const backup = await backupOf(busyState(3));
     const restored = await restore(fs, backup, { flags: { storage: "rocksdb" } });
@@ -352,7 +352,7 @@ describe("restoreSnapshot", function () {
     assert.equal((await restore(new SimFs({ seed: 1 }), backup)).engine, "memory");
   });
 
-  it("rejects a revision beyond restoredRevisionMax", async () => {
+  it("fails if --bump-revision would raise the revision above restoredRevisionMax", async () => {
     const bumpMax = limits.restoredRevisionMax - source.store.currentRevision;
     const fs = new SimFs({ seed: 1 });
     await assert.rejects(
@@ -484,7 +484,7 @@ describe("restoreSnapshot", function () {
     }
   });
 
-  it("leaves a complete directory or no usable data after a crash at any point, and can be retried", async () => {
+  it("never leaves partial data that a server would use, wherever a crash interrupts it", async () => {
     const whole = new SimFs({ seed: 1 });
     await restore(whole, backup);
     let rejections = 0;

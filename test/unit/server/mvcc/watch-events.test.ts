@@ -2,8 +2,8 @@ import { strict as assert } from "node:assert";
 import { RecordEvents } from "../../../../src/server/mvcc/watch-events.ts";
 import { bytes, ModelSource } from "../watch/watch-fixture.ts";
 
-describe("RecordEvents (the watch events of one record)", () => {
-  it("creates the events with and without prev_kv only once each", () => {
+describe("Building the watch event for a change to a key", () => {
+  it("caches both variants of the event, with and without prev_kv", () => {
     const source = new ModelSource();
     source.apply([{ kind: "put", key: "a" }]);
     const [record] = source.apply([{ kind: "put", key: "a" }]);
@@ -29,7 +29,7 @@ describe("RecordEvents (the watch events of one record)", () => {
     assert.equal(new RecordEvents(record!).withPrevious(source).event.prevKv?.value, "last");
   });
 
-  it("omits a prev_kv below the compact revision, even if its record still exists", () => {
+  it("omits prev_kv if the previous value is compacted, even if it has not been physically removed yet", () => {
     const source = new ModelSource();
     source.apply([{ kind: "put", key: "a" }]);
     const [record] = source.apply([{ kind: "put", key: "a" }]);

@@ -195,8 +195,8 @@ const appendFor = (fields: Partial<Message>): Partial<Message> => ({
   ...fields,
 });
 
-describe("RaftLoop", () => {
-  it("handles all proposals of one event-loop iteration in one cycle with one WAL write", () => {
+describe("The loop that drives Raft", () => {
+  it("combines all proposals of one event-loop iteration into one WAL write", () => {
     const fixture = setUp();
     fixture.lead();
     for (const text of ["a", "b", "c"]) fixture.propose(text);
@@ -233,7 +233,7 @@ describe("RaftLoop", () => {
     assert.deepEqual(fixture.texts(), ["a", "b"]);
   });
 
-  it("applies the queued batches after an asynchronous apply finishes", async () => {
+  it("applies entries that were committed during a slow apply once that apply finishes", async () => {
     const fixture = setUp();
     fixture.lead();
     let ended = (): void => {};
@@ -282,7 +282,7 @@ describe("RaftLoop", () => {
     assert.deepEqual(fixture.reads, [{ index: fixture.raw.committed, context: Buffer.from([5]) }]);
   });
 
-  it("does not start a nested cycle if a write completes synchronously", () => {
+  it("is not re-entered if a WAL write completes synchronously", () => {
     const fixture = setUp();
     fixture.lead();
     fixture.log.isInstant = true;
@@ -292,7 +292,7 @@ describe("RaftLoop", () => {
     assert.equal(fixture.counts.cycles, 1);
   });
 
-  it("yields to the event loop after 8 ms and continues in the next cycle", () => {
+  it("yields to Node's event loop after 8 ms of work, and then continues", () => {
     const { core, requested } = alwaysReadyCore();
     const fixture = setUp({ raw: core, nowStepMs: 3 });
     fixture.loop.runCycle();
@@ -335,7 +335,7 @@ describe("RaftLoop", () => {
     assert.deepEqual([Math.min(...held.slice(10)), Math.max(...held)], [10, 20]);
   });
 
-  it("holds back writes, reads and ticks while the beforeReady failpoint is paused, and processes one Raft Ready per resume", async () => {
+  it("handles no Ready while paused by the beforeReady failpoint, and one Ready each time it is resumed", async () => {
     const fixture = setUp();
     fixture.lead();
     const [first, second] = [createDeferred<void>(), createDeferred<void>()];
@@ -407,7 +407,7 @@ describe("RaftLoop", () => {
     assert.deepEqual(stepped, [toSelf]);
   });
 
-  it("waits until the commit index of a membership change is durable before applying the change or sending that index to peers", () => {
+  it("applies and announces a committed membership change only after the commit index is on disk", () => {
     const hardState = { term: 1, vote: ID, commit: 3 };
     const entry = (index: number, type: Entry["type"] = entryType.normal): Entry => ({
       term: 1,
@@ -483,7 +483,7 @@ describe("RaftLoop", () => {
     assert.equal(fixture.failures[0]?.message, "the file is corrupt");
   });
 
-  it("keeps at most appliedLogBytesMax of applied entries in memory, even if they are few", () => {
+  it("limits the applied log entries that it keeps in memory to appliedLogBytesMax bytes", () => {
     const fixture = setUp();
     fixture.lead();
     const entryBytes = limits.appliedLogBytesMax / 4;

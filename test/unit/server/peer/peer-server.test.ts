@@ -15,7 +15,7 @@ import {
   until,
 } from "./peer-fixture.ts";
 
-describe("PeerServer", () => {
+describe("The HTTP server on the peer port", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -29,7 +29,7 @@ describe("PeerServer", () => {
   const get = (path: string, headers = ""): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n${headers}\r\n`;
   const statusOf = (reply: string): number => Number(/^HTTP\/1\.1 (\d{3}) /.exec(reply)?.[1]);
 
-  it("serves /version, /members and /health before the network is started", async () => {
+  it("serves /version, /members and /health before it accepts Raft traffic", async () => {
     const { url } = await fixture.member(0x8e9e05c52164694dn);
     const version = await fetch(`${url}/version`);
     assert.equal(version.headers.get("content-type"), "application/json");
@@ -44,7 +44,7 @@ describe("PeerServer", () => {
     assert.equal(await health.text(), '{"health":"true","reason":""}');
   });
 
-  it("applies --host-whitelist to plain-text requests, but not to IP addresses or Raft streams", async () => {
+  it("rejects plain HTTP requests for host names outside --host-whitelist, except those that open a Raft connection", async () => {
     const member = await fixture.member(1n, { hostWhitelist: ["listed.example"] });
     member.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     member.network.start(member.handler);
@@ -71,7 +71,7 @@ describe("PeerServer", () => {
     assert.match(await health.text(), /"health":"false"/);
   });
 
-  it("accepts a new connection at the limit without closing a member's stream", async () => {
+  it("accepts a new connection at the connection limit without closing another member's Raft connection", async () => {
     const member = await started({ connectionsMax: 4 });
     const stream = await rawStream(member, 2n);
     const idleClients = await Promise.all(Array.from({ length: 10 }, () => rawConnection(member.url)));
@@ -107,7 +107,7 @@ describe("PeerServer", () => {
     );
   });
 
-  it("admits streams from cluster members, and rejects other requests with the right status", async () => {
+  it("accepts Raft connections from cluster members, and rejects invalid attempts with a matching HTTP status", async () => {
     const member = await started();
     const { url } = member;
     member.removedIds.add(7n);
@@ -142,7 +142,7 @@ describe("PeerServer", () => {
     assert.ok(member.log.lines.length <= 70, "invented member ids must not flood the log");
   });
 
-  it("rejects streams with 503 before the network is started", async () => {
+  it("rejects Raft connections with 503 while the member is still starting", async () => {
     const { url } = await fixture.member(1n);
     assert.equal(statusOf(await rawRequest(url, streamRequest(2n, 1n))), 503);
   });
@@ -175,7 +175,7 @@ describe("PeerServer", () => {
     assert.equal((await fetch(`${url}/version`)).status, 200, "other clients must still be served");
   });
 
-  it("keeps at most connectionsMax connections open", async () => {
+  it("closes excess connections when more than connectionsMax are open", async () => {
     const { url } = await started({ connectionsMax: 5 });
     const connections = await Promise.all(Array.from({ length: 20 }, () => rawConnection(url)));
     await until(

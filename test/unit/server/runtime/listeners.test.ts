@@ -28,7 +28,7 @@ import { tlsFile } from "../server-fixture.ts";
 
 const anyPort = "http://127.0.0.1:0";
 
-describe("openListeners", () => {
+describe("The server's set of listening ports", () => {
   const open: { listeners: Listeners; metrics: ServerMetrics; node: FakeNode }[] = [];
 
   async function listen(flags: Record<string, string | number | boolean>): Promise<Listeners> {
@@ -139,7 +139,7 @@ describe("openListeners", () => {
     }
   });
 
-  it("rejects gateway requests with a client certificate once authentication is enabled (CVE-2018-16886)", async () => {
+  it("rejects JSON gateway requests that rely on a client certificate if authentication is enabled (CVE-2018-16886)", async () => {
     const ca = await createCa("CA");
     const folder = mkdtempSync(join(tmpdir(), "metastore-listeners-"));
     const caFile = join(folder, "ca.crt");
@@ -240,7 +240,7 @@ describe("openListeners", () => {
     ["partway through a request", "G"],
     ["idle after a request", "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n"],
   ] as const) {
-    it(`serves /livez on a metrics URL while metricsConnectionsMax connections are ${state}`, async () => {
+    it(`still serves /livez when the metrics port is at its connection limit (metricsConnectionsMax) and the connections are ${state}`, async () => {
       const { addresses } = await listen({ "listen-metrics-urls": anyPort });
       const [host = "", port] = addresses.metrics[0]?.split(":") ?? [];
       const idle: Socket[] = [];

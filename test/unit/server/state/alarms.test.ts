@@ -33,7 +33,7 @@ describe("Alarms", () => {
     assert.deepEqual(alarms.list(), []);
   });
 
-  it("keeps isActive correct after repeated raises, repeated clears and a restore", () => {
+  it("reports an alarm type as active until it has been cleared for every member that raised it", () => {
     const alarms = new Alarms();
     const clear = { ...raise, action: alarmAction.deactivate };
     for (const request of [raise, raise, { ...raise, memberId: 2n }, clear, clear]) alarms.apply(request);

@@ -47,7 +47,7 @@ describe("Decoding a log entry", () => {
     }
   });
 
-  it("throws only the newer-version error, for arbitrary bytes", () => {
+  it("never throws on random bytes, except to report that a newer version wrote the entry", () => {
     const starts = [Buffer.alloc(0), encodeCommand(id, command), encodeConfChange(change), newer];
     fc.assert(
       fc.property(fc.constantFrom(...starts), fc.uint8Array({ maxLength: 20 }), (start, rest) => {

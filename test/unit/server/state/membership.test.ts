@@ -85,7 +85,7 @@ describe("Membership", () => {
     assert.deepEqual(members.get(3n)?.peerUrls, ["http://three:2380", "http://three:2381"]);
   });
 
-  it("rejects adding a learner beyond the learner limit that the membership change carries", () => {
+  it("rejects a new learner if the maximum number of learners would be exceeded", () => {
     const members = membership();
     assertRejected(
       members,
@@ -96,7 +96,7 @@ describe("Membership", () => {
     assert.equal(members.list().length, 3);
   });
 
-  it("tracks learners awaiting automatic promotion until they are promoted or removed, and excludes them from the learner limit", () => {
+  it("tracks learners that await automatic promotion, and does not count them toward the maximum number of learners", () => {
     const members = membership();
     const add = (id: bigint) =>
       change(addLearnerNode, id, { peerUrls: [`http://m${id}:2380`], isPendingVoter: true });
@@ -113,7 +113,7 @@ describe("Membership", () => {
     assert.deepEqual(members.pendingVoters, []);
   });
 
-  it("restores its members, removed ids and learners awaiting automatic promotion", () => {
+  it("is unchanged after its state is saved and restored, including removed ids and learners that await promotion", () => {
     const members = membership();
     members.applyConfChange(change(removeNode, 3n));
     members.applyConfChange(change(addLearnerNode, 4n, { isPendingVoter: true }));

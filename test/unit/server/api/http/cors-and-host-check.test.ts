@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { HttpFixture } from "./http-fixture.ts";
 
-describe("corsHeaders", () => {
+describe("CORS headers of HTTP responses", () => {
   let fixture: HttpFixture | undefined;
   afterEach(() => fixture?.stop());
 
@@ -39,7 +39,7 @@ describe("corsHeaders", () => {
   });
 });
 
-describe("hostCheck on the port of the key API", () => {
+describe("Host header check on the HTTP key API's port", () => {
   let fixture: HttpFixture;
   before(async () => {
     fixture = await HttpFixture.start({ surface: "keys", hostWhitelist: ["localhost", "member-1"] });
@@ -59,7 +59,7 @@ describe("hostCheck on the port of the key API", () => {
     }
   });
 
-  it("rejects key, membership and health requests for other host names, and names --host-whitelist in the error (CVE-2018-1099, CVE-2018-5702)", async () => {
+  it("rejects requests for a host name that is not in --host-whitelist (CVE-2018-1099, CVE-2018-5702)", async () => {
     for (const [method, path] of [
       ["GET", "/k"],
       ["PUT", "/k"],
@@ -76,7 +76,7 @@ describe("hostCheck on the port of the key API", () => {
   });
 });
 
-describe("hostCheck on the client port", () => {
+describe("Host header check on the client port", () => {
   let fixture: HttpFixture;
   before(async () => {
     fixture = await HttpFixture.start({

@@ -55,7 +55,7 @@ function leaf(id: number, ...keys: string[]): Buffer {
   return Buffer.concat(run.encode(id).pieces);
 }
 
-describe("BoltReader", function () {
+describe("Reading a bbolt database file", function () {
   this.timeout(isFull ? 3_600_000 : 30_000);
 
   it("reads an inline bucket", async () => {
@@ -92,7 +92,7 @@ describe("BoltReader", function () {
     }
   });
 
-  it("rejects cyclic, duplicate, too deep and invalid page references, and unordered keys", async () => {
+  it("rejects a malformed B+tree, such as one with a cycle, a missing page or unordered keys", async () => {
     const deep = Array.from({ length: 40 }, (_, i) => branch(i + 2, i + 3));
     const cases: [Buffer, RegExp][] = [
       [fileWith(branch(2, 2)), /page 2 is referenced twice/],

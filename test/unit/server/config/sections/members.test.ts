@@ -3,7 +3,7 @@ import { load, usageError } from "../config-fixture.ts";
 
 const cluster = "http://127.0.0.1:9021,http://127.0.0.1:9022,http://127.0.0.1:9023";
 
-describe("initialMembersOf", () => {
+describe("Reading the initial cluster members from the flags", () => {
   it("numbers the members by their position in --cluster and selects this one with --id", () => {
     const { peers, name, dataDir } = load({
       flags: { id: 2, cluster, port: "9122", "grpc-addr": "127.0.0.1:1" },
@@ -118,7 +118,7 @@ describe("initialMembersOf", () => {
     assert.deepEqual(peers.members, [{ name: "n", peerUrls: ["http://h:1"] }]);
   });
 
-  it('sets the initial cluster state to "existing" with --join, and rejects --join without members or with the state "new"', () => {
+  it("treats --join as --initial-cluster-state=existing, and requires a member list with it", () => {
     assert.equal(load({ flags: { id: 3, cluster, join: true } }).peers.state, "existing");
     assert.equal(
       load({ flags: { id: 3, cluster, "initial-cluster-state": "existing" } }).peers.state,

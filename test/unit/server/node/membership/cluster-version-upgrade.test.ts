@@ -40,14 +40,14 @@ function setUp(others: readonly bigint[], known: Readonly<Record<string, number>
 
 const nextIteration = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe("ClusterVersionUpgrade", () => {
+describe("Automatic upgrade of the cluster version", () => {
   it("proposes the newest version immediately in a single-member cluster", () => {
     const { upgrade, proposed } = setUp([]);
     upgrade.proposeIfSupported();
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
-  it("proposes nothing while a member, even a learner, is down or supports no version newer than the cluster's current one", () => {
+  it("waits while any member, even a learner, is down or does not support a newer version", () => {
     const { upgrade, proposed, known } = setUp([2n, 3n], { 2: clusterVersionKnown });
     upgrade.proposeIfSupported();
     known.set(3n, clusterVersionKnown - 2);
@@ -58,7 +58,7 @@ describe("ClusterVersionUpgrade", () => {
     assert.deepEqual(proposed, [clusterVersionKnown]);
   });
 
-  it("upgrades without waiting for a member that has never started, unless that member is connected and runs an older build", () => {
+  it("ignores a newly added member that has not started yet, unless it is connected and runs an older build", () => {
     const { upgrade, proposed, known } = setUp([2n, NEVER_STARTED], { 2: clusterVersionKnown });
     known.set(NEVER_STARTED, clusterVersionKnown - 2);
     upgrade.proposeIfSupported();
@@ -74,7 +74,7 @@ describe("ClusterVersionUpgrade", () => {
     assert.deepEqual(proposed, [clusterVersionKnown - 1]);
   });
 
-  it("proposes only on the leader and not during a membership change", () => {
+  it("is proposed only by the leader, and not during a membership change", () => {
     const { upgrade, proposed, raw } = setUp([]);
     raw.isLeader = false;
     upgrade.proposeIfSupported();
@@ -86,7 +86,7 @@ describe("ClusterVersionUpgrade", () => {
     assert.equal(proposed.length, 1);
   });
 
-  it("keeps one proposal in flight, retries after a failure, and stops at the newest version", async () => {
+  it("sends one proposal at a time, and retries until the newest version is reached", async () => {
     const { upgrade, proposed, fixture, state } = setUp([]);
     fixture.result = Promise.reject(new Error("no longer the leader"));
     upgrade.proposeIfSupported();

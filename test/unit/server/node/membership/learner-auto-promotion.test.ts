@@ -53,14 +53,14 @@ function setUp() {
   return { fixture, raw, membership, runChecks };
 }
 
-describe("LearnerAutoPromotion", () => {
-  it("promotes a learner that was added as a voter once it has caught up", async () => {
+describe("Automatic promotion of learners", () => {
+  it("makes a new member a voter once it has caught up, if it was meant to join as a voter", async () => {
     const { runChecks, membership } = setUp();
     assert.equal(await runChecks(), 1);
     assert.equal(membership.get(2n)?.isLearner, false);
   });
 
-  it("does not promote a learner that lags, is disconnected or has not started, nor on a follower or during another change", async () => {
+  it("waits until the learner is started, connected and caught up, and the leader has no other membership change pending", async () => {
     const { fixture, raw, runChecks, membership } = setUp();
     fixture.match = 99;
     assert.equal(await runChecks(), 0);
@@ -78,7 +78,7 @@ describe("LearnerAutoPromotion", () => {
     assert.equal(await runChecks(), 1);
   });
 
-  it("delays the promotion of a learner until its log has caught up with the leader's advanced commit index", async () => {
+  it("waits for the learner to catch up again if the leader's commit index has advanced", async () => {
     const { fixture, raw, runChecks } = setUp();
     raw.committed = 200;
     assert.equal(await runChecks(), 0);

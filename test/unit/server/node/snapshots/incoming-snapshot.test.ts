@@ -8,8 +8,8 @@ async function* sender(...bytes: number[]): AsyncGenerator<Uint8Array> {
   await never;
 }
 
-describe("IncomingSnapshot", () => {
-  it("yields chunks until the member no longer needs the snapshot, then throws and closes the incoming stream", async () => {
+describe("Receiving a Raft snapshot", () => {
+  it("fails and closes the stream once the member no longer needs the snapshot", async () => {
     let isNeeded = true;
     let hasLeft = false;
     async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -31,7 +31,7 @@ describe("IncomingSnapshot", () => {
     assert.equal(hasLeft, true);
   });
 
-  it("cancel() aborts a pending read and resolves only after end()", async () => {
+  it("aborts a pending read on cancel(), which resolves only after the receiver has cleaned up", async () => {
     const incoming = new IncomingSnapshot(2, () => true);
     const chunks = incoming.chunks(sender(1));
     assert.deepEqual((await chunks.next()).value, Uint8Array.of(1));

@@ -19,7 +19,7 @@ const megabyte = (index: number) =>
     entries: [{ term: 1, index, type: 0, data: Buffer.alloc(1_000_000) }],
   });
 
-describe("PeerLink", () => {
+describe("The link to another member", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
@@ -47,7 +47,7 @@ describe("PeerLink", () => {
     }, "the peer is reported again");
   });
 
-  it("keeps the time of a peer's first incoming connection as connectedSinceMs when this member later dials that peer", async () => {
+  it("keeps its original connection time when an outgoing connection is added to an incoming one", async () => {
     const [a, b] = [await fixture.member(1n), await fixture.member(2n)];
     startWithPeers(a, [{ ...b, url: "http://127.0.0.1:1" }]);
     startWithPeers(b, [a]);
@@ -72,7 +72,7 @@ describe("PeerLink", () => {
     await until(() => b!.handler.messages.length === 26, "all");
   });
 
-  it("drops messages and bounds its memory use once a peer that never reads has filled the queues (bulkQueueBytesMax, urgentQueueBytesMax)", async () => {
+  it("drops messages once a peer that never reads has filled the send queues (bulkQueueBytesMax, urgentQueueBytesMax)", async () => {
     const a = await fixture.member(1n, {
       limits: { linkHeartbeatMs: 5_000, bulkQueueBytesMax: 8_000_000, urgentQueueBytesMax: 1_000_000 },
     });
@@ -94,7 +94,7 @@ describe("PeerLink", () => {
     b();
   });
 
-  it("logs a repeated connection failure once, and logs when the connection is established or lost", async () => {
+  it("logs each connect and disconnect, but a repeated connection failure only once", async () => {
     const a = await fixture.member(1n);
     const b = await fixture.member(2n);
     // Member b has a leader and does not know a, so it responds with 404 to every attempt.
@@ -117,7 +117,7 @@ describe("PeerLink", () => {
     assert.equal(a.observer.count("disconnected", 2n), 1);
   });
 
-  it("stays connected at a peer's old URL after the member list changes, and connects to the new URL once the peer has moved", async () => {
+  it("keeps the old connection when the peer's URL is updated, and switches to the new URL once the peer has moved", async () => {
     const [a, b] = [await fixture.member(1n), await fixture.member(2n)];
     startWithPeers(a, [b]);
     // Member b cannot dial back, so only member a's connections exist.
@@ -182,7 +182,7 @@ describe("PeerLink", () => {
     };
   }
 
-  it("dials the first URL that a peer announces if the peer's member URLs do not respond and announcedUrlsMax is 1", async () => {
+  it("falls back to at most announcedUrlsMax URLs reported by the peer itself if its URLs in the member list are unreachable", async () => {
     const ownUrls: string[] = [];
     const a = await fixture.member(1n, { limits: { announcedUrlsMax: 1 } });
     const b = await fixture.member(2n, { ownUrls });
@@ -193,7 +193,7 @@ describe("PeerLink", () => {
     assert.ok(!a.log.lines.some(({ fields }) => fields["url"] === ownUrls[1]));
   });
 
-  it("is connected only while both the urgent and the bulk channel have a connection", async () => {
+  it("counts as connected only if both of its connections, for urgent and for bulk messages, are open", async () => {
     const a = await fixture.member(1n, { limits: { linkHeartbeatMs: 60_000 } });
     a.network.setPeers([{ id: 2n, peerUrls: ["http://127.0.0.1:1"] }]);
     a.network.start(a.handler);

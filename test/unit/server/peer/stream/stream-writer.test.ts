@@ -69,7 +69,7 @@ function framesOf(writes: readonly Buffer[]): { messages: readonly Message[]; pi
   return frames;
 }
 
-describe("StreamWriter", () => {
+describe("Writing Raft messages to a peer connection", () => {
   it("batches the messages and the ping queued in one callback into a single write", async () => {
     const { socket, writer } = open();
     for (let i = 1; i <= 5; i++) assert.ok(writer.enqueue(heartbeat(i)));
@@ -85,7 +85,7 @@ describe("StreamWriter", () => {
     );
   });
 
-  it("buffers at most its queue, the socket's high-water mark and one frame for a peer that does not read", async () => {
+  it("buffers only a bounded amount of data if the peer does not read", async () => {
     const { socket, writer } = open();
     socket.isDraining = false;
     let taken = 0;
@@ -107,7 +107,7 @@ describe("StreamWriter", () => {
     assert.ok(writer.enqueue(heartbeat(1)), "the queue must accept messages again");
   });
 
-  it("rejects messages beyond queueMessagesMax, however small they are", async () => {
+  it("rejects even small messages once queueMessagesMax messages are queued", async () => {
     const { socket, writer } = open({ queueMessagesMax: 10 }, 1_000_000);
     socket.isDraining = false;
     writer.enqueue(app(20_000));
@@ -122,7 +122,7 @@ describe("StreamWriter", () => {
     assert.ok(!writer.enqueue(heartbeat(1)));
   });
 
-  it("starts a new frame at frameBytesTarget", async () => {
+  it("splits the queued messages into frames of about frameBytesTarget bytes", async () => {
     const { socket, writer } = open({ frameBytesTarget: 10_000 });
     for (let i = 0; i < 9; i++) writer.enqueue(app(3_000, i));
     await nextIteration();

@@ -3,7 +3,7 @@ import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { HttpFixture } from "../http-fixture.ts";
 
-describe("Pipelined requests", () => {
+describe("Pipelined HTTP requests", () => {
   let fixture: HttpFixture;
   beforeEach(async () => {
     fixture = await HttpFixture.start();
@@ -19,7 +19,7 @@ describe("Pipelined requests", () => {
     assert.match(response, /^HTTP\/1\.1 204 [\s\S]*HTTP\/1\.1 204 [\s\S]*HTTP\/1\.1 200 [\s\S]*\r\n\r\n2$/);
   });
 
-  it("are not run once the connection is closed for exceeding httpPipelinedRequestsMax", async () => {
+  it("are discarded if the connection is closed for queuing more than httpPipelinedRequestsMax of them", async () => {
     const barrier = createDeferred<void>();
     fixture.node.readBarrier = () => barrier.promise;
     const get = "GET /k HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -31,7 +31,7 @@ describe("Pipelined requests", () => {
     assert.equal(fixture.node.commands.length, 0);
   });
 
-  it("are all served up to httpPipelinedRequestsMax", async () => {
+  it("are all answered if their number does not exceed httpPipelinedRequestsMax", async () => {
     const get = "GET /version HTTP/1.1\r\nHost: a\r\n\r\n";
     const last = "GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     const response = await fixture.raw(get.repeat(limits.httpPipelinedRequestsMax - 1) + last);

@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { Duplex } from "node:stream";
 import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
 
-describe("exposeWriteProgress", () => {
+describe("Measuring a socket's unsent bytes", () => {
   const queueSizeOf = (socket: object): unknown => {
     exposeWriteProgress(socket as Duplex);
     return (socket as { _handle?: { writeQueueSize?: number } })._handle?.writeQueueSize;
   };
 
-  it("makes a TLS socket report the write queue of the underlying TCP handle", () => {
+  it("uses the write queue size of the underlying TCP connection for a TLS socket", () => {
     const parent = { writeQueueSize: 5 };
     const socket = { _handle: { writeQueueSize: 100, _parent: parent } };
     assert.equal(queueSizeOf(socket), 5);
@@ -16,7 +16,7 @@ describe("exposeWriteProgress", () => {
     assert.equal(socket._handle.writeQueueSize, 1);
   });
 
-  it("leaves plain sockets and in-memory streams unchanged", () => {
+  it("does not modify streams that do not use TLS", () => {
     assert.equal(queueSizeOf({ _handle: { writeQueueSize: 100 } }), 100);
     assert.equal(queueSizeOf(new Duplex()), undefined);
   });

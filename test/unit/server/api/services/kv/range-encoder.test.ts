@@ -124,7 +124,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     assert.ok((await deleted).equals(encodeDeleteRangeResponse(deletion)));
   });
 
-  it("reads one large range at a time, and none while unread responses exceed unreadResponseBytesMax", async () => {
+  it("reads large ranges one at a time, and pauses while responses that clients have not read exceed unreadResponseBytesMax", async () => {
     const clock = new SimClock();
     const encoder = new RangeEncoder(clock);
     let reads = 0;

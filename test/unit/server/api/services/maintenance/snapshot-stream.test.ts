@@ -20,7 +20,7 @@ import { putRequest } from "../../requests.ts";
 const PATH = "/etcdserverpb.Maintenance/Snapshot";
 const empty = Buffer.alloc(0);
 
-describe("Maintenance.Snapshot", () => {
+describe("The Maintenance.Snapshot RPC, which streams a backup", () => {
   let node: FakeNode;
   let clock: SimClock;
   let api: FakeApi;
@@ -84,7 +84,7 @@ describe("Maintenance.Snapshot", () => {
     }
   });
 
-  it("contains the state at the time of the call, despite concurrent writes and compaction", async () => {
+  it("sends the data as of the start of the call, despite concurrent writes and compaction", async () => {
     fill(200, 2_000);
     const revision = node.kv.currentRevision;
     const stream = api.stream(PATH, empty, false);
@@ -118,7 +118,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("copies the backup to a temporary file and closes its store snapshot if a slow client takes longer than backupHoldMsMax", async () => {
+  it("buffers the backup in a temporary file if the client is still downloading after backupHoldMsMax", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     writeFileSync(join(directory, "left.tmp"), "left by a killed process");
     const freed: number[] = [Number.POSITIVE_INFINITY];
@@ -147,7 +147,7 @@ describe("Maintenance.Snapshot", () => {
     rmSync(directory, { recursive: true });
   });
 
-  it("uses a temporary file for a backup only if the free disk space is at least backupFreeBytesMin plus twice the backup's size", async () => {
+  it("buffers a backup on disk only if there is room for twice its size plus backupFreeBytesMin", async () => {
     const directory = mkdtempSync(join(tmpdir(), "backup-"));
     let free = limits.backupFreeBytesMin + 300;
     const space = new SpillFiles(new NodeFs(), directory, async () => free, silentLogger);
@@ -172,7 +172,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("fails the call and closes its snapshot of the store if the client reads nothing for backupStallMsMax", async () => {
+  it("aborts the backup if the client reads nothing for backupStallMsMax", async () => {
     fill(100, 20_000);
     const stream = api.stream(PATH, empty, false);
     await until(() => stream.queuedMessages >= 2);
@@ -188,7 +188,7 @@ describe("Maintenance.Snapshot", () => {
     assert.equal(node.openSnapshots, 0);
   });
 
-  it("rejects more than backupsMax concurrent backups, and accepts another once one has ended", async () => {
+  it("rejects a new backup while the maximum number (backupsMax) are in progress", async () => {
     fill(100, 20_000);
     const streams = Array.from({ length: limits.backupsMax }, () => api.stream(PATH, empty, false));
     const further = api.stream(PATH, empty);
