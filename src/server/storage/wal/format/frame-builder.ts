@@ -24,8 +24,8 @@ export class FrameBuilder {
   readonly snapshots: SnapshotMetadata[] = [];
   entryCount = 0;
   /**
-   * Index of the last Raft entry in this write to the write-ahead log, or undefined if the write contains no
-   * entries.
+   * Index of the last Raft entry in the write-ahead log once this write completes. Undefined if the write
+   * leaves that index unchanged.
    */
   lastIndex: number | undefined;
   lastHardState: HardState | undefined;
