@@ -179,7 +179,7 @@ function splitFlags(
     if (!word.startsWith("--")) {
       throw new UsageError(
         `${name} has no flag ${word}`,
-        `use one of ${flagList(known)}; put -- before a key or value that starts with a dash`,
+        `use one of ${flagList(known)}; if a key or value starts with a dash, put "--" before it`,
       );
     }
     const [flag, written] = splitOnce(word.slice(2), "=");

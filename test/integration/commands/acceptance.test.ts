@@ -230,7 +230,7 @@ describe("CLI commands against a single server", function () {
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
       ["get a --prefx", "unknown flag --prefx", "--prefix"],
-      ["put -dash val", "unknown flag -dash", "put -- before a key or value that starts with a dash; .*"],
+      ["put -dash val", "unknown flag -dash", 'if a key or value starts with a dash, put "--" before it; .*'],
       ["put k two words", 'unexpected argument "words"', "quote keys and values .*"],
       ["playground --members 0", "--members must be an integer greater than or equal to 1, but got 0", ".*"],
       ["get", "missing KEY", ".*--help.*"],
