@@ -1,4 +1,7 @@
-/** Formats the cluster model as the table and JSON output of `cluster status --once` and `--watch`. */
+/**
+ * Formats the status of the cluster and its members as a table or as JSON, for `cluster status --once` and
+ * `cluster status --watch`.
+ */
 
 import type { ClusterModel, MemberModel } from "../monitor/index.ts";
 import { formatMs, formatSize, quantileOf } from "../monitor/index.ts";
@@ -28,7 +31,7 @@ export function isHealthy(member: MemberModel): boolean {
   return healthOf(member) === "ok";
 }
 
-/** Returns "ok" or a short description of the problem. */
+/** Returns "ok" if the member is healthy, or else a short description of its problem, such as "no leader". */
 function healthOf({ status, isCurrent, state, alarms }: MemberModel): string {
   if (state === "notStarted") return "not started";
   if (status === undefined || !isCurrent) return "unreachable";
@@ -38,8 +41,8 @@ function healthOf({ status, isCurrent, state, alarms }: MemberModel): string {
 }
 
 /**
- * Returns the fsync p99 since the member's process started, in milliseconds. A one-off report has no earlier
- * sample to compute a recent quantile from.
+ * Returns the 99th percentile of a member's fsync latency, in milliseconds. It covers the whole time since
+ * the member started, because a one-off report reads the metrics only once.
  */
 function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefined {
   const histogram = model.histories.get(id)?.metrics?.fsync;
@@ -47,7 +50,7 @@ function fsyncP99Ms({ id }: MemberModel, model: ClusterModel): number | undefine
   return seconds === undefined ? undefined : seconds * 1_000;
 }
 
-/** Converts the model to a JSON document. */
+/** Returns the status of the cluster and its members as an object for JSON output. */
 export function statusRecord(model: ClusterModel): Record<string, unknown> {
   return {
     ...(model.clusterId === undefined ? {} : { clusterId: model.clusterId }),

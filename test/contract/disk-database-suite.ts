@@ -130,7 +130,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       assert.deepEqual(await scan(everything), ["a=1", "b=2"]);
     });
 
-    it("accepts empty writes, synced or not", async () => {
+    it("accepts a write that contains no operations, with or without fsync", async () => {
       await database.write([], { isSynced: false });
       await database.write([], { isSynced: true });
       assert.deepEqual(await scan(everything), []);
@@ -180,7 +180,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("keeps an iterator's snapshot across later writes, clears and compactions", async () => {
+    it("lets an open iterator see the original data after later writes, range deletions and compactions", async () => {
       await put({ a: "1", b: "1", c: "1", d: "1" });
       const forward = database.iterate(everything);
       const backward = database.iterate({ ...everything, isReverse: true });
@@ -281,7 +281,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       }
     });
 
-    it("ends a page early at the byte limit and continues from there", async () => {
+    it("returns a smaller batch from an iterator if the byte limit is reached, and the rest in later batches", async () => {
       await put(Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`k${i + 100}`, "x".repeat(96)])));
       const iterator = database.iterate(everything);
       const sizes: number[] = [];
@@ -450,7 +450,7 @@ export function diskDatabaseSuite(name: string, source: DiskDatabaseSource): voi
       );
     });
 
-    it("keeps every synced write and no partial write after its process is killed (add-on-crash)", async () => {
+    it('keeps all synced writes, and no half-applied write, if the process is killed (security topic "add-on-crash")', async () => {
       for (let seed = SEED; seed < SEED + (isFull ? 40 : 4); seed++) {
         const killed = await source.kill(seed);
         try {

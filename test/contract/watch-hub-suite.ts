@@ -297,8 +297,8 @@ async function perform(fixture: WatchFixture<EngineSource>, checkers: Checker[],
 
 /** Defines the watch hub's property test for one engine. */
 export function watchHubSuite(name: string, createEngine: CreateEngine, numRuns: number): void {
-  describe(`WatchHub on ${name}, compared with a model`, () => {
-    it("delivers exactly the matching events to each watcher until it ends, once and in order, despite backpressure, compaction and snapshots", async () => {
+  describe(`Watch event delivery on ${name}, under random backpressure, compactions and snapshots`, () => {
+    it("sends each active watcher exactly the events that match it, once and in order", async () => {
       await fc.assert(
         fc.asyncProperty(
           fc.array(step, { minLength: 5, maxLength: 80 }),

@@ -6,8 +6,9 @@ import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { memberLabel } from "./members.ts";
 
 /**
- * Returns the learner that an interrupted run of `member replace` has already added. Returns undefined if
- * there is no such learner, or if the old member (named by `text`) is still in the cluster.
+ * Returns the learner that an interrupted run of `member replace` has already added. `text` is the name or id
+ * of the member to replace. Returns undefined if that member is still in the cluster, or if no learner has
+ * the new peer URLs.
  */
 export function findReplacement(
   members: readonly Member[],
@@ -70,8 +71,9 @@ export function assertReplaceable(
 }
 
 /**
- * Keeps an accidental second run of `member replace` from removing the member that the first run added.
- * Called when the member to replace is running at the new member's address.
+ * Throws UsageError if the member to replace appears to have been added by an earlier run of `member
+ * replace`. This keeps an accidental second run from removing it. Call it only if that member is running at
+ * the new peer URLs.
  */
 function assertNotAlreadyReplaced(old: Member, name: string): void {
   const id = old.id.toString(16);

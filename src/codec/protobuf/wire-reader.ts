@@ -16,7 +16,7 @@ const wireType = {
   fixed32: 5,
 } as const;
 const VARINT_BYTES_MAX = 10;
-/** Maximum length of a varint on the fast path. Its value is below 2^28, so it fits in the low 32 bits. */
+/** Varints of up to this many bytes are decoded by a faster loop, because their values fit in 32 bits. */
 const SHORT_VARINT_BYTES_MAX = 4;
 const TWO_TO_32 = 4_294_967_296;
 
@@ -40,7 +40,7 @@ export class Reader {
    * enforce the nesting limit.
    */
   depth = 0;
-  /** Maximum number of elements in each list of a transaction. */
+  /** Maximum number of compares, or of operations in one branch, that a decoded Txn request may contain. */
   readonly opsMax: number;
 
   constructor(bytes: Uint8Array, opsMax = Number.POSITIVE_INFINITY) {
@@ -222,7 +222,7 @@ export class Reader {
     this.#position += length;
   }
 
-  /** Reads a varint into #low and #high. */
+  /** Reads a 64-bit varint and stores its low and high 32 bits in two fields of this reader. */
   #varint(): void {
     const buffer = this.#buffer;
     const end = Math.min(this.#limit, this.#position + SHORT_VARINT_BYTES_MAX);

@@ -64,7 +64,7 @@ Start the new member with an empty data directory while this command is waiting.
       old === undefined ? connected.client : await this.#remove(old, connected, list, { name, peerUrls });
     if (old !== undefined) {
       const rest = `metastore member add ${shellWord(name)} --peer-urls ${shellWord(peerUrls.join(","))} --learner`;
-      const notice = `removed ${memberLabel(old)}; if interrupted, run this command again, and if it no longer finds ${args.member}, run:`;
+      const notice = `removed ${memberLabel(old)}; if this command is interrupted, run it again. If the second run cannot find ${args.member}, add the new member with:`;
       out.notice(withProgramName(`${notice} ${rest}`));
     }
     const added =
@@ -169,8 +169,9 @@ async function retry<T>(
 }
 
 /**
- * Returns whether adding the learner is worth retrying. "Too many learners" is transient if the contacted
- * member has not yet applied the removal of the old learner.
+ * Returns whether a failed request to add a learner is worth retrying. It is if the error is "unhealthy
+ * cluster" or "too many learners". The second error can mean that the server has not yet applied the removal
+ * of a previous learner.
  */
 function isTransientAddError({ etcdCode }: MetaStoreError): boolean {
   return etcdCode === "unhealthy" || etcdCode === "learnerTooMany";

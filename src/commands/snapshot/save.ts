@@ -109,8 +109,8 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
 interface Source {
   readonly bytes: AsyncIterable<Uint8Array>;
   /**
-   * Returns where the snapshot comes from: a server address or a data directory. The address is final only
-   * once the download has started.
+   * Returns where the snapshot comes from: a server address or a data directory. Until the download starts,
+   * the address may change, because several servers may be tried.
    */
   readonly name: () => string;
   readonly progress: () => string | undefined;

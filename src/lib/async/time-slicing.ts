@@ -3,8 +3,8 @@
 import type { MaybePromise } from "./maybe-promise.ts";
 
 /**
- * A long computation written as a generator, so that other work can run at each `yield`. The yielded value
- * says which data must be loaded before the computation continues.
+ * A long computation written as a generator, so that other work can run at each `yield`. The generator can
+ * yield a value to tell its caller which data to load before resuming it.
  */
 export type Steps<T, N = undefined> = Generator<N, T, void>;
 
@@ -17,9 +17,9 @@ export function runSync<T>(steps: Steps<T, unknown>): T {
 }
 
 /**
- * Runs a generator-based computation, and awaits `between` at each `yield` so that other work can run and
- * data can be loaded. Everything before the first `yield` runs synchronously, so a computation that never
- * yields returns or throws without a promise.
+ * Runs a generator to its end. At each `yield` it awaits the callback `between`, which can load data or let
+ * other work run. If the generator never yields, the result is returned synchronously instead of as a
+ * promise.
  */
 export function runSliced<T, N>(steps: Steps<T, N>, between: (needed: N) => Promise<void>): MaybePromise<T> {
   const first = steps.next();

@@ -71,7 +71,8 @@ export function writeAuthChange(writer: Writer, change: AuthChange): void {
 }
 
 /**
- * Decodes a change. Calls `onUnknown`, which must throw, for a field or kind that this version does not know.
+ * Decodes a change to users, roles or permissions from the Raft log. If a field or the kind of change is
+ * unknown, calls `onUnknown`, which must throw.
  */
 export function readAuthChange(reader: Reader, onUnknown: (tag: number) => never): AuthChange {
   const fields = { ...emptyFields, kind: undefined as AuthChangeKind | undefined };

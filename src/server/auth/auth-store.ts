@@ -45,10 +45,10 @@ export class AuthStore {
   readonly #grants = new Map<string, Grants>();
   readonly #grantsByRoles = new Map<string, Grants>();
   #grantedCount = 0;
-  /** Cached result of `encoded`, cleared by every change. */
+  /** The cached protobuf encoding of the auth state. Every change to that state clears it. */
   #encoded: ByteString | undefined;
   #hasChanged = false;
-  /** Called after each change to the auth state. */
+  /** Called after each change to the auth state, such as adding a user or granting a permission. */
   onChange: () => void = () => {};
 
   get isEnabled(): boolean {
@@ -114,7 +114,10 @@ export class AuthStore {
     if (!isRoot && !read.covers(range)) throw new RequestError("permissionDenied");
   }
 
-  /** Checks that the caller may write the whole range. Throws the same errors as `assertReads`. */
+  /**
+   * Checks that the caller may write every key in the range. Throws RequestError if the caller is unknown,
+   * has outdated credentials or lacks the permission.
+   */
   assertWrites(caller: Caller | undefined, range: KeyRange): void {
     const { isRoot, write } = this.#grantsOf(this.#authenticatedUser(caller));
     if (!isRoot && !write.covers(range)) throw new RequestError("permissionDenied");
@@ -294,9 +297,9 @@ export class AuthStore {
   }
 
   /**
-   * Grants a permission to a role. As in etcd, only one existing permission is considered for replacement:
-   * the first whose key is not less than the new one's. It is replaced if both cover the same range.
-   * Otherwise the new permission is added.
+   * Grants a permission to a role, whose permissions are sorted by start key. As in etcd, it looks only at
+   * the first permission whose start key is at or after the new start key. If that permission covers the same
+   * range, it is replaced. Otherwise the new permission is added.
    */
   #grantPermission(name: string, permission: Permission | undefined): void {
     if (permission === undefined) throw new RequestError("permissionNotGiven");
@@ -333,15 +336,18 @@ export class AuthStore {
 
   // ---- Snapshots and persistence.
 
-  /** Returns the encoded state, which is empty if the store has never been changed. */
+  /**
+   * Returns the auth state (users, roles and permissions) encoded as protobuf. The result is empty if that
+   * state has never been changed.
+   */
   encoded(): ByteString {
     this.#encoded ??= this.#revision === FIRST_REVISION ? EMPTY : encodeAuthRecords(this.#records());
     return this.#encoded;
   }
 
   /**
-   * Returns the encoded state if it has changed since the last call, or else undefined. An engine uses this
-   * to persist the state. A restore counts as a change.
+   * Returns the encoded auth state if it has changed since the last call, or else undefined. The storage
+   * engine calls this to persist the state. Loading a saved state also counts as a change.
    */
   takeChange(): ByteString | undefined {
     if (!this.#hasChanged) return undefined;
@@ -359,7 +365,10 @@ export class AuthStore {
     };
   }
 
-  /** Replaces the state with a result of `encoded`. Throws DecodeError if it is malformed. */
+  /**
+   * Replaces all users, roles and other auth state with a previously saved copy. Throws DecodeError if the
+   * copy is malformed.
+   */
   restore(encoded: ByteString): void {
     const records = encoded === EMPTY ? undefined : decodeAuthRecords(encoded);
     this.#users.clear();

@@ -39,7 +39,9 @@ import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./rea
 
 export interface RestoreOptions {
   readonly fs: Fs;
-  /** The backup to restore. It is fully validated before anything is created, and then read again. */
+  /**
+   * The backup file to restore. It is read twice: first to validate it, and then to write the data directory.
+   */
   readonly backup: BackupFile;
   /**
    * The data directory to restore into. It must be missing or empty, apart from lock files and the remains of
@@ -49,15 +51,18 @@ export interface RestoreOptions {
   /** The `serve` flags and the environment, which define the members of the new cluster. */
   readonly input: ConfigInput;
   /**
-   * Amount to add to the revision. If it is greater than 0, all earlier revisions are also marked as
-   * compacted.
+   * Amount to add to the backup's revision during the restore (--bump-revision). If it is greater than 0, all
+   * revisions before the resulting one are marked as compacted.
    */
   readonly bumpRevision: number;
-  /** Accepts a backup whose trailing SHA-256 is missing or wrong. Its structure is still validated. */
+  /**
+   * If true, the restore accepts a backup file whose SHA-256 checksum is missing or wrong. The file's
+   * structure is still validated.
+   */
   readonly skipsHashCheck: boolean;
 }
 
-/** The result of a restore. */
+/** Describes the member whose data directory was created from a backup, and its new cluster. */
 export interface RestoredMember extends MemberIdentity {
   readonly engine: EngineKind;
   readonly self: InitialMember;
@@ -69,9 +74,8 @@ export interface RestoredMember extends MemberIdentity {
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
   /**
-   * The path of the config file used for the restore, and the data directory that a member started with that file
-   * would use.
-   * Undefined if no config file was used.
+   * The config file given to the restore, or undefined if there was none. Holds the file's path and the data
+   * directory that `metastore serve` would use with that file.
    */
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
   /** Warnings about the flags, the environment and the backup. */
@@ -85,15 +89,15 @@ export interface RestoredMember extends MemberIdentity {
 const SEGMENT_BYTES = 65_536;
 
 /**
- * Creates the data directory for one member of a new cluster that starts with the state in a backup. Keys,
- * leases and the lease clock are preserved, and so is the history unless the revision is bumped. The members
- * and ids are new, and alarms are cleared.
+ * Creates the data directory for one member of a new cluster from a backup. Keys and leases are preserved.
+ * The key history is preserved too, unless --bump-revision is used. The members and ids are new, and alarms
+ * are cleared.
  *
- * The backup is validated before anything is created, and one rename completes the directory. After a
- * failure, the restore tries to remove the files that it wrote.
+ * The backup is validated before anything is created. The directory becomes usable in one final, atomic
+ * rename. After a failure, the restore tries to remove the files that it wrote.
  *
- * @throws UsageError if the flags or the directory are unsuitable, or if the backup is from a newer cluster
- *   version or changes during the restore.
+ * @throws UsageError if the flags or the directory are unsuitable, if the backup needs a newer MetaStore, or
+ *   if the backup file changes during the restore.
  * @throws StorageFailure if the backup is corrupt or the disk fails.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredMember> {
@@ -162,9 +166,9 @@ interface RestorePlan extends NewMember {
 }
 
 /**
- * Computes the ids and the initial state of a restored cluster. The ids are derived from the backup's
- * SHA-256, the restored revision and the flags. Members restored from the same backup with matching flags
- * therefore agree on the ids, and members restored from different backups do not.
+ * Computes the cluster id, member ids and initial state of a cluster restored from a backup. The ids are
+ * derived from the backup's SHA-256, the restored revision and the flags. Members therefore compute the same
+ * ids only if they are restored from the same backup with matching flags.
  */
 function planOf(
   { header, meta }: BackupReader,
@@ -182,7 +186,7 @@ function planOf(
     throw new UsageError(
       `--bump-revision=${bumpRevision} results in revision ${currentRevision}, which exceeds the maximum of ` +
         `${limits.restoredRevisionMax}`,
-      "Use a smaller value, such as 1000000000. It only has to exceed the number of revisions written since the backup.",
+      "Use a smaller --bump-revision, such as 1000000000. It only has to exceed the number of revisions written since the backup was taken.",
     );
   }
   return {

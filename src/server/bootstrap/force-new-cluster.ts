@@ -14,16 +14,16 @@ import type { MemberIdentity, OpenedWal } from "../storage/index.ts";
 import type { FetchMembers } from "./cluster-bootstrap.ts";
 import type { MemberStorage } from "./open-storage.ts";
 
-/** The hard state and entries with which a member starts. */
+/** The Raft hard state and log entries that a member has recovered from its write-ahead log at startup. */
 export type RecoveredLog = Pick<OpenedWal, "hardState" | "entries">;
 
 /**
- * Removes all other members if `isForced` is set, and returns the log to start from. Entries that are not
- * known to be committed are kept, because they may have been acknowledged. Removed members are rejected if
- * they come back.
+ * If --force-new-cluster is set, removes all other members from the cluster. Returns the Raft log that this
+ * member starts with. Entries that are not known to be committed are kept, because clients may have been told
+ * that they succeeded.
  *
- * The change is a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
- * etcd, it happens on every start with the flag.
+ * The removal is a single write to the WAL, so a crash leaves either the old cluster or the new one. As in
+ * etcd, the removal happens on every start with the flag. Removed members are rejected if they come back.
  *
  * @throws UsageError if another member of the cluster is running, or if this member is no longer in the
  *   cluster.
@@ -34,8 +34,8 @@ export async function forceNewCluster(options: {
   readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
   readonly fetchMembers: FetchMembers;
   /**
-   * Resolves with the error if the disk fails. It ends the wait for a WAL write, which would otherwise never
-   * complete.
+   * A promise that resolves with the error if the disk fails. Without it, startup would wait forever for a
+   * WAL write that cannot complete.
    */
   readonly failure: Promise<Error>;
   readonly clock: Clock;
@@ -59,8 +59,9 @@ export async function forceNewCluster(options: {
 }
 
 /**
- * Throws UsageError if another member is running, because there would then be two clusters with the same ids.
- * A process of an unrelated cluster at an old peer URL is ignored.
+ * Throws UsageError if another member of this cluster is still running, because --force-new-cluster would
+ * then create a second cluster with the same id. A peer URL that now belongs to a different cluster is
+ * ignored.
  */
 async function assertNoPeerRunning(
   members: readonly Member[],
@@ -80,8 +81,7 @@ async function assertNoPeerRunning(
   throw new UsageError(
     `cannot use --force-new-cluster: member ${other.name || other.id.toString(16)} at ` +
       `${other.peerUrls.join(",")} is still running`,
-    "If a majority of the members is available, start without the flag. If the majority is permanently " +
-      "lost, stop all other members first. Writes that only they hold will be lost.",
+    "If a majority of the members is available, start without --force-new-cluster. If the majority is permanently lost, stop all other members first. Writes that this member has not received will be lost.",
   );
 }
 
@@ -90,7 +90,7 @@ function changesToSingleMember(members: Membership, memberId: bigint): ConfChang
   if (self === undefined) {
     throw new UsageError(
       "cannot use --force-new-cluster: according to its log, this member is not part of the cluster",
-      "Use the flag on another member, or restore a backup with metastore snapshot restore.",
+      'Use --force-new-cluster on another member, or restore a backup with "metastore snapshot restore".',
     );
   }
   const bare = { peerUrls: [], learnersMax: 0, isPendingVoter: false };

@@ -22,8 +22,9 @@ export const peerLimits = {
    */
   entriesPerFrameMax: 262_144,
   /**
-   * Limits on the Raft messages queued for one peer stream under backpressure: total bytes for each of the
-   * two channels, and number of messages. An empty queue accepts a message of any size.
+   * Limits on the Raft messages waiting to be sent to one peer. Each peer has two queues: "bulk" for appends
+   * and proposals, and "urgent" for all other messages. Each queue is limited in bytes and in number of
+   * messages. An empty queue accepts a message of any size.
    */
   urgentQueueBytesMax: 4_194_304,
   bulkQueueBytesMax: 33_554_432,
@@ -33,11 +34,14 @@ export const peerLimits = {
    * the next report is not delayed.
    */
   unreachableIntervalMs: 100,
-  /** Interval between keepalive pings on a peer stream. These are unrelated to Raft heartbeats. */
+  /**
+   * Interval between keepalive pings on a connection to another member. The pings are unrelated to Raft
+   * heartbeats.
+   */
   linkHeartbeatMs: 1_250,
   /**
-   * A peer stream is closed after about this many keepalive intervals (4 to 5 s in total) without incoming
-   * data.
+   * A connection to another member is closed if no data arrives for about this many keepalive intervals (4 to
+   * 5 s in total).
    */
   linkSilenceHeartbeatsMax: 4,
   /**
@@ -46,8 +50,8 @@ export const peerLimits = {
    */
   dialTimeoutMs: 5_000,
   /**
-   * Initial and maximum backoff between connection attempts. The backoff doubles each round and is jittered
-   * to 50-100 %.
+   * Initial and maximum delay between attempts to connect to a peer. The delay doubles each time, and the
+   * actual wait is a random 50 to 100 % of it.
    */
   redialMsMin: 50,
   redialMsMax: 1_000,
@@ -59,19 +63,19 @@ export const peerLimits = {
   /** Maximum number of URLs from a peer's handshake that are dialled. */
   announcedUrlsMax: 4,
   /**
-   * If a peer keeps reporting for this long that another process uses this member's id, this member stops.
-   * The count restarts if the reports pause for more than `duplicateReportGapMsMax`.
+   * This member stops if a peer keeps reporting, for this long, that another process uses the same member id.
+   * The timer restarts if the reports pause for more than `duplicateReportGapMsMax`.
    */
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
   /**
-   * How long a member rejects writes and linearizable reads after an unverified report that its data
-   * directory is outdated (admission rule "superseded").
+   * How long a member rejects writes and linearizable reads after a peer claims that the member's data
+   * directory is outdated. This applies if the claim cannot be verified.
    */
   suspensionMs: 5_000,
   /**
-   * How long a member remembers that a peer turned out to belong to a different cluster with the same ids.
-   * The member stops if it remembers this about a majority of the voters, and at least two, at once.
+   * How long a member remembers that a peer belongs to a different cluster that uses the same ids. The member
+   * stops if a majority of the voters, and at least two, are remembered this way at the same time.
    */
   foreignReportMsMax: 30_000,
   /**
@@ -122,7 +126,10 @@ export const peerLimits = {
   closeGraceMs: 500,
 } as const;
 
-/** The type of `peerLimits` with arbitrary numbers, so that tests can override limits. */
+/**
+ * The size limits and timeouts for communication between members. Each is typed as a plain number, so that
+ * tests can override it.
+ */
 export type PeerLimits = { readonly [name in keyof typeof peerLimits]: number };
 
 export function queueBytesMaxOf(channel: "urgent" | "bulk", limits: PeerLimits): number {
@@ -131,5 +138,5 @@ export function queueBytesMaxOf(channel: "urgent" | "bulk", limits: PeerLimits):
 
 assert(
   peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2 + 2 * peerLimits.frameBytesTarget,
-  "frameBytesMax must be large enough for the largest entry that --max-request-bytes allows",
+  "the maximum size of a frame between members (frameBytesMax) must fit the largest Raft entry that --max-request-bytes allows",
 );

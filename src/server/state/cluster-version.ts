@@ -6,16 +6,18 @@
 import { UsageError } from "../../lib/errors.ts";
 
 /**
- * The oldest cluster version that this build supports, and the version of a state before its log sets one.
+ * The oldest cluster version that this build supports. It is also the default until an entry in the Raft log
+ * sets a version.
  *
- * A cluster version defines which commands the log may contain and which rules apply to them. Versions 0 to 2 belonged to
- * unreleased builds and are not reused, so that members and data directories of those builds are recognized and rejected.
+ * A cluster version is a number that defines which commands the log may contain and how they are applied.
+ * Versions 0 to 2 belonged to unreleased builds. They are not reused, so that members and data from those
+ * builds can be rejected.
  */
 export const clusterVersionBaseline = 3;
 
 /**
- * The name that clients see for each cluster version, starting with the baseline. The names are those of etcd's releases,
- * so several versions may share one. DESIGN.md explains how to add a version.
+ * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
+ * Several numbers may map to the same release. DESIGN.md explains how to add a version.
  */
 export const clusterVersions: readonly string[] = ["3.7.0"];
 

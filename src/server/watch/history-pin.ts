@@ -1,27 +1,28 @@
 /**
- * A watcher, reduced to the field through which it keeps compaction from removing the history that it needs.
+ * The part of a watcher that this module uses: an optional pin, which keeps compaction from removing
+ * revisions that the watcher has yet to read.
  */
 interface PinUser {
   pin: HistoryPin | undefined;
 }
 
 /**
- * A reference-counted pin that keeps compaction from removing history.
+ * Keeps compaction from removing revisions that watchers have yet to read.
  *
- * The server sometimes makes up-to-date watchers read a commit from history, for example a very large one. A
- * compaction must not cancel these watchers, because they did not fall behind themselves. The pin is released
- * once each of them has caught up or has been suspended because its client is slow.
+ * The server sometimes makes up-to-date watchers read new events from the store, for example after a very
+ * large transaction. These watchers are not at fault for being behind, so a compaction must not cancel them.
+ * The protection ends once each of them has caught up or has been paused because its client is slow.
  */
 export class HistoryPin {
   /**
-   * The store's compact revision when this pin was created. Compaction removes no later history until the pin
-   * is released.
+   * The store's compact revision when this object was created. Compaction removes no later revisions until
+   * this object is released.
    */
   readonly compactRevision: number;
   readonly #unpin: () => void;
   /**
-   * Number of holders that keep compaction from removing the history: one for each watcher, plus one for the
-   * code that created this object.
+   * Reference count: one for each watcher that uses this object, plus one for its creator. When it reaches 0,
+   * compaction may remove the protected revisions.
    */
   #referenceCount = 1;
 

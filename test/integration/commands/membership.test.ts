@@ -15,7 +15,7 @@ async function run(endpoints: string, ...args: string[]): Promise<RunResult> {
   return { exitCode, out: stdout.toString("utf8"), err: stderr };
 }
 
-describe("membership and leader commands", function () {
+describe("The CLI commands for membership and leadership", function () {
   this.timeout(30_000);
   let fake: FakeMember;
   const own = "fedcba9876543210";
@@ -115,7 +115,7 @@ describe("membership and leader commands", function () {
     assert.match(replaced.out, /\nMember 4d promoted in cluster 123456789abcdef\n$/);
   });
 
-  it("replace a member if only the --endpoints are reachable, not the advertised URLs", async () => {
+  it("replace a member even if the advertised client URLs are unreachable, by using the --endpoints addresses", async () => {
     const { node, endpoint } = fake;
     const old = await startFakeMember(9n);
     node.memberList = node.memberList
@@ -196,7 +196,7 @@ describe("membership and leader commands", function () {
     assert.match(none.err, /^Error: the cluster has no leader\n/);
   });
 
-  it("send a leadership transfer to the leader among the endpoints", async () => {
+  it("send a leadership transfer request to the endpoint that is the current leader", async () => {
     const other = await startFakeMember(2n);
     fake.node.leaderId = 2n;
     const moved = await run(`${fake.endpoint},${other.endpoint}`, "leader", "move", "m9");
@@ -204,7 +204,7 @@ describe("membership and leader commands", function () {
     assert.deepEqual([fake.node.changes, other.node.changes], [[], [["moveLeader", 9n]]]);
   });
 
-  it("use the leader's advertised URL if it is not among the endpoints", async () => {
+  it("send a leadership transfer request to the leader's advertised URL if --endpoints omits the leader", async () => {
     const { node } = fake;
     const leader = await startFakeMember();
     node.leaderId = 9n;

@@ -27,15 +27,15 @@ function orderAfterResume(seed: number): string {
   return done.join(" ");
 }
 
-describe("A simulated process with scheduling faults", () => {
+describe("A simulated server process that the test simulator can pause", () => {
   const orders = new Set(Array.from({ length: 400 }, (_, seed) => orderAfterResume(seed)));
 
-  it("reads its sockets in random order after a pause, and keeps the order of messages within each socket", () => {
+  it("reads its sockets in random order after a pause, but each socket's messages in order", () => {
     assert.equal(orders.size, 24, "expected all orders of the four sources");
     for (const order of orders) assert.match(order, /a1 a2/);
   });
 
-  it("handles all input that arrived during a pause before it runs any deferred callback", () => {
+  it("handles all input that arrived during a pause before it runs callbacks scheduled for the next event-loop iteration", () => {
     for (const order of orders) assert.match(order, /^[^l]*( later){4}$/);
   });
 

@@ -63,7 +63,7 @@ describe("MetaStoreClient.watch", () => {
     assert.deepEqual(starts, [0, 13]);
   });
 
-  it("resumes from the creation revision if no event arrived before the connection broke", async () => {
+  it("resumes right after the revision at which the watch was created if the connection breaks before any event", async () => {
     const starts: number[] = [];
     const server = await startFakeServer({
       duplex: {
@@ -107,7 +107,7 @@ describe("MetaStoreClient.watch", () => {
     }
   });
 
-  it('emits "disconnected" and moves to another member within 5 s if a live member does not create the watch', async () => {
+  it("switches to another member within 5 s if the connected member does not respond to the request to create the watch", async () => {
     const stuck = await startFakeServer({ duplex: { "Watch/Watch": scripted(() => undefined) } });
     const healthy = await startFakeServer({
       duplex: { "Watch/Watch": scripted((_, call) => respond(call, 5, { created: true })) },
@@ -176,7 +176,7 @@ describe("MetaStoreClient.watch", () => {
     });
   });
 
-  it("requests fragmented responses, and delivers the events of a fragmented revision in order", async () => {
+  it("delivers events in order if the server splits one revision across several responses", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call) => {
@@ -222,7 +222,7 @@ describe("MetaStoreClient.watch", () => {
     assert.deepEqual(seen, ["event 4", "progress 8", "progress 9"]);
   });
 
-  it("sends a progress request once the server has created the watch, and repeats the request if the stream fails", async () => {
+  it("sends a progress request again if the stream fails before the response arrives", async () => {
     const server = await startFakeServer({
       duplex: {
         "Watch/Watch": scripted((request, call, callNumber) => {

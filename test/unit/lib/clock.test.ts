@@ -41,12 +41,12 @@ describe("SystemClock", () => {
     );
   });
 
-  it("keeps the process alive from holdProcess() until the hold is cancelled", () => {
+  it("keeps the Node process from exiting until the handle returned by holdProcess() is cancelled", () => {
     const script = `const hold = clock.holdProcess(); clock.after(50, () => { console.log("on time"); hold.cancel(); });`;
     assert.equal(run(script), "on time");
   });
 
-  it("runs a callback passed to defer() before a timer, and does not run a cancelled timer", () => {
+  it("runs a deferred callback before a pending timer, and never runs a cancelled timer", () => {
     const script = `const hold = clock.holdProcess(); clock.after(1, () => console.log("cancelled")).cancel();
       clock.after(20, () => { console.log("timer"); hold.cancel(); }); clock.defer(() => console.log("deferred"));`;
     assert.equal(run(script), "deferred\ntimer");

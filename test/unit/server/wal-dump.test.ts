@@ -75,7 +75,7 @@ async function dumpOf(write: (wal: Wal) => Promise<void>) {
   return { ...dump, entries: [...dump.entries] };
 }
 
-describe("dumpWal", () => {
+describe("The dump of a member's write-ahead log", () => {
   it("prints requests in the format of the JSON gateway and marks entries beyond the commit index", async () => {
     const empty = { type: entryType.normal, data: new Uint8Array(0) };
     const garbage = { type: entryType.normal, data: Uint8Array.of(0xff) };
@@ -106,7 +106,7 @@ describe("dumpWal", () => {
     });
   });
 
-  it("marks as skipped the repeated commands, and those from a member's earlier process (incarnation) or from a removed member", async () => {
+  it("marks a command as skipped if it is a duplicate, or if its proposer has since restarted or been removed", async () => {
     const contents = [
       change(confChangeType.addNode, 0xan),
       change(confChangeType.addNode, 0xbn),
@@ -130,7 +130,7 @@ describe("dumpWal", () => {
     assert.equal(JSON.stringify(entries[0]?.request), '{"change":"userAdd","name":"alice"}');
   });
 
-  it("includes the entries that the member's own snapshot covers", async () => {
+  it("includes entries that are still in the log even if a local snapshot covers them", async () => {
     const dump = await dumpOf(async (wal) => {
       await append(wal, 1, 1, 3, [put(1), put(2), put(3)]);
       await recordSnapshot(wal, 2, 1);
@@ -142,7 +142,7 @@ describe("dumpWal", () => {
     assert.deepEqual([dump.complete, dump.snapshots], [true, [{ index: 2, term: 1 }]]);
   });
 
-  it("omits uncommitted entries that a received snapshot replaced, and reports the gap", async () => {
+  it("omits uncommitted entries that a snapshot from the leader replaced, and is then marked as incomplete", async () => {
     const dump = await dumpOf(async (wal) => {
       await append(wal, 1, 1, 1, [put(1), put(2), put(3)]);
       await recordSnapshot(wal, 3, 2);
@@ -169,7 +169,7 @@ describe("dumpWal", () => {
     assert.equal([...(await dumpWal(readOnly as SimFs, "/data")).entries].length, 1);
   });
 
-  it("rejects a directory without a member, and a corrupt log", async () => {
+  it("fails if the directory holds no member data or the log is corrupt", async () => {
     const fs = await memberWith((wal) => append(wal, 1, 1, 1, [put(1)]));
     await assert.rejects(dumpWal(fs, "/other"), UsageError);
     const segment = (await fs.readDirectory("/data/member/wal")).find((name) => !name.endsWith(".tmp"));

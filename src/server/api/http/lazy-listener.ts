@@ -2,7 +2,10 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 
-/** An HTTP request listener that is created on first use, so that loading Express does not delay startup. */
+/**
+ * An HTTP request handler that is created on first use, so that loading the Express framework does not delay
+ * the server's startup.
+ */
 export interface LazyListener {
   readonly listener: RequestListener;
   /**

@@ -27,8 +27,8 @@ export interface FlagSpec {
   readonly group: "MEMBER" | "CLUSTER" | "LIMITS" | "SECURITY" | "LOGGING" | "STORAGE";
   readonly support: FlagSupport;
   /**
-   * Why the flag is not implemented. The text follows "--NAME has no effect:" for an ignored flag, "--NAME is
-   * not supported:" for an unsupported flag, and "--NAME" for a legacy flag.
+   * Why MetaStore does not implement the flag. The text is shown in the warning or error about the flag, for
+   * example after "--NAME is not supported:".
    */
   readonly reason?: string;
 }

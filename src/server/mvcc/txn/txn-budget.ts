@@ -9,14 +9,14 @@ import type { KeyInterval } from "../../storage/index.ts";
 import { fetchLimit } from "../range/range-read.ts";
 
 /**
- * Fixed cost of each key range in a transaction, counted as this many examined keys. It pays for finding the
- * ends of the range.
+ * A transaction may examine only a limited number of keys. Each key range in it counts as this many extra
+ * keys, to cover the cost of finding the range's start and end.
  */
 const INTERVAL_KEYS = 10;
 
 /**
- * Returns the number of live keys in a range, or a lower bound on it. `isHistorical` is set for a read at a
- * past revision, and the count may then include deleted keys.
+ * Returns the number of keys in a range, or a lower bound on that number. For a read at a past revision
+ * (`isHistorical`), the count may include keys that have been deleted.
  */
 export type KeyCount = (interval: KeyInterval, isHistorical: boolean) => number;
 
@@ -29,7 +29,10 @@ export function isAffordable(request: TxnRequest, keysMax: number, countKeys: Ke
   return new TxnBudget(keysMax, countKeys).coversTxn(request);
 }
 
-/** Returns how many keys a Range request examines, given that its range holds `count` keys. */
+/**
+ * Returns how many keys the store must examine to serve a Range request. `count` is the total number of keys
+ * in the requested range.
+ */
 export function keysVisited(request: RangeRequest, count: number): number {
   if (request.revision > 0) return count;
   const limit = request.countOnly ? 1 : fetchLimit(request);
@@ -51,8 +54,8 @@ class TxnBudget {
   }
 
   /**
-   * Subtracts the keys that a transaction examines from the remaining allowance, and returns false if the
-   * allowance is exceeded. The caller must have validated the nesting depth.
+   * Counts the keys that a transaction examines, and returns false if the running total exceeds the limit on
+   * examined keys. The caller must already have checked that transactions are not nested too deeply.
    */
   coversTxn({ compare, success, failure }: TxnRequest): boolean {
     return (
@@ -86,8 +89,9 @@ class TxnBudget {
   }
 
   /**
-   * Counts all keys of a range against the transaction's limit on examined keys. For a delete this includes
-   * the keys that the transaction has put. For a compare it does not.
+   * Counts all keys in the range of a delete or compare operation towards the transaction's limit on examined
+   * keys. For a delete, the transaction's earlier puts are counted as well. Returns false if the limit is
+   * exceeded.
    */
   #coversAll(start: ByteString, end: ByteString, isAfterPuts: boolean): boolean {
     if (end === EMPTY) return this.#spend(1);

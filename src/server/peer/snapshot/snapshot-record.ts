@@ -14,8 +14,8 @@ export interface SnapshotEnd {
 }
 
 /**
- * One record of a snapshot stream (metastorepb.SnapshotRecord). A stream is the Raft message, then the
- * chunks, then an end record.
+ * One record in the transfer of a snapshot to a peer (metastorepb.SnapshotRecord). A transfer consists of the
+ * Raft snapshot message, then chunks of snapshot data, then an end record.
  */
 export type SnapshotRecord =
   | { readonly kind: "message"; readonly message: Message }

@@ -208,9 +208,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the next batch of committed entries to pass to the application, limited by `applyBytesMax`.
-   * Entries that are not durable yet are included only with `allowUnstable`. Returns none while a snapshot is
-   * being installed or the application still has too much to apply.
+   * Returns the next batch of committed entries for the state machine to apply, up to a size limit. Entries
+   * that are not on disk yet are included only if `allowUnstable` is set. Returns no entries while a snapshot
+   * is being installed, or while too many earlier entries are waiting to be applied.
    */
   nextCommitted(allowUnstable: boolean): Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return [];
@@ -248,8 +248,8 @@ export class RaftLog {
   }
 
   /**
-   * Returns the stable and unstable entries in [from, to), limited to `bytesMax`. Returns at least one entry
-   * if the range is not empty.
+   * Returns the log entries with indexes in [from, to), whether or not they are on disk yet. Their total size
+   * is limited to `bytesMax`, but the first entry is always returned.
    */
   slice(from: number, to: number, bytesMax: number): Entry[] {
     if (from < this.firstIndex() || to > this.lastIndex() + 1) {

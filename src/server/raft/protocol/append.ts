@@ -5,8 +5,8 @@ import type { RaftState } from "../state.ts";
 import { type Entry, messageType } from "../types.ts";
 
 /**
- * Counts `bytes` of proposed data against `uncommittedBytesMax`. Returns false if the proposal exceeds the
- * limit and must be dropped.
+ * Adds a proposal's size to the leader's total of uncommitted bytes. Returns false instead if the proposal
+ * must be dropped because of the limit on that total.
  */
 export function increaseUncommittedSize(raft: RaftState, bytes: number): boolean {
   const { uncommittedBytes, settings } = raft;

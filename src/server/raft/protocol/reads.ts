@@ -31,7 +31,9 @@ function confirmRead(raft: RaftState, request: Message): void {
   broadcastHeartbeat(raft);
 }
 
-/** Starts confirming the reads that were waiting for the leader's first commit in its term. */
+/**
+ * Resumes the ReadIndex requests that had to wait until the new leader committed an entry in its own term.
+ */
 export function releasePendingReads(raft: RaftState): void {
   if (raft.pendingReads.length === 0) return;
   const requests = raft.pendingReads;
@@ -39,7 +41,10 @@ export function releasePendingReads(raft: RaftState): void {
   for (const request of requests) confirmRead(raft, request);
 }
 
-/** Records a peer's heartbeat response and responds to the reads that a quorum has now confirmed. */
+/**
+ * Records a peer's heartbeat response. Then responds to each pending ReadIndex request for which a quorum has
+ * now confirmed that this member is the leader.
+ */
 export function acknowledgeReads(raft: RaftState, from: bigint, context: Uint8Array): void {
   if (!raft.reads.isSafe || context.length === 0) return;
   raft.reads.acknowledge(from, context);

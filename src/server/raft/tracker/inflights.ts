@@ -6,8 +6,8 @@
 import { assert } from "../../../lib/assert.ts";
 
 /**
- * Minimum number of unused array slots, left by acknowledged append messages, before the arrays are copied to
- * free them.
+ * The leader tracks unacknowledged append messages in arrays, and each acknowledged message leaves an unused
+ * slot at the front. The arrays are shrunk only once at least this many slots are unused.
  */
 const DROPPED_MIN = 64;
 

@@ -21,12 +21,15 @@ export interface LocatedSnapshot {
  * later ones if the log has a different term at the snapshot's index. A gap in the indexes is corruption.
  */
 export class LogReplay implements RecordSink {
-  /** The Raft entries read from the write-ahead log so far. The first has the index `#base + 1`. */
+  /** The Raft entries read from the write-ahead log so far, in index order. */
   entries: Entry[] = [];
   state: HardState;
   snapshots: LocatedSnapshot[] = [];
   #base: number;
-  /** True if earlier segments were deleted, so that replay does not start at the beginning of the log. */
+  /**
+   * True if the oldest segment files of the write-ahead log have been deleted, so that reading starts in the
+   * middle of the log.
+   */
   readonly #isContinuation: boolean;
   #path = "";
   #segmentSequence = 0;
@@ -45,7 +48,10 @@ export class LogReplay implements RecordSink {
     return this.snapshots.at(-1)?.metadata;
   }
 
-  /** Sets the segment that the following records come from. */
+  /**
+   * Records which segment file of the write-ahead log is being read. Call it before passing in that file's
+   * records.
+   */
   enter(path: string, segmentSequence: number): void {
     this.#path = path;
     this.#segmentSequence = segmentSequence;

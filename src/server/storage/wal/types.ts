@@ -21,16 +21,16 @@ export interface WalOptions {
    */
   readonly segmentBytes?: number;
   /**
-   * Idle time, in milliseconds, after which the log writes a pending commit index or a sync marker. Default:
-   * 50.
+   * After the write-ahead log has been idle for this many milliseconds, it writes any commit index that is
+   * not on disk yet, or else a marker showing that the last write was synced. Default: 50.
    */
   readonly idleMarkerMs?: number;
   /**
-   * Verifies that this process still holds the directory lock. An open log calls it before it adds or removes
-   * segments, and in checkHeld(). A rejection fails the log.
+   * Verifies that this process still holds the lock on the data directory. The write-ahead log calls it, for
+   * example, before adding or removing segment files. If it rejects, the log accepts no more writes.
    */
   readonly assertHeld?: () => Promise<void>;
-  /** Called after each durable write of records. */
+  /** Called each time the write-ahead log has written a batch of records and synced it to disk. */
   readonly onSync?: (sync: WalSync) => void;
   /** Called once if the log fails. No write is acknowledged afterwards. */
   readonly onFailure: (failure: StorageFailure) => void;
@@ -56,15 +56,18 @@ export interface WalStats {
 export interface WalBatch {
   readonly hardState: HardState | undefined;
   /**
-   * Entries with consecutive indexes, starting at most one above the log's last index. A lower start
-   * overwrites the log from there.
+   * Raft entries to append, with consecutive indexes. They must not leave a gap after the log's last entry.
+   * If they overlap the log, they replace all entries from their first index onward.
    */
   readonly entries: readonly Entry[];
-  /** Makes the callback wait until the commit index is durable, even if nothing else has changed. */
+  /**
+   * If true, this write to the write-ahead log completes only once the Raft commit index is on disk, even if
+   * the commit index is the only change.
+   */
   readonly isCommitAwaited?: boolean;
 }
 
-/** The recovered state from which an opened log continues. */
+/** The state read from the write-ahead log's files when the log is opened. New writes continue from it. */
 export interface WalState {
   readonly segments: LiveSegment[];
   readonly hardState: HardState;

@@ -70,7 +70,7 @@ describe("Certificate creation", () => {
     assert.equal(new X509Certificate(read("n1-peer.pem")).subject, "CN=n1");
   });
 
-  it("rejects a client whose files would replace a member's peer certificate", async () => {
+  it('rejects a client certificate named "n1-peer" if member n1\'s peer certificate needs the same file name', async () => {
     await assert.rejects(
       make(["n1=a", "n1-peer"], true),
       usageError(/^n1-peer is specified more than once$/),
@@ -140,7 +140,7 @@ describe("Certificate creation", () => {
     assert.equal(readdirSync(folder).length, 8);
   });
 
-  it("fails without replacing a CA that is a dangling symlink or has an unreadable key", async () => {
+  it("fails instead of creating a new CA if the existing CA files cannot be read", async () => {
     mkdirSync(folder);
     for (const name of ["ca.key", "ca.pem"]) symlinkSync(join(root, "away", name), join(folder, name));
     await assert.rejects(make(["n1=a"]), usageError(/^cannot read the CA from .*: ENOENT/));

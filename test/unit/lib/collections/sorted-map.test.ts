@@ -82,7 +82,7 @@ describe("SortedMap", () => {
     });
   }
 
-  it("stays correct as a sliding window that grows at one end and shrinks at the other", () => {
+  it("stays correct if ever larger keys are added while the smallest keys are deleted", () => {
     const map = new SortedMap<number>();
     for (let i = 0; i < 50_000; i++) {
       map.set(key(i), i);
@@ -132,7 +132,7 @@ describe("SortedMap", () => {
     );
   });
 
-  it("supports lookups, ranks and later changes after a bulk load with SortedMapBuilder", () => {
+  it("supports lookups, inserts and deletes after being built in bulk from sorted keys", () => {
     for (const count of [0, 1, 2, 47, 48, 49, 96, 97, 2_304, 2_305, 5_000, 120_000]) {
       const keys = Array.from({ length: count }, (_, i) => String(2 * i).padStart(7, "0") as ByteString);
       const builder = new SortedMapBuilder<number>();

@@ -31,8 +31,8 @@ async function setUp(sizeBytes: number): Promise<{ fs: Fs; done: string[] }> {
   return { fs, done };
 }
 
-describe("The functions that delete a large file gradually (retire and freeInSteps)", () => {
-  it("rename the file durably before any of it is freed", async () => {
+describe("Gradual deletion of a large file", () => {
+  it("renames the file and syncs its directory before freeing any disk space", async () => {
     const { fs, done } = await setUp(10);
     assert.equal(await retire(fs, "/a"), "/a.tmp");
     assert.deepEqual(done, ["rename /a /a.tmp", "syncDirectory /"]);
@@ -40,14 +40,14 @@ describe("The functions that delete a large file gradually (retire and freeInSte
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 
-  it("truncate the file by 4 MiB at a time, with a sync after each step", async () => {
+  it("truncates the file by 4 MiB at a time, with an fsync after each step", async () => {
     const { fs, done } = await setUp(9 * MIB);
     await freeInSteps(fs, "/a");
     assert.deepEqual(done, [...[`truncate ${5 * MIB}`, "sync", `truncate ${MIB}`, "sync"], "unlink /a"]);
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 
-  it("pause for four times as long as each truncation step took, unless the deletion has become urgent", async () => {
+  it("pauses after each truncation for four times as long as the truncation took, unless the caller marks the deletion as urgent", async () => {
     const { fs, done } = await setUp(13 * MIB);
     const clock = new SimClock();
     const open = fs.open.bind(fs);

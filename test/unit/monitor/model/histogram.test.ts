@@ -4,7 +4,7 @@ import { parseMetrics } from "../../../../src/monitor/metrics-parser.ts";
 import { observedSince, quantileOf } from "../../../../src/monitor/model/histogram.ts";
 import { histogram } from "../../tui/samples.ts";
 
-describe("histogram", () => {
+describe("The Prometheus histogram module", () => {
   it("estimates a quantile by interpolating within the bucket", () => {
     assert.equal(quantileOf(histogram(0, 100, 0, 0), 0.5)?.toFixed(6), "0.005500");
     assert.equal(quantileOf(histogram(100, 0, 0, 0), 0.99), 0.00099);
@@ -16,12 +16,12 @@ describe("histogram", () => {
     assert.equal(quantileOf({ bounds: [], counts: [] }, 0.5), undefined);
   });
 
-  it("returns the observations between two scrapes, or all of the later scrape if the member restarted", () => {
+  it("subtracts the earlier scrape's counts from the later scrape's, unless a restart has reset the counts", () => {
     assert.deepEqual(observedSince(histogram(5, 5, 0, 0), histogram(5, 1, 0, 0)), histogram(0, 4, 0, 0));
     assert.deepEqual(observedSince(histogram(1, 0, 0, 0), histogram(5, 5, 0, 0)), histogram(1, 0, 0, 0));
   });
 
-  it("never returns a smaller value for a higher quantile", () => {
+  it("never estimates a smaller value for a higher quantile", () => {
     const count = fc.nat(1_000);
     fc.assert(
       fc.property(
@@ -60,7 +60,7 @@ etcd_mvcc_range_total NaN
 go_goroutines 99
 `;
 
-  it("parses counters, gauges and histograms, preferring the newer metric name", () => {
+  it("parses Prometheus counters, gauges and histograms, and prefers a metric's current name to its old etcd_debugging_* name", () => {
     const parsed = parseMetrics(text);
     assert.deepEqual(
       [parsed.puts, parsed.keys, parsed.quotaBytes, parsed.ranges, parsed.watchers],

@@ -24,7 +24,7 @@ import { putRequest, rangeRequest, txnRequest } from "./requests.ts";
 
 const KV = "/etcdserverpb.KV";
 
-describe("The API over a store that must read from disk", () => {
+describe("The client API, when the store reads from disk asynchronously", () => {
   let node: FakeNode;
   let api: FakeApi;
 
@@ -44,7 +44,7 @@ describe("The API over a store that must read from disk", () => {
     return stream;
   }
 
-  it("serves current and historical ranges as of the moment when the read started", async () => {
+  it("returns the data as it was when a Range request started, even if writes happen during the read", async () => {
     await put("a", "1");
     const pending = node.kv.range(rangeRequest("a"));
     await put("a", "2");
@@ -61,7 +61,7 @@ describe("The API over a store that must read from disk", () => {
     }
   });
 
-  it("completes a read whose revision is compacted while the read is in flight", async () => {
+  it("completes a read of an old revision even if that revision is compacted during the read", async () => {
     await put("a", "1");
     await put("a", "2");
     const pending = node.kv.range(rangeRequest("a", { revision: 2 }));
@@ -71,7 +71,7 @@ describe("The API over a store that must read from disk", () => {
     await assert.rejects(range("a", { revision: 2 }), { code: "compacted" });
   });
 
-  it("waits for a read barrier before a serializable range or transaction fails with futureRevision", async () => {
+  it("catches up with the leader before rejecting a serializable read because its revision is in the future", async () => {
     await put("a", "1");
     const ahead = rangeRequest("a", { serializable: true, revision: 3 });
     const success = [{ case: "range", request: ahead } as const];
@@ -110,7 +110,7 @@ describe("The API over a store that must read from disk", () => {
     assert.ok(rejected.ended instanceof RequestError && rejected.ended.code === "futureRevision");
   });
 
-  it("sends nothing on a stream that is cancelled during a disk read", async () => {
+  it("sends no response if a RangeStream call is cancelled while its data is being read", async () => {
     await put("a", "1");
     const stream = api.stream(`${KV}/RangeStream`, encodeRangeRequest(rangeRequest("a")));
     stream.context.cancel();

@@ -6,7 +6,7 @@ import { RequestGuard } from "../../../../src/server/api/request-guard.ts";
 import { FakeStream, tableOptions } from "./fake-call.ts";
 import { FakeNode } from "./fake-node.ts";
 
-describe("LeaderMonitor", () => {
+describe("The monitor that cancels gRPC streams that require a leader", () => {
   const node = { leaderId: 1n };
   let timers: { periodMs: number; fn: () => void }[];
   let clock: Clock;
@@ -24,7 +24,7 @@ describe("LeaderMonitor", () => {
 
   const check = () => timers[0]?.fn();
 
-  it("cancels streams after three consecutive checks without a leader, one election timeout apart", () => {
+  it("cancels the streams if three checks in a row, one election timeout apart, find no leader", () => {
     const cancelled: string[] = [];
     const monitor = new LeaderMonitor(node, clock, 1_000);
     monitor.watch(() => cancelled.push("a"));
@@ -47,7 +47,7 @@ describe("LeaderMonitor", () => {
     assert.equal(timers.length, 0, "the timer must stop when no stream is left");
   });
 
-  it("stops its timer when the last stream is unregistered", () => {
+  it("stops its periodic check when no stream is left to monitor", () => {
     const monitor = new LeaderMonitor(node, clock, 1_000);
     const first = monitor.watch(() => assert.fail("an unregistered stream was cancelled"));
     const second = monitor.watch(() => assert.fail("an unregistered stream was cancelled"));
@@ -58,7 +58,7 @@ describe("LeaderMonitor", () => {
     assert.equal(timers.length, 0);
   });
 
-  it("runs a stream's cleanup callback before ending the stream with noLeader", () => {
+  it('runs a stream\'s cleanup callback before ending the stream with the "no leader" error', () => {
     const fake = new FakeNode();
     const guard = new RequestGuard(fake, { ...tableOptions, clock });
     const stream = new FakeStream({ hasleader: "true" });

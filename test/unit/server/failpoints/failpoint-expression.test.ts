@@ -8,7 +8,7 @@ const evaluate = (text: string, times = 1): unknown[] => {
   return Array.from({ length: times }, () => expression.evaluate(prng));
 };
 
-describe("FailpointExpression", () => {
+describe("A failpoint expression in gofail syntax", () => {
   it("parses gofail's panic, sleep, return and off actions", () => {
     assert.deepEqual(evaluate("panic"), [{ kind: "panic" }]);
     assert.deepEqual(evaluate('sleep("1m3s")'), [{ kind: "sleep", durationMs: 63_000 }]);
@@ -17,12 +17,12 @@ describe("FailpointExpression", () => {
     assert.deepEqual(evaluate("off"), [undefined]);
   });
 
-  it("moves on to the next step once a step's count is used up", () => {
+  it("performs each action in '2*return(\"a\")->1*panic' the given number of times, in order", () => {
     const kinds = evaluate('2*return("a")->1*panic', 4).map((effect) => (effect as { kind?: string })?.kind);
     assert.deepEqual(kinds, ["return", "return", "panic", undefined]);
   });
 
-  it("fires with the given probability", () => {
+  it('triggers "25%panic" in about a quarter of its evaluations', () => {
     const fired = evaluate("25%panic", 4_000).filter((effect) => effect !== undefined).length;
     assert.ok(fired > 800 && fired < 1_200, `${fired} of 4,000`);
     assert.deepEqual(new Set(evaluate("0%panic", 100)), new Set([undefined]));

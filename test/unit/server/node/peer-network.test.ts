@@ -3,8 +3,8 @@ import { noPeers } from "../../../../src/server/node/peer-network.ts";
 import { messageType } from "../../../../src/server/raft/index.ts";
 import { makeMessage } from "../../../../src/server/raft/messages.ts";
 
-describe("noPeers (the peer network of a member without peers)", () => {
-  it("has no connections, rejects calls, and closes a snapshot passed to it", async () => {
+describe("The stub peer transport of a member that has no peers", () => {
+  it("reports no connections, rejects RPCs to peers, and closes any snapshot that it is asked to send", async () => {
     let closed = 0;
     const state = { chunks: [], close: () => closed++ };
     noPeers.start({} as never);

@@ -12,7 +12,10 @@ import { limits } from "../../../../lib/limits.ts";
  */
 const IDLE_CHECKS_MAX = 3;
 
-/** Detects a client that has disappeared, has stopped reading, or reads too slowly. It is polled periodically. */
+/**
+ * Detects that the client of an HTTP/2 connection has disappeared, has stopped reading, or reads too slowly.
+ * The server calls its checks periodically.
+ */
 export class PeerLiveness {
   readonly #clock: Clock;
   readonly #pingTimeoutMs: number;
@@ -77,9 +80,11 @@ export class PeerLiveness {
   }
 
   /**
-   * Returns whether the client reads its responses too slowly. It does if it has read nothing for several
-   * periodic checks. While other responses are waiting for memory (`isContended`), it is also too slow if it
-   * has read less than a tenth of its unread bytes since the previous check.
+   * Periodically checks whether the client reads its responses too slowly. Returns true if the client has
+   * read nothing for several checks in a row.
+   *
+   * A stricter rule is added while the server is short of memory for responses (`isContended`). The client
+   * must then have read at least a tenth of the bytes that were waiting at the previous check.
    */
   isSlowReader(unreadBytes: number, drainedBytes: number, isContended: boolean): boolean {
     const before = this.#lastCheck;

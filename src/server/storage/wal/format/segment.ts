@@ -10,11 +10,11 @@ import { recoveryHint } from "../../recovery-hint.ts";
 import { readUint64, sectorBytes, writeUint64 } from "./layout.ts";
 
 /**
- * Version of the segment format. Newer versions are rejected. The magic number, version and checksum have the
- * same offsets in all versions.
+ * Version of the file format of write-ahead log segments. Files with a newer version are rejected. The magic
+ * number, version and checksum have the same offsets in all versions.
  */
 export const segmentFormatVersion = 1;
-/** The header fills one disk sector; frames follow it. */
+/** Size of the header of a write-ahead log segment file, which is one disk sector. */
 export const segmentHeaderBytes = sectorBytes;
 
 const MAGIC = Buffer.from("MSTORWAL", "latin1");
@@ -26,17 +26,24 @@ export interface SegmentHeader {
   readonly memberId: bigint;
   /** Sequence number of this segment file in the write-ahead log, starting at 0. */
   readonly sequence: number;
-  /** Index of the next log entry at the time the segment was created. */
+  /** The index that the next Raft entry would get at the time this write-ahead log segment was created. */
   readonly firstIndex: number;
   /** Size of the file, which never changes after its creation. */
   readonly sizeBytes: number;
   /**
-   * A random value chosen once per log, so that a client cannot craft a value that looks like a valid frame.
+   * A random salt for the checksums, chosen once per write-ahead log. It keeps a client from storing data
+   * that recovery could mistake for a valid part of the log.
    */
   readonly salt: number;
-  /** Sequence number of the segment's first data frame. */
+  /**
+   * Sequence number of the first data frame in this segment file. A data frame is a checksummed batch of
+   * write-ahead log records.
+   */
   readonly frameSequence: number;
-  /** The chained checksum at the end of the previous segment. */
+  /**
+   * The running checksum of the write-ahead log at the end of the previous segment file. It links this
+   * segment to that one.
+   */
   readonly chain: number;
   /**
    * The Raft hard state at the start of the segment. Repeating it here allows older segments to be deleted.
@@ -130,7 +137,10 @@ export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader 
   };
 }
 
-/** Returns the error for a corrupt segment. `what` describes the corruption. */
+/**
+ * Returns the error that reports a corrupt segment file of the write-ahead log. `what` describes the
+ * corruption.
+ */
 export function corruptSegment(path: string, what: string, options?: ErrorOptions): StorageFailure {
   return new StorageFailure(
     `the write-ahead log is corrupt: ${path}: ${what}`,

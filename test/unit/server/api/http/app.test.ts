@@ -69,7 +69,7 @@ describe("createHttpApp", () => {
     assert.equal((await fixture.call("PUT", "/key", { body: "v" })).status, 404);
   });
 
-  it("does not serve keys on the client port", async () => {
+  it("does not serve the HTTP key-value API on the etcd client port", async () => {
     const fixture = await start({ surface: "client" });
     assert.equal((await fixture.call("PUT", "/key", { body: "v" })).status, 404);
     assert.equal(fixture.node.commands.length, 0);

@@ -11,8 +11,8 @@ import {
 import { silentLogger } from "../../../../../src/lib/logger.ts";
 import { badRequest, sendError, toHttpError } from "../../../../../src/server/api/http/errors.ts";
 
-describe("sendError", () => {
-  it("closes the connection if the status line has already been sent", () => {
+describe("Sending an HTTP error response", () => {
+  it("closes the connection if another response to the request has already started", () => {
     const req = new IncomingMessage(new Socket());
     const res = new ServerResponse(req);
     res.assignSocket(new Socket());
@@ -24,8 +24,8 @@ describe("sendError", () => {
   });
 });
 
-describe("toHttpError", () => {
-  it("gives every request error an error status, a hint and etcd's message", () => {
+describe("Conversion of server errors to HTTP errors", () => {
+  it("gives every known request error a 4xx or 5xx status, a hint for the user and etcd's error text", () => {
     for (const name of Object.keys(errorTable) as ErrorName[]) {
       const error = toHttpError(new RequestError(name), silentLogger);
       assert.ok(error.status >= 400 && error.status < 600, name);

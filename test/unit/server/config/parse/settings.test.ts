@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Settings } from "../../../../../src/server/config/parse/settings.ts";
 import { usageError } from "../config-fixture.ts";
 
-describe("Settings", () => {
+describe("The parsed server flags (Settings)", () => {
   const settings = new Settings(new Map([["name", { text: "n", source: "ETCD_NAME" }]]));
 
   it("returns the default for a flag that is not set", () => {
@@ -16,7 +16,7 @@ describe("Settings", () => {
     assert.equal(settings.choice("storage"), "memory");
   });
 
-  it("logs effective values including defaults, but not ignored flags or --discovery-user", () => {
+  it("lists flag values for the log, including defaults, but omits flags that have no effect and the --discovery-user credentials", () => {
     const given = new Map([
       ["name", { text: "n", source: "ETCD_NAME" }],
       ["v2-deprecation", { text: "gone", source: "--v2-deprecation" }],
@@ -33,7 +33,7 @@ describe("Settings", () => {
       assert.equal(shown[name], undefined, name);
   });
 
-  it("throws for an unknown flag", () => {
+  it("throws if asked for the value of a flag that does not exist", () => {
     assert.throws(() => settings.text("nonsense"), usageError(/unknown flag/));
   });
 });

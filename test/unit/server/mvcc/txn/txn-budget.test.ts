@@ -16,7 +16,7 @@ const range = op.range("a", { rangeEnd: "b" });
 const compare = compareOf("a", { rangeEnd: bytes("b") });
 
 describe("The limit on the keys that a transaction examines", () => {
-  it("applies txnKeysMax to the sum of compares, ranges and deletes in both branches and nested transactions (etcd PR 22139)", () => {
+  it("applies to the total of all operations, including both branches and nested transactions (txnKeysMax, etcd PR 22139)", () => {
     assert.equal(fits({ compare: [compare], success: [range], failure: [op.del("a", "b"), range] }), true);
     assert.equal(fits({ compare: times(5, compare) }), false);
     assert.equal(fits({ success: times(5, range) }), false);
@@ -27,7 +27,7 @@ describe("The limit on the keys that a transaction examines", () => {
     assert.equal(fits({ success: [...times(2, nested), range] }), false);
   });
 
-  it("is not reached by many single-key operations, which the request size already limits", () => {
+  it("allows a transaction with 200,000 single-key operations", () => {
     const single = [op.put("a"), op.range("a"), op.del("a")];
     assert.equal(
       fits({ compare: times(50_000, compareOf("a")), success: times(50_000, single).flat() }),
@@ -35,7 +35,7 @@ describe("The limit on the keys that a transaction examines", () => {
     );
   });
 
-  it("assumes that each range read also examines the keys that the same transaction has put", () => {
+  it("counts the transaction's earlier puts as extra keys in each range that it reads", () => {
     const intervals: RequestOp[] = times(1_000, range);
     const countNone = (): number => 0;
     assert.equal(
@@ -56,7 +56,7 @@ describe("The limit on the keys that a transaction examines", () => {
     );
   });
 
-  it("counts all keys of a range, unless the request's limit or count_only makes a full scan unnecessary", () => {
+  it('counts all keys in a range, unless the request\'s "limit" or "count_only" field avoids a full scan', () => {
     const visited = (rest: Parameters<typeof rangeOf>[1]): number =>
       keysVisited(rangeOf("a", { rangeEnd: "b", ...rest }), 1_000);
     assert.equal(visited({}), 1_000);

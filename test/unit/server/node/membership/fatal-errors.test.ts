@@ -5,10 +5,10 @@ import {
   removedError,
 } from "../../../../../src/server/node/membership/fatal-errors.ts";
 
-describe("Fatal membership errors", () => {
+describe("The membership errors that stop a server", () => {
   const member = { id: 0xabn, name: "", peerUrls: ["http://a:1"], clientUrls: [], isLearner: false };
 
-  it("name the affected members, the command to recover, or both", () => {
+  it("tell the operator which members are affected or which command to run", () => {
     const lost = dataLostError(member);
     assert.match(lost.message, /member ab has already been bootstrapped/);
     assert.match(lost.hint ?? "", /metastore member replace ab --name NAME --peer-urls http:\/\/a:1/);

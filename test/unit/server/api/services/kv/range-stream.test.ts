@@ -50,7 +50,7 @@ describe("KV.RangeStream", () => {
     return stream.ended instanceof RequestError ? stream.ended.code : stream.ended;
   }
 
-  it("sets header, more and count only on the last chunk, and adapts the chunk size", async () => {
+  it('sends growing chunks of keys, and sets the "header", "more" and "count" fields only in the last chunk', async () => {
     fill(300);
     const chunks = await read(rangeRequest("k", { rangeEnd: OPEN_END }));
     assert.ok(chunks.length > 5);
@@ -144,7 +144,7 @@ describe("KV.RangeStream", () => {
     assert.ok(stream.ended instanceof RequestError && stream.ended.code === "compacted");
   });
 
-  it("ends when the call is cancelled while the client is not reading", async () => {
+  it("stops streaming if the call is cancelled while the client is not reading responses", async () => {
     fill(3_000);
     const stream = api.stream(PATH, encodeRangeRequest(rangeRequest("k", { rangeEnd: OPEN_END })), false);
     await until(() => stream.queuedMessages > 0);
@@ -153,7 +153,7 @@ describe("KV.RangeStream", () => {
     assert.deepEqual(stream.sent, []);
   });
 
-  it("rejects any sort order other than ascending by key, as well as revision filters and requests that Range rejects", async () => {
+  it("rejects requests that are invalid, filter by revision, or sort other than by ascending key", async () => {
     await api.call("/etcdserverpb.KV/Put", encodePutRequest(putRequest("k", "")));
     assert.equal(await endOf(rangeRequest("k", { sortOrder: 2 })), "rangeStreamSort");
     assert.equal(await endOf(rangeRequest("k", { sortOrder: 1, sortTarget: 1 })), "rangeStreamSort");
@@ -167,7 +167,7 @@ describe("KV.RangeStream", () => {
   });
 
   for (const countOnly of [false, true]) {
-    it(`waits for the revision of a serializable request on a member that is behind (countOnly: ${countOnly})`, async () => {
+    it(`catches up with the leader if a serializable request asks for a revision that the member lacks (countOnly: ${countOnly})`, async () => {
       const request = rangeRequest("k00000", { serializable: true, revision: 2, countOnly });
       assert.equal(await endOf(request), "futureRevision");
       node.readBarrier = async () => fill(1);
