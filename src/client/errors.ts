@@ -190,7 +190,8 @@ const rejectedBeforeProposal = new Set<ErrorName>([
   "unhealthy",
 ]);
 /**
- * Matches the error for a request above the gRPC size limit, which is rejected before any service sees it.
+ * Matches the error text for a request that exceeds the gRPC message size limit. The server rejects such a
+ * request without processing it.
  */
 const oversizedRequest = /received message larger than max/i;
 /**

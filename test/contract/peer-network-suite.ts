@@ -146,7 +146,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(a.handler.unreachables[0], 2n);
       });
 
-      it("to an unknown member are dropped and reported", async () => {
+      it("addressed to an unknown member are dropped, and that member is reported as unreachable", async () => {
         const [a] = await pair();
         a.network.send([messageOf(messageType.heartbeat, 1n, 99n)]);
         assert.deepEqual(a.handler.unreachables, []);
@@ -262,7 +262,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.deepEqual(responses.sort(), Array.from({ length: 20 }, (_, i) => `1 ask ${i * 1_000}`).sort());
       });
 
-      it("are not reported for unknown peers", async () => {
+      it("have no start time if the peer is unknown", async () => {
         const [a] = await pair();
         assert.equal(a.network.connectedSinceMs(99n), undefined);
       });
@@ -304,7 +304,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("succeed even if they have no chunks", async () => {
+      it("are sent successfully even if they contain no data", async () => {
         const [a] = await pair();
         const state = new CountedState([]);
         a.network.sendSnapshot(snapshotOf(1n, 2n), state);
@@ -349,7 +349,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(state.closes, 1);
       });
 
-      it("to an unknown peer are closed and reported as failed asynchronously", async () => {
+      it("are reported as failed asynchronously, and their data source is closed, if the peer is unknown", async () => {
         const [a] = await pair();
         const state = new CountedState([Buffer.alloc(10)]);
         a.network.sendSnapshot(snapshotOf(1n, 99n), state);
@@ -393,7 +393,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(taken, chunkCount);
       });
 
-      it("in flight are closed and reported as failed when the network closes", async () => {
+      it("are reported as failed, and their data source is closed, if the network shuts down during the transfer", async () => {
         const [a, b] = await pair();
         let isBegun = false;
         b.handler.onSnapshot = async (_message, stream) => {
@@ -476,7 +476,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.ok(isReceived);
       });
 
-      it('to an unknown or disconnected peer reject with "timeoutConnectionLost" (not received)', async () => {
+      it('fail with the error "timeoutConnectionLost" if the peer is unknown or disconnected', async () => {
         const [a, b] = await pair();
         assert.equal(await codeOf(sendCall(a, 99n)), "timeoutConnectionLost");
         await b.network.close();
@@ -499,7 +499,7 @@ export function describePeerNetwork(name: string, createFixture: () => Promise<P
         assert.equal(await codeOf(sendCall(a, 2n)), "stopped");
       });
 
-      it("each get their own response when many are concurrent", async () => {
+      it("each receive the matching response when 100 RPCs to a peer run concurrently", async () => {
         const [a, b] = await pair();
         b.handler.onCall = async (_from, _method, body) => body;
         const responses: (string | undefined)[] = [];

@@ -56,8 +56,8 @@ export class Writer {
    */
   #position = SLAB_BYTES;
   /**
-   * Write position in the buffer that small messages share. It is saved here while a large message is encoded
-   * in a separate buffer.
+   * Saved write position in the buffer that small protobuf messages share. Encoding resumes there after a
+   * large message has been encoded in a separate buffer.
    */
   #slabPosition = SLAB_BYTES;
 

@@ -13,9 +13,9 @@ const STREAM_BYTES = 4_096;
  */
 const HEADER_BYTES_PER_STREAM = 2_048;
 /**
- * When the limit on open streams is reached, connections of the busiest host are closed, with the aim of
- * freeing this fraction of the limit. Freeing many streams at once avoids searching all connections for every
- * new request.
+ * The fraction of the limit on open streams that the server tries to free when the limit is reached. It does
+ * so by closing connections of the client host with the most streams. Freeing many streams at once avoids a
+ * search of all connections for every new request.
  */
 const EVICTED_SHARE = 1 / 16;
 /**
@@ -38,7 +38,7 @@ export function streamWeightOf(headerBytes: number): number {
   return 1 + Math.floor(headerBytes / HEADER_BYTES_PER_STREAM);
 }
 
-/** One connection's share of the process-wide stream limit. */
+/** Counts the open streams of one client connection toward the process-wide limit on open streams. */
 export interface StreamAccount {
   /** Counts a new stream. Returns false if the stream must be rejected. */
   acquire(weight: number): boolean;
@@ -79,8 +79,8 @@ export class StreamLimit {
   #lastId = 0;
   #count = 0;
   /**
-   * The connection that was last found to be first in line for closing at the limit on open streams. Cleared
-   * when another connection opens a stream, or when a connection authenticates.
+   * Caches which connection to close first when the server reaches its limit on open streams. Cleared when
+   * another connection opens a stream, or when a connection authenticates.
    */
   #heaviest: Holder | undefined;
   #warnedAtMs = Number.NEGATIVE_INFINITY;

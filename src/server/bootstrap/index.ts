@@ -1,4 +1,7 @@
-/** Decides which member this process is, opens its data directory and constructs its parts. */
+/**
+ * Starts up a cluster member: determines its identity, opens its data directory, and creates its storage,
+ * state machine and Raft node.
+ */
 
 export { type MemberAddress, newClusterOf } from "./cluster-bootstrap.ts";
 export { createNode, openNetwork } from "./create-node.ts";

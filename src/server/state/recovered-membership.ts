@@ -28,8 +28,9 @@ export interface RecoveredMembership {
 }
 
 /**
- * Returns the membership and cluster fingerprint that the log recovered at startup implies.
- * @param entries - The recovered entries after the snapshot.
+ * Derives the member list and the cluster fingerprint from the log that was read at startup. The fingerprint
+ * is a value that tells apart clusters with the same ids.
+ * @param entries - The log entries after the snapshot.
  * @param commit - The highest index that is known to be committed.
  */
 export function recoverMembership(

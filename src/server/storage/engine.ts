@@ -38,7 +38,7 @@ export interface RangeRead {
  */
 export interface KeyPage {
   readonly records: readonly VersionedRecord[];
-  /** True if the interval has no further keys. */
+  /** True if this page of keys is the last one in the requested key range. */
   readonly isLast: boolean;
 }
 
@@ -56,8 +56,8 @@ export function isBeforeEnd(key: ByteString, end: ByteString): boolean {
 }
 
 /**
- * Default number of keys that a range read fetches, copies or sorts in one time slice, which takes a few
- * milliseconds.
+ * Default number of keys that a range read fetches, copies or sorts before it yields to the event loop. That
+ * many keys take a few milliseconds.
  */
 export const keysPerSliceMax = 10_000;
 
@@ -79,20 +79,23 @@ export interface EngineView {
   /** Returns the number of live keys in the interval at `revision`. */
   count(interval: KeyInterval, revision: number): number;
   /**
-   * Versions of range() and count() that yield to the event loop as they work. They ignore records appended
-   * after they start. The caller must prevent compactions above `revision` until they finish. Only the memory
-   * engine has them, because the disk engine's prefetched data is already limited in size. Pass false as
-   * `isCounted` if the total key count is not needed.
+   * Reads or counts the keys in a range, and yields to the event loop periodically. Records appended in the
+   * meantime are ignored.
+   *
+   * The caller must prevent compactions above `revision` until the read finishes. Pass false as `isCounted`
+   * if the total key count is not needed. Only the memory engine has these methods, because the disk engine
+   * already limits the size of a read.
    */
   rangeSliced?(interval: KeyInterval, revision: number, limit: number, isCounted?: boolean): Steps<RangeRead>;
   countSliced?(interval: KeyInterval, revision: number): Steps<number>;
 }
 
 /**
- * Describes a read in advance, so that its data can be prefetched. A list of these is called a read set.
+ * Describes a key or range that will be read, so that the storage engine can load it from disk in advance. A
+ * list of these is called a read set.
  *
- * An undefined `revision` means the current state, and the tombstones of deleted keys may then be left out. A
- * `limit` is a maximum number of keys, where 0 means all.
+ * If `revision` is undefined, the current state is read, and the engine need not load the tombstones of
+ * deleted keys. `limit` is the maximum number of keys, where 0 means all.
  */
 export type PrefetchRequest =
   | { readonly kind: "key"; readonly key: ByteString; readonly revision: number | undefined }
@@ -123,22 +126,28 @@ export type PrefetchRequest =
 
 export type KeyPrefetchRequest = PrefetchRequest & { readonly kind: "key" };
 
-/** A prefetch of single keys does not stop at its memory limit before it has loaded this many keys. */
+/**
+ * Minimum number of individually requested keys that the storage engine prefetches from disk in one batch,
+ * even if they exceed its memory limit.
+ */
 export const keysLoadedMin = 32;
 
 /** Prefetches data for an engine that does not keep everything in memory. */
 export interface EngineLoader {
   /**
-   * Prefetches the keys and ranges that commands will use, so that the engine can read them synchronously
-   * until the next load(). `readSet` must include every key that will be written: as a single key, in a page
-   * of keys, or in a range without a limit.
+   * Loads the keys and ranges that upcoming commands will use, so that the storage engine can read them
+   * synchronously until the next call.
    *
-   * @returns How many entries of `readSet` were loaded, starting from the first. If the data does not fit in
-   *   memory, the result is 0, or at least keysLoadedMin if all entries are single keys.
+   * @param readSet - The keys and ranges to load. They must cover every key that will be written. A range
+   *   with a limit does not count for this, but a page of keys does.
+   * @returns How many entries of `readSet` were loaded, counted from the first. If they do not all fit in
+   *   memory, the result is 0. The exception is a list of only single keys, of which at least `keysLoadedMin`
+   *   are loaded.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
   /**
-   * Starts a write that spans several time slices. Call this before yielding after the write's first append.
+   * Starts a large write that is applied over several event-loop iterations. Call this after the write has
+   * appended its first records, and before it yields to the event loop.
    */
   beginIncrementalWrite(): IncrementalWrite;
   /** Approximate limit on the memory that one response may use for the records it loads, in bytes. */
@@ -162,13 +171,15 @@ export interface EngineLoader {
 }
 
 /**
- * A write of any size that alternates between prefetching data and appending records. After a crash before
- * end(), none of its changes remain.
+ * A write to the storage engine that is applied in steps, so that it can be of any size. Each step loads
+ * existing data from disk and then appends new records. If the process crashes before end() is called, the
+ * whole write is discarded.
  */
 export interface IncrementalWrite {
   /**
-   * Prefetches the data for the write's next time slice: a page of keys, a range, or at most keysLoadedMin
-   * single keys. If a range is larger than responseBytesMax, reading it later throws a RequestError.
+   * Loads from disk the data that the next step of a large write needs: a page of keys, a range, or at most
+   * `keysLoadedMin` single keys. If a range exceeds the response size limit, reading it later throws a
+   * RequestError.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<void>;
   /**
@@ -220,9 +231,9 @@ export interface Engine extends EngineView {
   /** Prefetches data before it is read. Undefined for an engine that keeps all data in memory. */
   readonly loader: EngineLoader | undefined;
   /**
-   * Returns how many keys a read of the interval would visit, at a past revision if `isHistorical` is set.
-   * Loads nothing, so for an engine with a loader the result is a lower bound. Members may get different
-   * results.
+   * Returns how many keys a read of the key range would have to examine. Set `isHistorical` for a read at a
+   * past revision. The disk engine returns only a lower bound, because this method does not read from disk.
+   * The result can differ between members.
    */
   countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number;
   /**
@@ -239,14 +250,15 @@ export interface Engine extends EngineView {
    */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * Returns a cursor over the records from `fromRevision` to `toRevision` that a compaction at `revision`
-   * keeps. That compaction may run concurrently. Only the memory engine has this method.
+   * Returns a cursor over the records that survive a compaction at `revision`, limited to those between
+   * `fromRevision` and `toRevision`. The cursor can be used while that compaction runs. Only the memory
+   * engine has this method.
    */
   kept?(fromRevision: number, toRevision: number, revision: number): KeptCursor;
   /**
-   * Runs one batch of the compaction at `revision`, examining about `recordsMax` records. Returns true when
-   * the compaction is finished. A higher revision than that of the running compaction extends the compaction
-   * to that revision.
+   * Performs the next step of compacting the key history up to `revision`. One step examines about
+   * `recordsMax` records. Returns true when the compaction is finished. If a compaction to a lower revision
+   * is in progress, it is extended to `revision`.
    */
   compactStep(revision: number, recordsMax: number): boolean | Promise<boolean>;
   /** Returns the key and record counts, and the sizes that the quota and the Status RPC use. */
@@ -271,11 +283,12 @@ export interface EngineReplacement {
    */
   append(records: readonly VersionedRecord[]): void | Promise<void>;
   /**
-   * Finishes loading. Call this after the last append() and before commit(). Long work is interrupted with
-   * `yieldControl`.
+   * Finishes loading a snapshot into the storage engine. Call this after the last append() and before
+   * commit().
+   * @param yieldControl - Called during long work, to let the event loop run.
    */
   prepare(yieldControl: () => Promise<void>): Promise<void>;
-  /** Atomically replaces the engine's contents. Call this only once. */
+  /** Atomically replaces the storage engine's contents with the received snapshot. Call this only once. */
   commit(): void;
 }
 
@@ -283,8 +296,8 @@ export interface EngineStats {
   readonly liveKeys: number;
   readonly records: number;
   /**
-   * Size of all records, including those that compaction could reclaim. The quota uses this. Every engine
-   * computes it in the same way.
+   * Size of all stored key versions in bytes, including those that a compaction could remove. The storage
+   * quota applies to this number. The memory engine and the disk engine compute it in the same way.
    */
   readonly sizeBytes: number;
   /**

@@ -20,13 +20,13 @@ import { createWatchOptions } from "./watcher.ts";
 const FEW_WATCHERS = 100;
 
 /**
- * Heap that a watcher uses apart from its keys, and heap that the reserved id of a cancelled watcher uses.
- * Both are in bytes, rounded up.
+ * Estimated heap usage of one watcher, excluding its keys, in bytes. The next constant is the estimate for
+ * remembering the id of a cancelled watcher.
  */
 const WATCHER_BYTES = 512;
 const ENDED_ID_BYTES = 64;
 
-/** What a watch stream needs from the component that dispatches events to all streams. */
+/** What a watch stream needs from the dispatcher, which delivers the store's events to all watch streams. */
 export interface StreamHost {
   readonly clock: Clock;
   readonly prng: Prng;
@@ -41,8 +41,8 @@ export interface StreamHost {
    */
   readonly notifiedRevision: number;
   /**
-   * True while a large commit is being matched incrementally. Synced watchers may then be missing events at
-   * or below `notifiedRevision`.
+   * True while the events of a large transaction are being dispatched to watchers in several steps. Until
+   * that ends, even up-to-date watchers may lack events of a revision that already counts as dispatched.
    */
   readonly hasPendingLargeCommit: boolean;
   /** Starts delivering events to a watcher, beginning at its `nextRevision`. */
@@ -319,7 +319,10 @@ function bytesOf({ start, end }: Watcher["range"]): number {
   return WATCHER_BYTES + start.length + end.length;
 }
 
-/** Replaces an empty key with the smallest possible key, as etcd does. */
+/**
+ * Returns the start key for a watch. As in etcd, an empty key is replaced with "\0", the smallest possible
+ * key.
+ */
 function firstKey(key: ByteString): ByteString {
   return key === EMPTY ? ("\0" as ByteString) : key;
 }

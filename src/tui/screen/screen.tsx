@@ -190,8 +190,8 @@ function bottomRule(width: number): StyledLine {
 }
 
 /**
- * Returns the message that replaces the key list in the footer: why no member responds, or the outcome of the
- * last action.
+ * Returns the message that the dashboard's footer shows instead of the keyboard shortcuts. It says why no
+ * member responds, or gives the outcome of the user's last action.
  */
 function message({ model, state, now, nextSampleAtMs }: ScreenView): Segment | undefined {
   if (model?.failure !== undefined) {

@@ -53,7 +53,7 @@ describe("Alert rules of docs/operations/monitoring.md", function () {
     fired.add(alert);
   };
 
-  it("are silent in a healthy cluster, and fire on frequent leader changes, a member that is down and a lost quorum", async () => {
+  it("stay silent while the cluster is healthy, and fire when the leader changes often, a member goes down or quorum is lost", async () => {
     const cluster = await Cluster.start({ kind: "metastore", size: 3, folder, isProxied: false });
     try {
       const [first, second, third] = cluster.members as [Member, Member, Member];

@@ -74,7 +74,7 @@ describe("metastore cluster status with three members", function () {
     for (const line of lines) assert.equal(JSON.parse(line).members.length, 3);
   });
 
-  it("rejects --tui in a pipe, an interval below 200ms, and --once with --watch", async () => {
+  it('exits with a usage error for "--tui" without a terminal, for "--interval 10ms", and for "--once --watch"', async () => {
     for (const args of [["--tui"], ["--interval", "10ms"], ["--once", "--watch"]]) {
       assert.equal((await run(args)).exitCode, 2, args.join(" "));
     }

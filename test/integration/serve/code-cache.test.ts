@@ -23,7 +23,7 @@ describe("V8 code cache", () => {
     assert.equal(exitCode, 0, stderr);
   };
 
-  it("is reused by the next command and the next server", async () => {
+  it("is reused when a CLI command or the server is run a second time", async () => {
     const run = async (): Promise<void> => {
       await runs();
       await (await startTestServer()).stop();
@@ -44,7 +44,7 @@ describe("V8 code cache", () => {
     assert.ok(statSync(join(folder, name)).size > 1000);
   });
 
-  it("leaves no temporary file if it cannot be written", async () => {
+  it("leaves no temporary file behind if saving the cache fails", async () => {
     await runs();
     const [name = ""] = readdirSync(folder);
     rmSync(join(folder, name));
@@ -53,21 +53,21 @@ describe("V8 code cache", () => {
     assert.deepEqual(readdirSync(folder), [name]);
   });
 
-  it("is stored in the user's cache directory if the package is not writable", async () => {
+  it("is stored in the user's cache directory if it cannot be written to the installation directory", async () => {
     writeFileSync(folder, "");
     const own = temporaryFolder();
     await runs({ XDG_CACHE_HOME: own });
     assert.equal(cacheFiles(join(own, "metastore-kv")).size, 1);
   });
 
-  it("does not block the command if no cache directory can be created", async function () {
+  it("does not prevent a CLI command from running if no cache directory can be created", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
     writeFileSync(folder, "");
     await runs({ XDG_CACHE_HOME: "/proc/none" });
     await runs({ XDG_CACHE_HOME: "", HOME: "/proc/none" });
   });
 
-  it("is ignored if another user owns the file", async function () {
+  it("is ignored if the cache file belongs to another user", async function () {
     skipIf(this, process.geteuid?.() !== 0 && "requires root");
     await runs();
     const [name = ""] = readdirSync(folder);

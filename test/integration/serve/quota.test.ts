@@ -27,7 +27,7 @@ describe("server with a full storage quota", function () {
     cleanUp();
   });
 
-  it("accepts writes again after the steps in the error's hint", async () => {
+  it("accepts writes again after the user frees space and disarms the NOSPACE alarm, as the error message advises", async () => {
     for (const key of ["a", "b"]) await client.kv.put(key, Buffer.alloc(100_000));
     const rejected = await run("put", "c", "x".repeat(110_000));
     assert.equal(rejected.exitCode, 7);

@@ -44,7 +44,7 @@ describe("validateChain", () => {
     assert.match(validateChain(reported(leaf), trust) ?? "", /revoked/);
   });
 
-  it("rejects a revoked intermediate that has the same name as its root", async () => {
+  it("rejects a revoked intermediate CA certificate even if it has the same subject name as the root CA", async () => {
     const rollover = await certificate("root", { issuer: root, isCa: true, hosts: [] });
     const chain = reported(await certificate("leaf", { issuer: rollover }), rollover);
     assert.equal(validateChain(chain, { ca: caFile(root) }), undefined);

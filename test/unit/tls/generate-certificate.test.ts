@@ -34,7 +34,7 @@ describe("generateCertificate", () => {
     assert.notEqual(parsed(made).serialNumber, parsed(await certificate("näme")).serialNumber);
   });
 
-  it("passes strict OpenSSL verification against its own CA only", async function () {
+  it("creates a certificate that OpenSSL's strict verification accepts with the issuing CA, and that fails with another CA", async function () {
     requireOpenssl(this);
     const ca = await createCa("MetaStore");
     const paths = [

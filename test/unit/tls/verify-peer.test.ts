@@ -6,7 +6,7 @@ import { admitConnection, certificateOf, verifiedCommonName } from "../../../src
 import { certificate, createCa } from "./tls-fixture.ts";
 
 describe("admitConnection", () => {
-  it("records the client's certificate only if it was verified, and keeps it available after the connection closes", async () => {
+  it("remembers a TLS client's certificate, even after the connection closes, but only if the certificate was verified", async () => {
     const ca = await createCa("CA");
     const material = { ca: Buffer.from(ca.cert) };
     const known = await certificate("known", { issuer: ca });

@@ -62,8 +62,8 @@ interface QueuedTask {
    */
   readonly digest: string | undefined;
   /**
-   * The groups under which this bcrypt task is queued, so that clients are served in turn: the client's host,
-   * the user's password hash and the client's connection.
+   * Identifies where this bcrypt task comes from: the client's host, the user's password hash and the
+   * client's connection. The task queue takes turns between hosts, users and connections.
    */
   readonly path: readonly string[];
   readonly call: PasswordCall;

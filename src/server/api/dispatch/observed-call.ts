@@ -43,8 +43,8 @@ export function observedCall(handler: MethodHandler, onStart: CallObserver): Met
 }
 
 /**
- * Awaits the result of a unary call and passes its status code to `end`. This is a separate function so that
- * the request bytes can be garbage-collected during the wait.
+ * Awaits the result of a unary gRPC call and passes the status code to the `end` callback. This function
+ * holds no reference to the request, so the request can be garbage-collected during the wait.
  */
 async function reported(pending: ReturnType<UnaryHandler>, end: (code: GrpcCode) => void): Promise<Buffer> {
   try {

@@ -32,8 +32,9 @@ export class SendBacklog {
   }
 
   /**
-   * Records that a queued response message has been sent, and calls `onDrain` if a full queue has now shrunk
-   * enough. `isOver` means that the stream has ended, which suppresses that call.
+   * Records that a queued response message has been sent. If the queue was full and has now shrunk to half of
+   * its limits, calls `onDrain` so that the handler resumes sending.
+   * @param isOver - True if the stream has ended. `onDrain` is then not called.
    */
   remove(messageBytes: number, isOver: boolean): void {
     this.bytes -= messageBytes;

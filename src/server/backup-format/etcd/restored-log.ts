@@ -93,8 +93,8 @@ class Records {
 }
 
 /**
- * The fields of a protobuf message from etcd's WAL. The messages of interest have integers in fields 1 to 3
- * and at most one bytes field.
+ * The decoded fields of a protobuf message from etcd's WAL. Only integer fields 1 to 3 and one bytes field
+ * are kept, because this decoder needs no others.
  */
 interface Fields {
   /** Values of the protobuf message's integer fields, indexed by field number. */

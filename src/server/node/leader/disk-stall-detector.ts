@@ -6,8 +6,8 @@
 import type { RawNode } from "../../raft/index.ts";
 
 /**
- * Followers count as fast if they commit an entry within the election timeout divided by this number. A
- * leader whose disk has stalled steps down sooner if its followers are fast.
+ * The election timeout is divided by this number to get the time within which fast followers commit a log
+ * entry. If the leader's disk stalls, the leader steps down sooner when its followers are that fast.
  */
 const FAST_COMMIT_DIVISOR = 3;
 /**
@@ -32,15 +32,16 @@ export class DiskStallDetector {
   readonly #raw: Pick<RawNode, "isLeader" | "committed" | "stableIndex" | "lastIndex">;
   readonly #electionTicks: number;
   /**
-   * The log index that the leader is waiting to see committed, in order to measure how fast its followers
-   * are.
+   * The index of a log entry that the leader uses to measure the speed of its followers, by timing how long
+   * the entry takes to commit.
    */
   #awaitedIndex = 0;
   #lateTicks = 0;
   #ledTicks = 0;
   /**
-   * Number of Raft ticks for which the leader's disk has completed no pending write although the followers
-   * kept committing entries promptly. After a very long stall, the followers' speed no longer matters.
+   * Duration of the current stall of the leader's disk, in Raft ticks. A tick counts if no pending write
+   * completes while the followers still commit entries quickly. Once the disk has hung for several election
+   * timeouts, ticks count even if the followers are slow.
    */
   #stalledTicks = 0;
 

@@ -143,7 +143,10 @@ export class Progress implements ProgressView {
     }
   }
 
-  /** Returns true if sending `committed` in an empty append could advance the peer's commit index. */
+  /**
+   * Returns true if the peer could advance its commit index on receiving the leader's commit index
+   * (`committed`) in an append without entries.
+   */
   canBumpCommit(committed: number): boolean {
     return committed > this.sentCommit && this.sentCommit < this.next - 1;
   }

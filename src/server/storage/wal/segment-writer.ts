@@ -37,7 +37,7 @@ export interface ActiveSegment extends LiveSegment {
   readonly seed: number;
 }
 
-/** The end of the log inside the active segment. */
+/** The position in the current segment file at which the write-ahead log's next frame will be written. */
 export interface WritePosition {
   readonly offset: number;
   readonly frameSequence: number;

@@ -40,7 +40,7 @@ describe("Changing peer URLs", function () {
   }
 
   for (const storage of ["memory", "rocksdb"]) {
-    it(`keeps serving after member add with a mistyped URL, and member update corrects the URL (${storage})`, async () => {
+    it(`can correct a mistyped URL of a newly added member while the cluster keeps accepting writes (${storage})`, async () => {
       const [first, second] = (await prepare(2)) as [OperatedMember, OperatedMember];
       await first.start({ ...listenAt(first.url), ...clusterOf([first]), storage });
       const mistyped = `http://127.0.0.99:${second.peerPort}`;
@@ -107,11 +107,11 @@ describe("Changing peer URLs", function () {
     for (const [i, scheme] of schemes.entries()) await move(all[i % all.length]!, scheme);
   }
 
-  it("migrates members that already have certificates from http to https, and one of them back to http", async () => {
+  it("can switch members from http to https and back if they already have certificates", async () => {
     await moveTo(["https", "https", "https", "http"], await startThree(certificates));
   });
 
-  it("migrates members from http to https if each gets its certificates only when it moves", async () => {
+  it("can switch members from http to https one at a time if none has a certificate beforehand", async () => {
     await moveTo(["https", "https", "https"], await startThree({}));
   });
 });

@@ -109,7 +109,7 @@ describe("AuthStore", () => {
     ],
   ];
   for (const [what, before, change, code] of rejections) {
-    it(`rejects ${what} and stays unchanged`, () => {
+    it(`rejects ${what}, and leaves its users, roles and revision unchanged`, () => {
       const store = storeAfter(...before);
       const { revision } = store;
       const encoded = store.encoded();
@@ -118,7 +118,7 @@ describe("AuthStore", () => {
     });
   }
 
-  it("increments the auth revision for additions, grants and disabling authentication, but not for enabling it or for repeating a role grant or a disable", () => {
+  it("increments the auth revision for effective changes, except for enabling authentication", () => {
     const store = storeAfter(...rootUser, ...alice);
     assert.equal(store.revision, 7);
     store.apply(enable);
@@ -139,7 +139,7 @@ describe("AuthStore", () => {
     store.assertKnown({ user: "alice", checkedAt: store.revision });
   });
 
-  it("shares the cached grants between users with the same roles", () => {
+  it("caches one set of writable key ranges for all users that have the same roles", () => {
     const bob = [
       authChange("userAdd", { name: "bob" }),
       authChange("userGrantRole", { name: "bob", role: "r" }),
@@ -176,7 +176,7 @@ describe("AuthStore", () => {
     assert.throws(() => store.assertKnown(caller), { code: "authRevisionOld" });
   });
 
-  it("restores the same state from its encoding", () => {
+  it("has the same users, roles and settings after it is serialized and restored", () => {
     const store = storeAfter(...rootUser, ...alice, enable);
     const copy = new AuthStore();
     copy.restore(store.encoded());
@@ -189,7 +189,7 @@ describe("AuthStore", () => {
     );
   });
 
-  it("rejects additions beyond authRecordsMax", () => {
+  it("rejects a new role once the number of users, roles and permissions has reached the limit (authRecordsMax)", () => {
     const grant = (at: number) => permission(at.toString(36).padStart(6, "0"));
     const many = new AuthStore();
     many.restore(

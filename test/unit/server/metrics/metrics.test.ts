@@ -94,11 +94,11 @@ describe("ServerMetrics", () => {
     assert.equal(new Set(types).size, types.length);
   });
 
-  it("can be scraped before the node runs", async () => {
+  it("can be scraped before the member's Raft node has started", async () => {
     assert.match(await metrics.render(), /etcd_disk_wal_fsync_duration_seconds_count 0/);
   });
 
-  it("counts health responses, individual checks and scrapes", async () => {
+  it("counts responses to health requests, the results of each health check, and metrics scrapes", async () => {
     metrics.health.healthServed(true);
     metrics.health.healthServed(false);
     metrics.health.healthServed(false);
@@ -121,7 +121,7 @@ describe("ServerMetrics", () => {
     }
   });
 
-  it("fails the scrape and counts the failure if a source throws", async () => {
+  it("fails a scrape, and counts it as failed, if reading a metric's value throws", async () => {
     const node = new FakeNode();
     let isBroken = true;
     const counters = () => {

@@ -44,7 +44,7 @@ describe("registerPeerMetrics", () => {
     }
   });
 
-  it("counts the events that the peer network reports", async () => {
+  it("records connections, bytes, failures and snapshot transfers for each peer", async () => {
     const registry = new MetricsRegistry();
     const observer = registerPeerMetrics(registry, local);
     observer.known([1n, 2n]);

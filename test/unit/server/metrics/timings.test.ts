@@ -3,7 +3,7 @@ import { MetricsRegistry } from "../../../../src/lib/metrics/registry.ts";
 import { registerTimings } from "../../../../src/server/metrics/timings.ts";
 
 describe("registerTimings", () => {
-  it("exposes timings with etcd's names and units", async () => {
+  it("exports the durations of operations such as WAL syncs and compactions under etcd's metric names and units", async () => {
     const registry = new MetricsRegistry();
     const timings = registerTimings(registry, { wallMs: () => 1_700_000_000_900 });
     timings.walSynced({ entries: 32, bytes: 4_096, durationMs: 3 });

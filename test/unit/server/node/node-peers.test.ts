@@ -24,7 +24,7 @@ const OTHER = 2n;
 const THIRD = 3n;
 
 describe("A member that is suspended because a peer suggests that its data is outdated", () => {
-  it("rejects writes, linearizable reads and membership changes until the most recent suspension has expired", async () => {
+  it("rejects writes, linearizable reads and membership changes until the suspension ends", async () => {
     const fixture = new NodeFixture();
     const network = new ScriptedNetwork(() => fixture.clock);
     await fixture.start({ network });
@@ -101,7 +101,7 @@ describe("MemberNode in a cluster of three", () => {
       .map(({ data }) => decodeCommand(data).command);
   }
 
-  it("forwards a lease grant without a start time for the TTL after it has lost leadership", async () => {
+  it("forwards a lease grant without setting the lease's start time once it is no longer the leader", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     depose();
     await follow(300);
@@ -123,7 +123,7 @@ describe("MemberNode in a cluster of three", () => {
     await fixture.pass(50);
   }
 
-  it("forwards lease requests to the new leader if leadership changed while they were waiting for a ReadIndex response", async () => {
+  it("forwards pending lease requests to the new leader if it loses leadership while confirming it with ReadIndex", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     await fixture.settle(fixture.node.leaseRenew(1n));
     network.isCooperative = false;
@@ -145,7 +145,7 @@ describe("MemberNode in a cluster of three", () => {
     ]);
   });
 
-  it("forwards the renewal of a locally expired lease to the new leader after it was deposed", async () => {
+  it("forwards a lease renewal to the new leader after losing leadership, even if the lease has expired by its own clock", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 2));
     await fixture.pass(1_950);
     network.isCooperative = false;
@@ -156,7 +156,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("forwards a lease renewal whose log entry was in flight when it was deposed", async () => {
+  it("forwards a lease renewal to the new leader if it loses leadership before the renewal is committed", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     network.isCooperative = false;
     fixture.node.leaseRenew(1n).catch(() => {});
@@ -166,7 +166,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("omits the TTL's start time, which only the leader may set, from a lease grant as soon as it hears of another leader", async () => {
+  it("stops setting the start time of new leases as soon as it learns that another member is the leader", async () => {
     network.isCooperative = false;
     depose();
     // The grant is made before the Raft loop has run another cycle.
@@ -175,7 +175,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(forwardedLeaseTimes(), [-1]);
   });
 
-  it("omits the TTL's start time, which only the leader may set, from a lease grant during a leadership transfer", async () => {
+  it("does not set the start time of a new lease while it is transferring leadership", async () => {
     network.isCooperative = false;
     fixture.node.moveLeader(OTHER).catch(() => {});
     fixture.node.leaseGrant(1n, 60).catch(() => {});
@@ -189,7 +189,7 @@ describe("MemberNode in a cluster of three", () => {
     return forwarded().flatMap((command) => (command.kind === "leaseGrant" ? [command.leaseTimeMs] : []));
   }
 
-  it("drops a forwarded lease grant in which a follower has set the TTL's start time", async () => {
+  it("drops a lease grant from a follower if the follower has set the lease's start time, which only the leader may do", async () => {
     const grant: Command = { kind: "leaseGrant", id: 9n, ttl: 60, leaseTimeMs: 3_600_000 };
     const data = encodeCommand({ proposer: THIRD, incarnationId: 5, sequence: 1 }, grant);
     const entries = [{ term: 0, index: 0, type: entryType.normal, data }];
@@ -199,7 +199,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.ok(fixture.member.state.lessor.leaseTimeMs < 60_000);
   });
 
-  it("forwards a lease's first renewal to the new leader if it arrives during a leadership transfer", async () => {
+  it("forwards a lease's first renewal to the new leader if the renewal arrives during a leadership transfer", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     network.isCooperative = false;
     fixture.node.moveLeader(OTHER).catch(() => {});
@@ -214,7 +214,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("does not forward a leader-only command if it is deposed before proposing it", async () => {
+  it("forwards only the lease renewal request, and not the Raft command prepared for it, if it has just lost leadership", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     // The lease has a fixed deadline, so the renewal needs a leaseFloat command first.
     fixture.node.leaseRenew(1n).catch(() => {});
@@ -224,7 +224,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "lease-renew" }]);
   });
 
-  it("rejects a peer's leader-only call when it is not the leader", async () => {
+  it("rejects a peer's request for a lease's remaining TTL if it is no longer the leader", async () => {
     await fixture.settle(fixture.node.leaseGrant(1n, 60));
     const body = encodeLeaseTimeToLiveRequest({ id: 1n, keys: false });
     const callPeer = () => network.handler.handleCall(THIRD, "lease-time-to-live", body);
@@ -243,7 +243,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.match(outcome, /not leader/);
   });
 
-  it("forwards commands in order even if a leader appears between them", async () => {
+  it("forwards two writes in their original order if it learns of a leader between the first and the second", async () => {
     network.isCooperative = false;
     await fixture.pass(5_000);
     assert.equal(fixture.node.leaderId, 0n);
@@ -348,7 +348,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.deepEqual(network.calls, [{ peer: OTHER, method: "member-change" }]);
   });
 
-  it("ignores a peer's report that it was removed as long as it has a leader", async () => {
+  it("keeps running when a peer says that it was removed from the cluster, as long as it still knows a leader", async () => {
     network.handler.mustStop({ kind: "removed" });
     depose();
     await follow(200);
@@ -387,7 +387,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.match(fixture.member.failures[0]?.message ?? "", /permanently removed/);
   });
 
-  it("takes over lease expiry at the first entry of its own term, not at an entry of the previous term", async () => {
+  it("starts expiring leases as a new leader only after it has applied a log entry of its own term", async () => {
     const { term, raftIndex } = fixture.node;
     depose();
     const entry = { term: term + 1, index: raftIndex + 1, type: entryType.normal, data: new Uint8Array(0) };

@@ -23,7 +23,7 @@ describe("MetaStore's Raft traces match byte for byte:", () => defineTraceTests(
 describe("The traces of etcd-io/raft match byte for byte:", () => {
   if (existsSync(publicTraces)) defineTraceTests(publicTraces);
   else {
-    it("all trace files (skipped because their folder is missing)", function () {
+    it("is skipped because the folder with the trace files is missing", function () {
       skip(
         this,
         `the folder ${relative(root, publicTraces)} does not exist; set METASTORE_RAFT_TRACES to the testdata folder of etcd-io/raft`,

@@ -9,7 +9,7 @@ import {
 } from "../../../../src/server/state/member-change.ts";
 
 describe("MemberChange codec", () => {
-  it("round-trips every change", () => {
+  it("decodes any encoded membership change back to the original value", () => {
     fc.assert(
       fc.property(
         fc.record({
@@ -28,7 +28,7 @@ describe("MemberChange codec", () => {
     );
   });
 
-  it("encodes an initial member with an all-zero command id", () => {
+  it("sets the proposal id to zero in the log entry that adds one of the cluster's initial members", () => {
     assert.deepEqual(decodeMemberChange(encodePeerUrls(["http://a:1", "https://ü:2"])), {
       id: { proposer: 0n, incarnationId: 0, sequence: 0 },
       peerUrls: ["http://a:1", "https://ü:2"],

@@ -47,14 +47,14 @@ async function exported(
 describe("openTracing", () => {
   after(stopFakeServers);
 
-  it("exports a span with the status code as part of the caller's trace", async () => {
+  it("exports a span for a gRPC call, with the call's status code and the client's trace id", async () => {
     const received = await exported(0, sampled, grpcCode.internal);
     for (const part of ["store", "n1", "etcdserverpb.KV/Put", "rpc.grpc.status_code", "Internal"])
       assert.ok(received.includes(part), part);
     assert.ok(received.includes(Buffer.from(traceId, "hex")), "the span has the caller's trace id");
   });
 
-  it("starts a new trace at the full sampling rate, and exports nothing at rate 0 if the traceparent header is missing, unsampled or malformed", async () => {
+  it("traces a call that has no valid, sampled traceparent header only if the server's own sampling rate selects it", async () => {
     assert.equal((await exported(0, undefined, grpcCode.ok)).length, 0);
     assert.equal((await exported(0, `00-${traceId}-b7ad6b7169203331-00`, grpcCode.ok)).length, 0);
     assert.equal((await exported(0, "00-none-01", grpcCode.ok)).length, 0);

@@ -57,7 +57,7 @@ export interface ConnectionOptions {
  */
 const TINY_FRAME_BYTES_MAX = 64;
 
-/** What a connection needs from its server. */
+/** The callbacks and shared services that the gRPC server provides to each HTTP/2 connection. */
 export interface ConnectionHooks extends StreamFactory {
   /**
    * Limits the time that each connection spends on incoming frames per event-loop iteration, so that no
@@ -340,7 +340,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     return bytes <= 0 || (isWithinServerBudget && this.#partialMessageBytes <= bytesMax);
   }
 
-  /** Called when the stream has written its END_STREAM. */
+  /** Called when the server has finished its response on an HTTP/2 stream by writing the END_STREAM flag. */
   sendEnded(stream: Http2Stream): void {
     this.#hasResponse = true;
     if (stream.isRemoteClosed) this.#streams.close(stream, "ended");

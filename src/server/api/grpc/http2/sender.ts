@@ -41,18 +41,26 @@ export type HeaderFields = readonly string[] | typeof grpcOkFields;
 interface Piece {
   readonly bytes: Buffer;
   position: number;
-  /** If these bytes are the end of a gRPC message, the length of that whole message. Otherwise undefined. */
+  /**
+   * The length of the whole gRPC message, if this queued buffer is the last part of one. Otherwise undefined.
+   */
   readonly messageBytes: number | undefined;
 }
 
-/** The sender's state for one stream: its send window and its queued data. */
+/**
+ * The sending state of one HTTP/2 stream: its flow-control window and the response data that waits to be
+ * sent.
+ */
 export abstract class SendState {
   readonly id: number;
   windowBytes: number;
-  /** The queued data, or undefined if there is none. */
+  /** The response data that waits to be sent on this HTTP/2 stream, or undefined if there is none. */
   pieces: Piece[] | undefined;
   waitingBytes = 0;
-  /** The trailers, or "data" for an empty DATA frame, that end the stream after the queued data. */
+  /**
+   * How to end the HTTP/2 stream once its queued data has been sent: with these trailers, or with an empty
+   * DATA frame if the value is "data".
+   */
   pendingEnd: HeaderFields | "data" | undefined;
   /** True once the stream has been ended or reset. No more headers or data may be written. */
   isSendClosed = false;
@@ -64,7 +72,7 @@ export abstract class SendState {
 
   /** Called when a queued message of this length has been moved to the write buffer. */
   abstract onMessageSent(messageBytes: number): void;
-  /** Called when END_STREAM has been written. */
+  /** Called when the last frame of the response, which has the HTTP/2 END_STREAM flag, has been written. */
   abstract onSendEnded(): void;
 }
 
@@ -305,7 +313,9 @@ export class Sender {
     return true;
   }
 
-  /** Writes queued data as far as the windows and the socket's backlog allow. */
+  /**
+   * Writes queued response data until the HTTP/2 flow-control windows are used up or the socket is congested.
+   */
   writeQueued(): void {
     if (this.#readyStreams.size === 0) return;
     // A stream that still has data is added to the set again, so this loop visits it after all other streams.
@@ -455,9 +465,12 @@ export class Sender {
   }
 
   /**
-   * Writes an HTTP/2 frame header into the write buffer and returns the offset of the payload. For a control
-   * frame, space is reserved for the whole payload. For other frames, it is reserved for a gRPC length prefix
-   * and, if they are few enough to copy, `copied` more bytes.
+   * Writes an HTTP/2 frame header into the write buffer and returns the offset at which the payload starts.
+   *
+   * For a control frame, buffer space is reserved for the whole payload. For a data or header frame, space is
+   * reserved for a gRPC length prefix.
+   * @param copied - Number of payload bytes that the caller wants to copy into the buffer. Space is reserved
+   *   for them too, unless they exceed the size limit for copying.
    */
   #beginFrame(payloadBytes: number, type: number, flags: number, streamId: number, copied = 0): number {
     const reservedBytes =

@@ -149,7 +149,10 @@ export class GatewayStream implements DuplexStream {
     else this.#options.req.resume();
   }
 
-  /** Delivers the next batch of request messages. One chunk of the body can contain thousands. */
+  /**
+   * Parses the next batch of JSON messages from the HTTP request body and passes them to the RPC handler.
+   * Batches are needed because a single read from the socket can contain thousands of messages.
+   */
   #deliver(): void {
     try {
       for (let count = 0; count < MESSAGES_PER_BATCH; count++) {

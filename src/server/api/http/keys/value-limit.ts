@@ -4,8 +4,9 @@ import type { ByteString } from "../../../../lib/bytes.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Returns the maximum size of the value in a PUT of `key`, in bytes. The key counts toward `requestBytesMax`
- * once for the put and once for each condition. The result is negative if the key alone is too large.
+ * Returns the size of the largest value that an HTTP PUT can store under `key`, in bytes. The key uses up
+ * part of the request size limit: once for the put itself, and once more for each precondition. The result is
+ * negative if the key alone is too large.
  */
 export function valueBytesMax(requestBytesMax: number, key: ByteString, conditions: number): number {
   return requestBytesMax - limits.httpWriteOverheadBytes - key.length * (1 + conditions);

@@ -22,9 +22,9 @@ export class SpillFiles {
   #lastNumber = 0;
 
   /**
-   * Creates the factory for spill files.
+   * Creates a factory for the temporary files that buffer a backup while a slow client downloads it.
    *
-   * @param directory - A directory used only for these files. Leftovers of a previous process are removed
+   * @param directory - A directory used only for these files. Files left by a previous process are removed
    *   when the first file is opened.
    */
   constructor(fs: Fs, directory: string, freeBytes: (path: string) => Promise<number>, log: Logger) {
@@ -35,8 +35,9 @@ export class SpillFiles {
   }
 
   /**
-   * Opens a spill file for about `sizeBytes` bytes. Returns undefined if that fails or the disk is too full.
-   * The WAL and snapshots have priority for disk space, and a backup still works without the file.
+   * Opens a temporary file that buffers about `sizeBytes` bytes of a backup for a slow client. Returns
+   * undefined if the file cannot be opened or the disk is too full. The download still works without the
+   * file.
    */
   async open(sizeBytes: number): Promise<FsFile | undefined> {
     const number = ++this.#lastNumber;

@@ -49,7 +49,7 @@ describe("Clients that connect while a member is starting", () => {
   afterEach(() => fixture.end());
 
   for (const scheme of ["http", "https"]) {
-    it(`wait, and get a response on the same connection once there is a quorum: ${scheme}`, async () => {
+    it(`get their response over ${scheme} once the cluster has a quorum, without having to reconnect`, async () => {
       const tls = scheme === "https" ? { "cert-file": tlsFile("cert"), "key-file": tlsFile("key") } : {};
       const first = fixture.start({
         ...flagsOf("a"),
@@ -102,7 +102,7 @@ describe("Clients that connect while a member is starting", () => {
     await assert.rejects(once(dial(port, "127.0.0.1"), "connect"), { code: "ECONNREFUSED" });
   });
 
-  it("are disconnected after startWaitMsMax, so that an abandoned write cannot run much later", async () => {
+  it("are disconnected if startup takes longer than the time limit (startWaitMsMax)", async () => {
     const clock = new (class extends SystemClock {
       override after(delayMs: number, fn: () => void): Timer {
         return super.after(delayMs === limits.startWaitMsMax ? 10 : delayMs, fn);

@@ -22,8 +22,8 @@ const member = {
   isLearner: false,
 };
 
-describe("Values in etcd's buckets", () => {
-  it("encodes members and the Raft configuration as etcd 3.7.4's JSON, including ids above 2^53", () => {
+describe("Encoding of values in etcd's database file", () => {
+  it("writes members and the Raft configuration as the same JSON as etcd 3.7.4, even for ids above 2^53", () => {
     assert.equal(
       encodeMember(member).toString(),
       '{"id":13703646208778057879,"peerURLs":["http://127.0.0.1:22001"],"name":"e1","clientURLs":["http://127.0.0.1:22000"]}',
@@ -53,12 +53,12 @@ describe("Values in etcd's buckets", () => {
     assert.ok(encodeLease(longest).length <= leaseBytesMax);
   });
 
-  it("reads the remaining time from etcd's lease checkpoint", () => {
+  it("reads a lease's remaining TTL from a lease record that etcd has checkpointed", () => {
     const bytes = Buffer.from([0x08, 5, 0x10, 60, 0x18, 7]);
     assert.deepEqual(decodeLease(bytes, false), { id: 5n, ttlSeconds: 60, leftMs: 7_000 });
   });
 
-  it("rejects malformed origins, members and ids", () => {
+  it("rejects malformed backup metadata, member records and ids", () => {
     const origin = {
       ...{ clusterId: id, memberId: 1n, memberName: "n1", productVersion: "0.1.0" },
       ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },

@@ -31,12 +31,12 @@ function stallTicks(
 }
 
 describe("DiskStallDetector", () => {
-  it("reports a stall once per election timeout while followers commit quickly without the leader's disk", () => {
+  it("reports a stall once per election timeout if the leader's disk hangs while the followers commit quickly", () => {
     assert.deepEqual(stallTicks(25, 0), [10, 20]);
     assert.equal(stallTicks(25, 2).length, 2);
   });
 
-  it("reports no early stall of the leader's disk if the followers are slow too, and no stall if they commit nothing", () => {
+  it("delays reporting the leader's hung disk if the followers are slow too, and never reports it if they commit nothing", () => {
     assert.deepEqual(stallTicks(49, 6), []);
     assert.deepEqual(stallTicks(99, 100), []);
   });
@@ -58,7 +58,7 @@ describe("DiskStallDetector", () => {
     assert.deepEqual(due, [50, 60, 70]);
   });
 
-  it("measures the stall from the last completed write", () => {
+  it("restarts its stall timer whenever a disk write completes", () => {
     const raw = { isLeader: true, committed: 7, stableIndex: 5, lastIndex: 7 };
     const stall = stallOf(raw);
     const due = [1, 2, 3, 4, 5, 6, 7, 8, 9, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((ticks) => stall.tick(ticks));

@@ -37,8 +37,8 @@ function setUp(options: { readonly snapshotIndex?: number; readonly commit?: num
   return { checks, state, log };
 }
 
-describe("IdentityChecks", () => {
-  it("derives the fingerprint that identifies the cluster from the first command in the log, even an uncommitted one", () => {
+describe("A member's knowledge of its cluster's identity and history", () => {
+  it("includes a unique cluster fingerprint as soon as the log contains a command, even an uncommitted one", () => {
     const { checks, log } = setUp();
     assert.equal(checks.fingerprintOnDisk, undefined);
     log.append([entry(1, 1), entry(2, 2)]);
@@ -48,14 +48,14 @@ describe("IdentityChecks", () => {
     assert.equal(checks.clusterFingerprint, "");
   });
 
-  it("has no fingerprint to identify the cluster after a restore from a backup, until a command enters the log", () => {
+  it("includes no unique cluster fingerprint after a restore from a backup, until the first command is logged", () => {
     const { checks, log } = setUp({ snapshotIndex: 9 });
     assert.ok(checks.isRestored && checks.fingerprintOnDisk === undefined);
     log.append([{ ...entry(10, 5), data: encodeCommand(id, { kind: "clusterVersion", version: 1 }) }]);
     assert.equal(checks.fingerprintOnDisk, clusterFingerprintOf(id));
   });
 
-  it("takes the fingerprint that identifies the cluster from the state machine once a command has been applied", () => {
+  it("takes the unique cluster fingerprint from the state machine once a command has been applied", () => {
     const { checks, state } = setUp({ snapshotIndex: 9 });
     state.recordCommandId(id);
     assert.ok(
@@ -65,7 +65,7 @@ describe("IdentityChecks", () => {
     );
   });
 
-  it("considers a peer to have run before if the applied membership contains the name that the peer published", () => {
+  it("counts a peer as previously started if the member list contains the peer's name", () => {
     const { checks, state } = setUp();
     assert.ok(!checks.hasStarted(2n));
     state.membership.setAttributes(2n, "m2", []);
@@ -73,7 +73,7 @@ describe("IdentityChecks", () => {
     assert.ok(!checks.hasStarted(9n));
   });
 
-  it("considers a peer to have run before while an unapplied log entry publishes the peer's name, but not once it is overwritten", () => {
+  it("counts a peer as previously started as long as the log holds an unapplied entry that announces the peer's name", () => {
     const { checks, log } = setUp();
     const command = { kind: "memberAttributes", memberId: 2n, name: "m2", clientUrls: [] } as const;
     log.append([entry(1, 2), { ...entry(2, 2), data: encodeCommand(id, command) }]);
@@ -82,14 +82,14 @@ describe("IdentityChecks", () => {
     assert.ok(!checks.hasStarted(2n));
   });
 
-  it("reports the log as replayed once the member has applied up to the commit index that it found at startup", () => {
+  it("counts the log as replayed once all entries that were committed at startup are applied", () => {
     const { checks, state } = setUp({ commit: 2 });
     assert.ok(!checks.isReplayed);
     state.beginEntry({ index: 2, term: 2 });
     assert.ok(checks.isReplayed);
   });
 
-  it("does not report the member as empty while its log has unapplied entries", () => {
+  it("counts the member as possibly holding data while its log has unapplied entries", () => {
     const { checks, state, log } = setUp();
     log.append([entry(1, 2)]);
     assert.ok(!checks.isEmpty);
@@ -97,7 +97,7 @@ describe("IdentityChecks", () => {
     assert.ok(checks.isEmpty);
   });
 
-  it("isOnlyVoterWithout(peer) is true only if the log makes this member the sole voter and has never listed that peer", () => {
+  it("treats a peer as a stranger to a single-voter cluster only if the peer was never a member", () => {
     const { checks, state, log } = setUp();
     assert.ok(!checks.isOnlyVoterWithout(9n) && !checks.hasRemovedMembers);
     state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });

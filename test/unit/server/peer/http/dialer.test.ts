@@ -27,7 +27,7 @@ const mutual: TlsSource = { rules: { isClientCertRequired: true }, material: { c
 const listen = [{ host: "127.0.0.1", port: 0, isTls: true }];
 
 describe("The Dialer of peer connections", () => {
-  it("rejects invalid URLs, which MemberUpdate does not validate", () => {
+  it("throws if asked to connect to a malformed peer URL", () => {
     const dialer = new Dialer(undefined);
     for (const url of [
       "",

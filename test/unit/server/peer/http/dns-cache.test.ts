@@ -79,7 +79,7 @@ describe("DnsCache", () => {
     const none: LookupAll = (_hostname, _options, done) => done(new Error("broken"), []);
     await assert.rejects(new DnsCache(none).bindAddress("x"), /broken/);
   });
-  it("does not let hanging lookups block other names, and later looks up the names that were slow one at a time", () => {
+  it("keeps resolving other host names while lookups hang, and allows only one lookup at a time for names known to be slow", () => {
     const clock = new SimClock();
     const names = new FakeResolver();
     const cache = new DnsCache(names.lookupAll, clock);

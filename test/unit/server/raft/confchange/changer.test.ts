@@ -39,8 +39,8 @@ const action = fc.oneof(
   fc.record({ kind: fc.constant("leaveJoint" as const) }),
 );
 
-describe("Changer and restoreMembership", () => {
-  it("restores the same membership from its ConfState after any sequence of changes", () => {
+describe("Raft configuration changes", () => {
+  it("always produce a membership that can be rebuilt from its saved form (ConfState)", () => {
     fc.assert(
       fc.property(fc.array(action, { maxLength: 20 }), (actions) => {
         let membership = of({ voters: [1n] });
@@ -70,7 +70,7 @@ describe("Changer and restoreMembership", () => {
     );
   });
 
-  it("restores a ConfState with ids in any order, and rejects an inconsistent ConfState", () => {
+  it("can start from a saved configuration (ConfState) with ids in any order, but not from an inconsistent one", () => {
     assert.deepEqual(of({ voters: [3n, 1n, 2n], learners: [9n, 5n] }).config.incoming, [1n, 2n, 3n]);
     assert.deepEqual(of({}).config, emptyTrackerConfig);
     assert.throws(() => of({ voters: [1n], learnersNext: [2n] }), /differs from the given ConfState/);
@@ -78,7 +78,7 @@ describe("Changer and restoreMembership", () => {
     assert.throws(() => of({ voters: [1n], autoLeave: true }), /differs from the given ConfState/);
   });
 
-  it("allows a simple change to alter at most one voter", () => {
+  it("may add or remove at most one voter unless they use joint consensus", () => {
     const three = of({ voters: [1n, 2n, 3n] });
     const changer = new Changer(three, 10, limits);
     assert.throws(
@@ -103,7 +103,7 @@ describe("Changer and restoreMembership", () => {
     assert.deepEqual(three.config.incoming, [1n, 2n, 3n], "the original membership must be unchanged");
   });
 
-  it("marks a new peer as recently active, and sets its next index to the log's last index (or 1 for an empty log)", () => {
+  it("mark a new peer as recently active, and start replicating to it at the last log index (1 if the log is empty)", () => {
     for (const [lastIndex, next] of [
       [10, 10],
       [0, 1],
@@ -116,7 +116,7 @@ describe("Changer and restoreMembership", () => {
     }
   });
 
-  it("keeps a demoted or removed voter until the joint configuration is left", () => {
+  it("keep a demoted or removed voter until joint consensus ends", () => {
     const joint = new Changer(of({ voters: [1n, 2n] }), 10, limits).enterJoint(true, [
       change("addLearnerNode", 2n),
       change("addNode", 3n),
@@ -142,7 +142,7 @@ describe("Changer and restoreMembership", () => {
     assert.equal(new Changer(removed, 10, limits).leaveJoint().progress.has(2n), false);
   });
 
-  it("throws if the existing membership violates an invariant", () => {
+  it("throw if the current membership is inconsistent, such as a member that is both a learner and a voter", () => {
     const voter = newProgress(1n, 1, limits);
     const learner = Object.assign(newProgress(2n, 1, limits), { isLearner: true });
     const progress = new Map([

@@ -10,7 +10,7 @@ const record = (name: string, modRevision: number, valueBytes = 43): VersionedRe
   put(name, modRevision, 0, "x".repeat(valueBytes));
 
 describe("RecordCache", () => {
-  it("returns the record set last, and nothing after a delete", () => {
+  it("returns the most recently stored record of a key, and nothing once the key is deleted", () => {
     const cache = new RecordCache(SIZE_BYTES);
     const [first, second] = [record("a", 2), record("a", 3)];
     cache.set(first);
@@ -21,7 +21,7 @@ describe("RecordCache", () => {
     assert.equal(cache.get(first.key), undefined);
   });
 
-  it("keeps the most recently used records up to half its size, and never exceeds its size", () => {
+  it("evicts old records to stay within its capacity, and keeps the recently used ones", () => {
     const cache = new RecordCache(SIZE_BYTES);
     const hot = record("\x00", 2);
     cache.set(hot);
@@ -38,14 +38,14 @@ describe("RecordCache", () => {
     assert.ok(held.filter((isHeld) => isHeld).length <= 99);
   });
 
-  it("does not cache a very large record, and drops the previous record of its key", () => {
+  it("forgets a key if the key's new record is too large to cache", () => {
     const cache = new RecordCache(SIZE_BYTES);
     cache.set(record("a", 2));
     cache.set(record("a", 3, SIZE_BYTES / 8));
     assert.equal(cache.get(record("a", 2).key), undefined);
   });
 
-  it("never returns a stale record after any sequence of operations", () => {
+  it("never returns an outdated record, whatever the order of sets, gets and deletes", () => {
     const step = fc.record({
       kind: fc.constantFrom("set", "set", "get", "delete"),
       name: fc.integer({ min: 0, max: 30 }),

@@ -7,7 +7,7 @@ import { BodyBudget } from "../../../../../../src/server/api/http/io/body-budget
 import { HttpFixture } from "../http-fixture.ts";
 
 describe("BodyBudget (memory limit for HTTP bodies)", () => {
-  it("drops the oldest large unfinished upload when the limit is exceeded, but not a small upload or the only one", () => {
+  it("aborts the oldest large upload when the limit is exceeded, unless it is the only upload in progress", () => {
     const bodies = new BodyBudget(1_000);
     const evicted: string[] = [];
     const begin = (name: string, bytes: number) => {
@@ -31,7 +31,7 @@ describe("BodyBudget (memory limit for HTTP bodies)", () => {
     assert.deepEqual(evicted, ["first", "third"]);
   });
 
-  it("counts bytes reserved with hold() until they are released, and calls the eviction callback if the limit is exceeded", () => {
+  it("tells the oldest holder of reserved memory to give it up when the reservations exceed the limit", () => {
     const bodies = new BodyBudget(1_000);
     const evicted: string[] = [];
     const hold = (name: string, bytes: number) => bodies.hold(bytes, () => evicted.push(name));
@@ -45,7 +45,7 @@ describe("BodyBudget (memory limit for HTTP bodies)", () => {
     assert.deepEqual(evicted, ["first"]);
   });
 
-  it("evicts slow uploads beyond httpUnfinishedBytesMax while a fast upload succeeds", async () => {
+  it("aborts stalled uploads when together they exceed the limit (httpUnfinishedBytesMax), so that a fast upload still succeeds", async () => {
     const fixture = await HttpFixture.start();
     const part = Buffer.alloc(1_500_000, "x");
     const count = Math.ceil((1.3 * limits.httpUnfinishedBytesMax) / part.length);

@@ -57,7 +57,7 @@ describe("Lock service", () => {
     assert.deepEqual(order, ["db/b2", "db/c3"]);
   });
 
-  it("waits for a lock that a client holds by writing its own key under the lock's prefix", async () => {
+  it("makes a Lock call wait if another client took the lock by writing a key directly under the lock's prefix", async () => {
     await node.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
     let isGiven = false;
     const given = lock(0xa1n).then(() => {
@@ -107,7 +107,7 @@ describe("Lock service", () => {
     return { retry, late, context };
   }
 
-  it("does not release a lock that is acquired while a cancelled Lock call with the same lease is being cleaned up", async () => {
+  it("keeps a newly acquired lock held when a duplicate Lock call with the same lease is cancelled at the same time", async () => {
     const { retry, late, context } = await startLateCall();
     const propose = node.propose.bind(node);
     node.propose = (async (...args: Parameters<typeof propose>) => {

@@ -11,7 +11,7 @@ import { skipIf } from "../../../../../support/harness/skip.ts";
 
 const fs = new NodeFs();
 
-describe("lowerCompactionPriority", () => {
+describe("Lowering the CPU priority of RocksDB's compaction threads", () => {
   let tasks: string;
   beforeEach(async () => {
     tasks = await mkdtemp(join(tmpdir(), "metastore-tasks-"));
@@ -40,7 +40,7 @@ describe("lowerCompactionPriority", () => {
     }
   });
 
-  it("ignores threads that have exited and a missing task directory", async function () {
+  it("does nothing if a thread has exited or the /proc directory that lists the threads is missing", async function () {
     skipIf(this, process.platform !== "linux" && "requires Linux");
     await mkdir(join(tasks, "4194305"));
     assert.equal(await lowerCompactionPriority(fs, tasks), 0);
@@ -49,7 +49,7 @@ describe("lowerCompactionPriority", () => {
     assert.equal(await lowerCompactionPriority(fs, join(tasks, "none")), 0);
   });
 
-  it("is applied when a real database is opened", async function () {
+  it("happens automatically when a RocksDB database is opened", async function () {
     skipIf(this, process.platform === "linux" ? rocksSkipReason : "requires Linux");
     const options = { path: join(tasks, "db"), cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 };
     const database = await openRocksDatabase(options);
