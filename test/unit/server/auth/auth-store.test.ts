@@ -118,7 +118,7 @@ describe("AuthStore", () => {
     });
   }
 
-  it("increments the auth revision for effective changes, except for enabling authentication", () => {
+  it("increments the auth revision when users or roles are added or authentication is disabled, but not when it is enabled", () => {
     const store = storeAfter(...rootUser, ...alice);
     assert.equal(store.revision, 7);
     store.apply(enable);

@@ -28,7 +28,7 @@ describe("MemberChange codec", () => {
     );
   });
 
-  it("sets the proposal id to zero in the log entry that adds one of the cluster's initial members", () => {
+  it("sets the command id to zero in the log entry that adds one of the cluster's initial members", () => {
     assert.deepEqual(decodeMemberChange(encodePeerUrls(["http://a:1", "https://ü:2"])), {
       id: { proposer: 0n, incarnationId: 0, sequence: 0 },
       peerUrls: ["http://a:1", "https://ü:2"],

@@ -97,7 +97,7 @@ describe("A member's knowledge of its cluster's identity and history", () => {
     assert.ok(checks.isEmpty);
   });
 
-  it("treats a peer as a stranger to a single-voter cluster only if the peer was never a member", () => {
+  it("tells whether this member is the only voter of a cluster that a given peer has never belonged to", () => {
     const { checks, state, log } = setUp();
     assert.ok(!checks.isOnlyVoterWithout(9n) && !checks.hasRemovedMembers);
     state.membership.restore({ members: members.slice(0, 1), removed: [2n], pendingVoters: [] });
