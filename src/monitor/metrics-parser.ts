@@ -2,7 +2,10 @@
 
 import type { Histogram, MemberMetrics } from "./cluster-sample.ts";
 
-/** Metric names for each value: the name in etcd 3.4 and later first, then older names. */
+/**
+ * The Prometheus metric names from which each dashboard value is read. The name in etcd 3.4 and later comes
+ * first, followed by older names.
+ */
 const families = {
   puts: ["etcd_mvcc_put_total", "etcd_debugging_mvcc_put_total"],
   ranges: ["etcd_mvcc_range_total", "etcd_debugging_mvcc_range_total"],

@@ -8,7 +8,7 @@ import { ServerProcess } from "../support/harness/index.ts";
 describe("A member with default settings and a heap of 96 MiB", function () {
   this.timeout(180_000);
 
-  it("reports NOSPACE instead of aborting, restarts, and recovers through deletion and compaction", async () => {
+  it("reports NOSPACE instead of crashing when it is full, and accepts writes again after a restart, deletes and a compaction", async () => {
     const folder = mkdtempSync(join(tmpdir(), "metastore-heap-"));
     const nodeFlags = ["--max-old-space-size=96"];
     const server = await ServerProcess.prepare({ kind: "metastore", folder, nodeFlags });

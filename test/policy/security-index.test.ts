@@ -49,7 +49,7 @@ describe("The index of security tests", () => {
     );
   });
 
-  it("has a row for every advisory that a test mentions", async () => {
+  it("lists every CVE or GHSA id that a test mentions", async () => {
     const { stdout } = await run("git", [
       "grep",
       "-hoE",

@@ -53,8 +53,8 @@ const identity = (bytes: Buffer): Buffer => bytes;
 const noBytes = Buffer.alloc(0);
 
 /**
- * Minimum time that a connection attempt is given to complete, even if no call waits for it any more, in
- * milliseconds. Many clients that connect together can keep a server busy for seconds.
+ * Minimum timeout for a connection attempt, in milliseconds, even if the call that started the attempt gives
+ * up sooner. It is long because a server can be busy for seconds when many clients connect at once.
  */
 const readyMsMin = 10_000;
 

@@ -114,8 +114,8 @@ export const encodeWatchRequest = encoder(writeWatchRequest);
 export const decodeWatchRequest = decoder(readWatchRequest);
 
 /**
- * Writes every field of a watch response except the events. The caller writes those first, because they have
- * the highest field number.
+ * Encodes every field of a watch response except the events. The protobuf writer works backwards, from the
+ * last field to the first, so the caller must write the events before calling this.
  */
 function writeWatchResponseFields(writer: Writer, message: WatchResponseFields): void {
   writer.bool(0x38, message.fragment);
@@ -173,8 +173,8 @@ function readWatchResponse(reader: Reader): WatchResponse {
 }
 
 /**
- * A watch response in which `events` is optional, because the caller may give already encoded events to the
- * encoder instead.
+ * A watch response whose `events` field is optional. The field is omitted when the events are passed to the
+ * encoder separately, already in protobuf form.
  */
 export type WatchResponseFields = Omit<WatchResponse, "events"> & { events?: readonly Event[] };
 

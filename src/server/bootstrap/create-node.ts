@@ -22,8 +22,9 @@ import type { StartContext } from "./start-context.ts";
 const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
 
 /**
- * Opens the peer listeners. `node` returns undefined until the node exists. Rejects if an address cannot be
- * bound.
+ * Starts listening for connections from other members. Rejects if an address cannot be bound.
+ *
+ * @param node - Returns this member's Raft node, or undefined if the node has not been created yet.
  */
 export function openNetwork(
   { config, clock, fs, prng, log, metrics, tls }: StartContext,
@@ -56,8 +57,8 @@ export function openNetwork(
 }
 
 /**
- * Returns a logger that demotes info messages to debug. Console readers want to see leader changes, not every
- * vote.
+ * Returns a logger that logs info messages at debug level. It is used for Raft's messages, so that the
+ * console is not cluttered with every vote of an election.
  */
 function demoteInfoToDebug(log: Logger): Logger {
   return { ...log, info: log.debug };

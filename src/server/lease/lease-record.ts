@@ -7,8 +7,9 @@ import { NOT_IN_HEAP } from "./expiry-heap.ts";
 /**
  * The replicated state of one lease, as stored in a snapshot.
  *
- * `deadlineMs` is a time on the lease clock. If it is undefined the lease is floating: only the leader's
- * memory records its renewals, and a new leader gives it the full TTL.
+ * `deadlineMs` is the expiry time, measured on a replicated millisecond counter that only leaders advance. If
+ * it is undefined, only the leader knows when the lease expires, and a new leader gives the lease its full
+ * TTL again.
  */
 export interface LeaseRecord {
   readonly id: bigint;
@@ -27,28 +28,29 @@ export interface LeaseSnapshot {
 }
 
 /**
- * A lease as a member holds it in memory. The fields after `serial` are used only by the leader, and are
- * reset each time this member becomes leader.
+ * The in-memory state of a lease. The fields that track expiry (`epoch` and those below it) are used only by
+ * the leader, and are reset each time this member becomes leader.
  */
 export interface Lease {
   readonly id: bigint;
   readonly ttlSeconds: number;
   deadlineMs: number | undefined;
-  /** The attached keys. The set is created when the first key is attached. */
+  /** The keys attached to this lease, or undefined if no key has been attached yet. */
   keys: Set<ByteString> | undefined;
   /** Estimated memory that the attached keys take, in bytes. */
   keysBytes: number;
   /**
-   * The value that a member-wide counter of key attachments had when a key was last attached to this lease.
+   * A number that increases whenever a key is attached to this lease. The authorization code compares it with
+   * an earlier value to detect that the lease has gained keys.
    */
   lastAttachment: number;
   /**
-   * Local sequence number of the lease. It increases in the order in which this member learned of the leases.
+   * The position of this lease in the order in which this member learned of its leases. It is not replicated.
    */
   readonly serial: number;
   /**
-   * The leadership period in which this member last started to track the lease's expiry, or 0 if it never
-   * has. Periods are numbered from 1, one for each time this member becomes leader.
+   * Identifies the period as leader in which this member last started to track the lease's expiry: 1 for the
+   * first time it was leader, 2 for the second, and so on. 0 if it has never tracked the lease.
    */
   epoch: number;
   /** The lease's entry in the leader's priority queue of expiry times. */
@@ -59,13 +61,13 @@ export interface Lease {
    */
   confirmedDueMs: number;
   /**
-   * The timer entry that tells the leader when to check whether this lease is still being renewed. If it is
-   * not, the leader writes the lease's deadline to the Raft log.
+   * A timer that makes the leader check whether clients are still renewing this lease. If renewals have
+   * stopped, the leader writes the lease's deadline to the Raft log.
    */
   readonly idle: HeapNode;
   /**
-   * Monotonic time of the lease's last renewal, of its grant, or at which this member became leader,
-   * whichever is latest.
+   * When the lease was last renewed or granted, on the monotonic clock. If this member became leader after
+   * that, it is the time at which it became leader.
    */
   renewedAtMs: number;
   /**

@@ -27,8 +27,8 @@ export function readSetOfPut(request: Pick<PutRequest, "key">): PrefetchRequest[
 }
 
 /**
- * Requests the key's newest record at `revision`, even if it is a tombstone. A request for the current state
- * may omit tombstones.
+ * Returns a request to prefetch a key's record as of `revision` from disk. The record is loaded even if it is
+ * a tombstone (a deletion marker).
  */
 export function prefetchAtRevision(key: ByteString, revision: number): PrefetchRequest {
   return keyPrefetch(key, revision);
@@ -56,22 +56,25 @@ export function readSetOfKeys(keys: Iterable<ByteString>): PrefetchRequest[] {
 }
 
 /**
- * Returns what the disk engine must prefetch for a Range request. Values may be omitted, so no write may come
- * between the prefetch and the read.
+ * Returns the data that must be prefetched from disk for a Range request. Values that the request does not
+ * need may be left out, so the store must not be written between the prefetch and the read.
  *
- * @param now - The revision to treat as current while a large write is being applied in time slices,
- *   otherwise undefined.
+ * @param now - While a large write is only partly applied, the revision that readers see as current.
+ *   Otherwise undefined.
  */
 export function readSetOfRange(request: RangeRequest, now?: number, isCounted = true): PrefetchRequest[] {
   const prefetch = rangePrefetch(request, now, true);
   return [prefetch.kind === "range" ? { ...prefetch, isCounted } : prefetch];
 }
 
-/** Selects what is prefetched for a transaction in addition to the keys that it writes. */
+/**
+ * Options that determine which data is prefetched from disk for a transaction, besides the keys that it
+ * writes.
+ */
 interface TxnReadSetOptions {
   /**
-   * The store's compact revision. Ranges below it are not prefetched, because the transaction is rejected if
-   * it reaches one.
+   * The revision at which the store was last compacted. Range operations at older revisions are not
+   * prefetched, because they fail anyway.
    */
   readonly compactRevision: number;
   /**
@@ -80,12 +83,12 @@ interface TxnReadSetOptions {
    */
   readonly isAwaited?: boolean;
   /**
-   * If true, also prefetches the number of keys in each range, to check the limit on how many keys a
-   * transaction may examine.
+   * If true, the number of keys in each range is also prefetched. The counts are needed to enforce the limit
+   * on how many keys a transaction may examine.
    */
   readonly isCounted?: boolean;
   /**
-   * The revision to treat as current while a large write is being applied in time slices, otherwise
+   * While a large write is only partly applied, the revision that readers see as current. Otherwise
    * undefined.
    */
   readonly now?: number | undefined;
@@ -107,8 +110,8 @@ export function readSetOfTxn(request: TxnRequest, options: TxnReadSetOptions): P
 }
 
 /**
- * Returns whether a list of prefetch requests names only single keys at the current revision. Such lists can
- * be combined into one prefetch.
+ * Returns whether every prefetch request in the list is for a single key at the current revision. Several
+ * such lists can be loaded from disk together.
  */
 export function hasOnlyCurrentKeys(readSet: readonly PrefetchRequest[]): boolean {
   return readSet.every((prefetch) => prefetch.kind === "key" && prefetch.revision === undefined);
@@ -121,7 +124,10 @@ class TxnReadSet {
   readonly #isCounted: boolean;
   readonly #now: number | undefined;
   readonly #isView: boolean;
-  /** The ranges added so far, so that a repeated range is loaded only once. */
+  /**
+   * The key ranges that this transaction already prefetches, so that a range that appears twice is loaded
+   * only once.
+   */
   readonly #intervals = new Set<string>();
 
   constructor(options: TxnReadSetOptions) {
@@ -194,7 +200,7 @@ function keyPrefetch(key: ByteString, revision: number | undefined): PrefetchReq
   return { kind: "key", key, revision };
 }
 
-/** Requests all keys of the interval in the current state. */
+/** Returns a request to prefetch all current keys in a key range from disk. */
 function intervalPrefetch(
   start: ByteString,
   end: ByteString,

@@ -35,8 +35,8 @@ export interface LeaseDirectory {
 }
 
 /**
- * Called once for each write transaction that changed something, after its records have become visible. If
- * `records` is undefined, they are not in memory and must be read from history.
+ * Called once for each write transaction that changed the store, after readers can see the changes. `records`
+ * holds the changes. If it is undefined, the listener must read them from the store's history.
  */
 export type CommitListener = (revision: number, records: readonly VersionedRecord[] | undefined) => void;
 
@@ -61,9 +61,9 @@ export interface KvReader {
   /**
    * Executes a validated Range request. Only the revision is set in the response header.
    *
-   * @param isCounted - False if the caller ignores `count` when `more` is set. At a past revision, that saves
-   *   visiting all keys.
-   * @param loadedBytesMax - The read is rejected if it would load more than this from disk.
+   * @param isCounted - False if the caller does not need the total key count when the result is cut off by
+   *   the request's limit. A read at a past revision can then stop early.
+   * @param loadedBytesMax - The read is rejected if it would load more than this many bytes from disk.
    */
   range(request: RangeRequest, isCounted?: boolean, loadedBytesMax?: number): MaybePromise<RangeResponse>;
   /**
@@ -81,7 +81,10 @@ export interface KvReader {
    * revision.
    */
   lastChange(key: ByteString): MaybePromise<LastChange | undefined>;
-  /** Computes HashKV with etcd's algorithm, in time slices. Revision 0 means the current revision. */
+  /**
+   * Computes the same hash of the store as etcd's HashKV, yielding to the event loop as it goes. Revision 0
+   * means the current revision.
+   */
   hashKv(revision: number): Promise<ContentHash>;
   stats(): EngineStats;
   /** Returns the storage used, in bytes (see Engine.storedBytes). */
@@ -98,22 +101,23 @@ export interface KvReader {
 export interface KvWriter {
   put(request: PutRequest): PutResponse;
   /**
-   * Deletes a range. If the request asks for previous key-values and they exceed `previousBytesMax`, throws a
-   * RequestError and deletes nothing.
+   * Deletes a range of keys. If the request sets prev_kv and the key-value pairs to return exceed
+   * `previousBytesMax` bytes, throws a RequestError and deletes nothing.
    */
   deleteRange(request: DeleteRangeRequest, previousBytesMax?: number): MaybePromise<DeleteRangeResponse>;
   /**
    * Executes a transaction.
    *
-   * @param isAwaited - False if no client is waiting. The response then omits the results of ranges.
-   * @param isLoaded - False if the transaction's data was too large to prefetch and must be loaded operation
-   *   by operation. If the response is too large as well, the transaction is still applied, and a
-   *   RequestError is thrown afterwards.
+   * @param isAwaited - False if no client is waiting. The response then omits the results of Range
+   *   operations.
+   * @param isLoaded - False if the transaction's data was too large to load from disk in advance. Each
+   *   operation then loads its own data. In that case, an oversized response causes a RequestError, but only
+   *   after the transaction has been applied.
    */
   txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): MaybePromise<TxnResponse>;
   /**
-   * Returns whether the transaction stays within the limit on examined keys. The result is the same on every
-   * member.
+   * Returns whether the transaction stays within the limit on how many keys one transaction may examine. The
+   * result is the same on every member.
    */
   isAffordable(request: TxnRequest): boolean;
   /**
@@ -127,8 +131,8 @@ export interface KvWriter {
 }
 
 /**
- * Receives the responses of a watch stream. The watch hub never waits for a sink; `send` returns false to
- * signal backpressure.
+ * Receives the responses of a watch stream, to send them to the client. `send` never blocks the caller; it
+ * returns false to signal backpressure.
  */
 export interface WatchSink {
   /**
@@ -137,8 +141,9 @@ export interface WatchSink {
    */
   send(delivery: WatchDelivery): boolean;
   /**
-   * True if the sink belongs to the single watcher of a Lock or Election call. The limit on gRPC streams
-   * already bounds such watchers, so they are not rejected when the memory for watchers is used up.
+   * True if this stream is the server's own watch for a Lock or Election call. Such a watch is accepted even
+   * if the memory limit for watchers is reached, because the limit on gRPC streams already bounds their
+   * number.
    */
   readonly isInternal?: boolean;
 }
@@ -146,7 +151,10 @@ export interface WatchSink {
 /** One watch response, as it is passed to the code that sends it to the client. */
 export interface WatchDelivery {
   readonly watchId: WatchId;
-  /** The revision for the response header. It is 0 if the watcher is canceled because of a compaction. */
+  /**
+   * The revision to put in the header of the watch response. It is 0 if the watcher is canceled because the
+   * revisions that it needs were compacted.
+   */
   readonly revision: number;
   readonly created: boolean;
   readonly canceled: boolean;
@@ -158,8 +166,8 @@ export interface WatchDelivery {
 }
 
 /**
- * An event that is shared by all watchers that receive it. The sink caches the encoded form in `encoded`, so
- * that each event is encoded only once.
+ * A watch event, shared by all watchers that receive it. `encoded` caches its protobuf bytes, so that the
+ * event is encoded only once.
  */
 export interface WatchEvent {
   readonly event: Event;
@@ -171,7 +179,7 @@ export interface WatchEvent {
  * sink in order.
  */
 export interface WatchStream {
-  /** Creates a watcher. A rejection is also reported through the sink. */
+  /** Creates a watcher on this stream. Success or failure is reported to the client in a watch response. */
   create(request: WatchCreateRequest): void;
   cancel(watchId: WatchId): void;
   /** Handles a client's progress request. */

@@ -18,8 +18,8 @@ export function encodeReadContext(nonce: number, context: number): Uint8Array {
 }
 
 /**
- * Returns the ReadIndex responses whose context carries this process's nonce. Responses to requests from
- * before a restart are dropped.
+ * Returns the ReadIndex responses that belong to requests from this process. Each request carries a random
+ * per-process nonce, so responses to requests from before a restart are recognized and dropped.
  */
 export function decodeOwnReads(nonce: number, states: readonly ReadState[]): ConfirmedRead[] {
   const reads: ConfirmedRead[] = [];

@@ -215,8 +215,8 @@ export class RawNode {
   }
 
   /**
-   * Prepares messages for sending to peers, by adding to each heartbeat the term of the entry at its commit
-   * index.
+   * Prepares Raft messages for sending to peers. A heartbeat carries a commit index; this adds the term of
+   * the log entry at that index.
    */
   outgoing(messages: readonly Message[]): readonly Message[] {
     const hasHeartbeat = messages.some(({ type }) => type === messageType.heartbeat);
@@ -245,8 +245,8 @@ export class RawNode {
   }
 
   /**
-   * Steps a storage response or another trusted message. A message that cannot be stepped is ignored;
-   * `tryStep` returns the reason.
+   * Passes a trusted message, such as a response from local storage, to Raft. If Raft cannot process the
+   * message, it is silently ignored. Use `tryStep` to get the error instead.
    */
   step(message: Message): void {
     this.tryStep(message);
@@ -268,10 +268,10 @@ export class RawNode {
   }
 
   /**
-   * Makes an applied configuration change take effect, and returns the resulting configuration.
+   * Applies a committed membership change to Raft, and returns the resulting configuration.
    *
-   * Does nothing while a snapshot is being installed. Raft already uses the snapshot's newer membership by
-   * then, and applying an older change on top of it would produce a configuration that never existed.
+   * The change is ignored while a snapshot is being installed, because Raft already uses the snapshot's newer
+   * membership. Applying an older change on top of that would produce a configuration that never existed.
    * @throws AssertionError if the change is invalid for the current configuration.
    */
   applyConfChange(change: ConfChange | ConfChangeV2): ConfState {
@@ -329,7 +329,10 @@ export class RawNode {
     );
   }
 
-  /** Returns the work that has accumulated since the last call, and marks it as in progress. */
+  /**
+   * Returns the next Ready: the entries to persist, messages to send and entries to apply that have
+   * accumulated since the last call. Marks this work as in progress.
+   */
   ready(): Ready {
     assert(this.#stepsOnAdvance === undefined, "ready() was called before advance() for the previous Ready");
     const state = this.state;
@@ -376,9 +379,11 @@ export class RawNode {
   }
 
   /**
-   * With synchronous storage writes, returns the messages that this member delivers to itself when
-   * `advance()` is called. Responses to peers are added to `messages` instead. They are safe to send, because
-   * the caller persists a Ready before sending its messages.
+   * Returns the Raft messages that this member must deliver to itself once the current Ready is processed.
+   * Used only with synchronous storage writes.
+   *
+   * Also adds the responses for peers to `messages`. This is safe because the caller persists a Ready before
+   * it sends the Ready's messages.
    */
   #collectStepsOnAdvance(
     messages: Message[],
@@ -420,9 +425,11 @@ export class RawNode {
   }
 
   /**
-   * Builds the message that tells Raft that a log write is durable. Returns undefined if there are no
-   * unstable entries and no snapshot. If there are unstable entries, the message names the last entry of the
-   * whole log, so that it also confirms earlier writes whose confirmations were ignored after a term change.
+   * Builds the message that tells Raft that a log write is durable. Returns undefined if no entries and no
+   * snapshot are waiting to become durable.
+   *
+   * If entries are waiting, the message confirms the whole log up to its last entry. This also covers earlier
+   * writes, whose confirmations Raft may have ignored after a term change.
    */
   #storageAppendResp(snapshot: Snapshot | undefined): Message | undefined {
     const { log, id, term } = this.state;

@@ -7,7 +7,10 @@ import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 
-/** Name of MetaStore's complete member directory until etcd's `member` has been moved aside. */
+/**
+ * Temporary name of the fully converted member directory during a conversion from etcd. It is renamed to
+ * `member` once etcd's directory of that name has been moved away.
+ */
 const SUCCESSOR = "member.next";
 const ASIDE = "member.etcd";
 

@@ -9,8 +9,9 @@ import type { KeyHistory } from "./key-history.ts";
 const SHARD_COUNT = 256;
 
 /**
- * A hash table from key to history, sharded over many small Maps. A single Map rehashes in one step, which
- * blocks for about 200 ms at a million keys, and cannot hold more than 16.7 million entries.
+ * A hash table that maps each key to its revision history. It is split into many small Maps, because a single
+ * Map blocks the event loop while it rehashes (about 200 ms at a million keys). A single Map is also limited
+ * to 16.7 million entries.
  */
 export class KeyTable {
   readonly #shards: Map<ByteString, KeyHistory>[] = Array.from({ length: SHARD_COUNT }, () => new Map());

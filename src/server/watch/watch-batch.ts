@@ -8,10 +8,10 @@ import type { WatchEvent } from "../mvcc/index.ts";
 const EVENT_OVERHEAD_BYTES = 256;
 
 /**
- * Events of one or more revisions that have been read from history but not yet sent.
+ * A batch of watch events that have been read from the store's history but not yet sent.
  *
- * Watchers with the same key range, options and first event share a batch. Otherwise a delete of very many
- * keys would be held in memory once per watcher.
+ * Watchers share a batch if they have the same key range and options and start at the same event. Without
+ * sharing, the events of a very large delete would be held in memory once per watcher.
  */
 export class WatchBatch<Watcher> {
   readonly firstRevision: number;
@@ -25,18 +25,21 @@ export class WatchBatch<Watcher> {
   revisionCount = 0;
   sizeBytes = 0;
   /**
-   * True once this batch of events is full or has been sent to one of its watchers. The remaining watchers
-   * then receive it as soon as all events of its last revision are added.
+   * True if this batch of watch events should be sent without further waiting, because it is full or another
+   * watcher has already received it. The events of its last revision are still completed first.
    */
   isOverdue = false;
-  /** Index in `events` of the first event that belongs to the batch's last revision. */
+  /** Position in this batch of watch events at which the events of the newest revision begin. */
   #lastAt = 0;
 
   constructor(firstRevision: number) {
     this.firstRevision = firstRevision;
   }
 
-  /** Appends an event to the batch, unless it was just appended for another watcher that shares the batch. */
+  /**
+   * Appends a watch event to this batch. Several watchers can share the batch, so the event is skipped if it
+   * is already the last one.
+   */
   add(event: WatchEvent): void {
     if (this.events.at(-1) === event) return;
     const { kv, prevKv } = event.event;

@@ -19,7 +19,7 @@ const moduleOf = (source: string): string => `data:text/javascript,${encodeURICo
 const hooks = `import { register } from "node:module"; register(${JSON.stringify(moduleOf(resolve))});`;
 const env = { NODE_OPTIONS: `--import ${moduleOf(hooks)}` };
 
-describe("serve --storage rocksdb without rocksdb-native", function () {
+describe("metastore serve --storage rocksdb if the rocksdb-native package is not installed", function () {
   this.timeout(60_000);
   let server: TestServer | undefined;
 
@@ -28,7 +28,7 @@ describe("serve --storage rocksdb without rocksdb-native", function () {
     cleanUp();
   });
 
-  it("explains how to install it and creates no data, so that the memory engine can use the directory", async () => {
+  it("explains how to install the package and writes no member data to the data directory", async () => {
     const folder = temporaryFolder();
     const dataDir = join(folder, "data");
     const listen = ["--listen-client-urls", "http://127.0.0.1:0", "--listen-peer-urls", "http://127.0.0.1:0"];

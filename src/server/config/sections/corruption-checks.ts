@@ -24,8 +24,8 @@ export interface CorruptionChecks {
 
 const supportedGates = ["CompactHashCheck", "InitialCorruptCheck"];
 /**
- * All feature gates that etcd knows. Only `supportedGates` have an effect; the other features are absent or
- * always on.
+ * The names that etcd accepts in --feature-gates. MetaStore accepts them all, but only CompactHashCheck and
+ * InitialCorruptCheck have an effect.
  */
 const featureGates = [
   ...supportedGates,

@@ -41,7 +41,7 @@ export interface TxnPrefetcherOptions {
 export class TxnPrefetcher {
   readonly #options: TxnPrefetcherOptions;
   #responseBytesLeft: number;
-  /** Number of upcoming puts whose keys are already loaded. */
+  /** Number of the transaction's next put operations whose keys have already been loaded from disk. */
   #putsLoaded = 0;
 
   constructor(options: TxnPrefetcherOptions) {
@@ -49,7 +49,7 @@ export class TxnPrefetcher {
     this.#responseBytesLeft = options.responseBytesMax;
   }
 
-  /** True if data was dropped from the response. */
+  /** True if the transaction's response exceeded its size limit, so that some results were left out. */
   get isResponseTruncated(): boolean {
     return this.#responseBytesLeft < 0;
   }
@@ -67,8 +67,8 @@ export class TxnPrefetcher {
   }
 
   /**
-   * Prefetches the key of a put that has ignore_value or ignore_lease, because such a put is first checked
-   * for whether its key exists.
+   * Loads a put's key from disk if the put sets ignore_value or ignore_lease. Such a put is valid only if the
+   * key exists, which is checked before the put runs.
    */
   *beforeChecking({ key, ignoreValue, ignoreLease }: PutRequest): WriteSteps<void> {
     if (ignoreValue || ignoreLease) yield* this.#options.writes.prefetch(readSetOfKeys([key]));
@@ -114,8 +114,8 @@ export class TxnPrefetcher {
 }
 
 /**
- * Returns the keys of the consecutive puts that start at index `at` of `operations`, but no more than one
- * prefetch is guaranteed to load.
+ * Returns the keys of a transaction's consecutive put operations, starting at index `at`. The number of keys
+ * is capped, so that a single prefetch from disk can always load them all.
  */
 function keysOfPuts(operations: readonly Operation[], at: number): ByteString[] {
   const keys: ByteString[] = [];

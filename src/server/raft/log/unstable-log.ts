@@ -16,7 +16,7 @@ export class UnstableLog {
   readonly #entries: EntryBuffer;
   snapshot: Snapshot | undefined;
   #isSnapshotInProgress = false;
-  /** Index of the first entry that has not been passed to the caller for persisting. */
+  /** Index of the first Raft log entry that has not yet been handed to storage for writing. */
   #offsetInProgress: number;
 
   constructor(offset: number, logger: RaftLogger) {
@@ -25,7 +25,10 @@ export class UnstableLog {
     this.#offsetInProgress = offset;
   }
 
-  /** Index of the first unstable entry or, if there is none, of the next entry to be appended. */
+  /**
+   * Index of the first Raft log entry that is not durable yet. If all entries are durable, the index that the
+   * next entry will get.
+   */
   get offset(): number {
     return this.#entries.firstIndex;
   }
@@ -66,15 +69,18 @@ export class UnstableLog {
     return this.#isSnapshotInProgress ? undefined : this.snapshot;
   }
 
-  /** Records that all current entries and the snapshot have been passed to the caller for persisting. */
+  /**
+   * Records that all unstable Raft log entries, and the pending snapshot if there is one, have been handed to
+   * storage for writing.
+   */
   acceptInProgress(): void {
     this.#offsetInProgress = this.#entries.endIndex;
     this.#isSnapshotInProgress = this.snapshot !== undefined;
   }
 
   /**
-   * Drops the entries up to (term, index), which are now durable. Does nothing if that entry was replaced
-   * during the write.
+   * Removes the entries up to `index` from the unstable log, because they are now durable. Does nothing if
+   * the entry at `index` no longer has the given term, which means that it was replaced during the write.
    */
   stableTo(term: number, index: number): void {
     const found = this.term(index);
@@ -101,8 +107,8 @@ export class UnstableLog {
   }
 
   /**
-   * Releases the pending snapshot at `index` once the application has installed it. Does nothing if a newer
-   * snapshot is pending by then.
+   * Removes the snapshot at `index` from the unstable log after the snapshot has been installed. Does nothing
+   * if a newer snapshot has arrived in the meantime.
    */
   stableSnapshotTo(index: number): void {
     if (this.snapshot?.metadata.index !== index) return;

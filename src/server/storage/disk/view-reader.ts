@@ -21,7 +21,10 @@ import { newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from
 
 /** Maximum number of keys per database lookup. The size of the values is known only after the lookup. */
 const LOOKUP_KEYS_MAX = 128;
-/** Approximate maximum size of a page of keys that an incremental write loads, in bytes. */
+/**
+ * Approximate maximum number of bytes that a large write, such as a range delete, loads from disk in one
+ * step.
+ */
 const PAGE_BYTES_MAX = 1_048_576;
 
 /**
@@ -33,7 +36,10 @@ export class ViewReader {
   readonly #counts: KeyCounts;
   readonly #appendCount: () => number;
 
-  /** Creates the reader. `appendCount` returns the number of appends to the record store so far. */
+  /**
+   * Creates the reader. `appendCount` returns how many times records have been written to the storage engine,
+   * which lets a read detect concurrent writes.
+   */
   constructor(cache: RecordCache, counts: KeyCounts, appendCount: () => number) {
     this.#cache = cache;
     this.#counts = counts;
@@ -41,11 +47,12 @@ export class ViewReader {
   }
 
   /**
-   * Prefetches the keys and ranges in `readSet` into `loaded`. Nothing may be appended between capturing
-   * `point` and this call. The returned `count` says how many entries of `readSet` were loaded, starting from
-   * the first.
+   * Loads the keys and ranges listed in `readSet` into `loaded`. The returned `count` says how many items of
+   * the list were loaded, starting from the first.
    *
-   * @param isForCommands - True if commands may change the data before they read it.
+   * @param point - The storage engine's state when the read began. No write may occur between capturing it
+   *   and this call.
+   * @param isForCommands - True if the data is for Raft commands, which may modify it before they read it.
    * @param areKeysBounded - True if single keys count against the memory limit, as ranges do.
    */
   async read(
@@ -78,9 +85,9 @@ export class ViewReader {
   }
 
   /**
-   * Prefetches those of a command's ranges that have no limit. Returns the maximum number of keys that the
-   * command could delete. Each range with a limit must prefetch that many extra keys, so that it can still
-   * fill its limit.
+   * Prefetches the key ranges that a Raft command accesses without a limit on the number of keys. Returns an
+   * upper bound on how many keys the command could delete. A range read with a limit must prefetch that many
+   * extra keys, so that enough remain after the deletions.
    */
   async #readUnlimitedRanges(
     point: ReadPoint,
@@ -138,7 +145,7 @@ export class ViewReader {
    * Returns the record of a key at the requested revision.
    *
    * @param value - The key's newest record, encoded as in the database.
-   * @param isCurrent - True if nothing has been appended since the read began.
+   * @param isCurrent - True if the store has not been written since the read began.
    */
   #recordOf(
     point: ReadPoint,
@@ -162,7 +169,7 @@ export class ViewReader {
     { interval, revision, limit, isKeysOnly = false, isCounted = true }: PrefetchRequest & { kind: "range" },
     extra: number,
     loaded: LoadedReads,
-    /** Tracks the memory that this prefetch may still use, across all of its keys and ranges. */
+    /** Tracks how much more memory this read from disk may use, in total for all of its keys and ranges. */
     budget: ReadBudget,
   ): Promise<number> {
     const records: VersionedRecord[] = [];
@@ -226,12 +233,12 @@ export class ViewReader {
   }
 
   /**
-   * Starts counting the keys in `interval` at `revision`. Nothing may be appended between capturing `point`
-   * and this call.
+   * Starts counting the keys in a key range at `revision`, and returns two functions, one of which must be
+   * called. `drop` cancels the count. `end` completes it and returns the total. If the first records of the
+   * range are already loaded, pass them to `end` to avoid scanning them again.
    *
-   * The caller must call one of the two returned functions. `drop` cancels the count. `end` finishes it by
-   * scanning the keys that the stored counts do not cover. If the first records of the interval are already
-   * loaded, pass them to `end`, so that they are not scanned again.
+   * @param point - The storage engine's state when the read began. No write may occur between capturing it
+   *   and this call.
    */
   #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
     const isNewest = revision >= point.revision;

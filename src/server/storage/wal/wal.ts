@@ -20,8 +20,8 @@ import type { SnapshotLocation, WalBatch, WalOptions, WalState, WalStats } from 
 
 const DEFAULT_IDLE_MARKER_MS = 50;
 /**
- * Batches that are waiting for the disk are merged into one frame of up to about this many bytes. A single
- * larger batch is still written as one frame.
+ * Approximate maximum number of bytes in one write to the write-ahead log when queued batches of entries are
+ * merged. A single batch that is larger is not split.
  */
 const MERGED_BODY_BYTES_MAX = 4 * 1024 * 1024;
 const SPARE_BUFFERS_MAX = 2;
@@ -41,21 +41,27 @@ export class Wal {
   readonly #segments: LiveSegment[];
   readonly #snapshots: SnapshotLocation[];
   /**
-   * The Raft hard state as last passed to append(). #framedHardState is the last one that was encoded in a
-   * frame, and #durableHardState the last one that reached the disk.
+   * The Raft hard state that was most recently passed to append(). It may not be on disk yet. The next two
+   * fields hold the latest hard state that was queued for writing and the latest that is durable.
    */
   #hardState: HardState;
   #framedHardState: HardState;
   #durableHardState: HardState;
   #lastIndex: number;
   #durableLastIndex: number;
-  /** Frames waiting to be written. Only the last one accepts more records. */
+  /**
+   * The groups of records (frames) that are waiting to be written to the write-ahead log. New records can be
+   * added only to the last frame.
+   */
   readonly #queue: FrameBuilder[] = [];
   #inFlight: FrameBuilder | undefined;
   readonly #spareBuffers: Buffer[] = [];
-  /** True while a write or a segment switch is in flight. */
+  /** True while the write-ahead log is writing to disk or switching to a new segment file. */
   #isBusy = false;
-  /** Pending callbacks of append() calls that had nothing to write and no earlier write to wait for. */
+  /**
+   * Completion callbacks that are ready to run, because their append() calls had nothing to write and no
+   * earlier write to wait for.
+   */
   #unwritten: (() => void)[] = [];
   readonly #snapshotWaiters = new Set<Deferred<void>>();
   #drainWaiters: (() => void)[] = [];
@@ -63,7 +69,7 @@ export class Wal {
   #lastWriteMs = 0;
   #releasing: Promise<void> = Promise.resolve();
   #isClosed = false;
-  /** True once another process has taken the directory, and with it the log's files. */
+  /** True once another process has taken over the directory that holds the write-ahead log's files. */
   #isTaken = false;
   #failure: StorageFailure | undefined;
   #syncs = 0;
@@ -98,12 +104,12 @@ export class Wal {
   }
 
   /**
-   * Queues a batch for writing. `done` is called once this batch and all earlier ones are durable. Callbacks
-   * run in call order, and never after a failure.
+   * Queues a batch of Raft entries and hard state for writing. `done` is called once this batch and all
+   * earlier ones are durable. Callbacks run in call order, and never after a failure.
    *
-   * A batch that changes only the commit index is an exception: unless `isCommitAwaited` is set, `done` waits
-   * only for the earlier writes. The commit index is written with the next batch that needs a write, or when
-   * the log becomes idle or is closed.
+   * If a batch changes only the commit index and does not set `isCommitAwaited`, `done` waits only for the
+   * earlier batches. The commit index is then written later: with the next write, or when the log becomes
+   * idle or is closed.
    *
    * @throws StorageFailure if the log has failed.
    */
@@ -152,15 +158,19 @@ export class Wal {
   }
 
   /**
-   * Removes, in the background, the segments made obsolete by the newest snapshot record at or below `index`.
-   * An error during the removal fails the log.
+   * Deletes, in the background, the write-ahead log's segment files that a snapshot has made obsolete. Only
+   * snapshots recorded at or below `index` are considered. If a deletion fails, the log stops accepting
+   * writes.
    */
   release(index: number): void {
     this.#assertUsable();
     this.#releasing = this.#releasing.then(() => this.#releaseNow(index));
   }
 
-  /** Fails the log if another process has taken its directory. Call this periodically. */
+  /**
+   * Checks that no other process has taken over the write-ahead log's directory. If one has, the log
+   * permanently stops accepting writes. Call this periodically.
+   */
   async checkHeld(): Promise<void> {
     try {
       await this.#assertHeld();
@@ -268,8 +278,8 @@ export class Wal {
   }
 
   /**
-   * Returns the last frame in the log's write queue if it has room for `bytes` more bytes. Otherwise queues a
-   * new frame and returns that.
+   * Returns a frame (a group of records that is written to disk together) with room for `bytes` more bytes.
+   * This is the last frame in the write queue, or a newly queued frame if the last one is too full.
    */
   #frameFor(bytes: number): FrameBuilder {
     const last = this.#queue.at(-1);
@@ -300,8 +310,8 @@ export class Wal {
   }
 
   /**
-   * Waits for `work`, which has exclusive use of the log's files, and then writes the next queued frame. If
-   * `work` rejects, the log fails.
+   * Waits for a file operation that needs exclusive use of the write-ahead log, and then starts the next
+   * queued write. If the operation fails, the log stops accepting writes.
    */
   #perform(work: Promise<void>): void {
     work.then(

@@ -46,7 +46,7 @@ describe("SessionLiveness (keepalive pings for HTTP/2 sessions)", () => {
   /** Advances the clock by two check intervals, so that the second check finds no new bytes. */
   const fallSilent = (): void => clock.advance(2 * limits.livenessCheckIntervalMsMax);
 
-  it("pings a session that was silent for livenessCheckIntervalMsMax, and destroys it if the ping times out", () => {
+  it("destroys a session that is silent for the check interval (livenessCheckIntervalMsMax) and then does not acknowledge a ping in time", () => {
     fallSilent();
     assert.equal(session.pings.length, 1);
     clock.advance(PING_TIMEOUT_MS - 1);

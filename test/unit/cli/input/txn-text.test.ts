@@ -159,7 +159,7 @@ describe("transaction text parser", () => {
     );
   });
 
-  it("reports \\07 as the unknown escape, not \\0, and suggests \\x00", () => {
+  it("rejects the incomplete octal escape \\07 and quotes all of it in the error message", () => {
     assert.throws(() => splitWords('"\\07"'), {
       message: /^unknown escape \\07 /,
       hint: /\\x00 before a digit/,

@@ -9,8 +9,8 @@ function block(durationMs: number): void {
   while (performance.now() < end);
 }
 
-describe("EventLoopLag", () => {
-  it("reports a blocked event loop until the 30 s window is reset", async () => {
+describe("Event-loop lag metric", () => {
+  it("keeps reporting a long delay until the next 30-second measurement period starts", async () => {
     let skippedMs = 0;
     const system = new SystemClock();
     const clock: Clock = Object.assign(new SystemClock(), { nowMs: () => system.nowMs() + skippedMs });

@@ -38,8 +38,8 @@ function countedPauses() {
 /** The `recordsWritten` option for tests that do not write during a compaction. */
 const recordsWritten = (): number => 0;
 
-describe("Compactor", () => {
-  it("removes records in batches with pauses between them, and none synchronously in schedule()", async () => {
+describe("Background compaction of the key history", () => {
+  it("removes old records asynchronously, in batches with pauses between them", async () => {
     const engine = createEngine(5_000);
     const { pauses, pause } = countedPauses();
     const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause }, -1);
@@ -51,7 +51,7 @@ describe("Compactor", () => {
     assert.equal(compactor.finishedRevision, 5_001);
   });
 
-  it("tells its pause() callback that it is behind once the revisions queued for compaction exceed half of those being compacted", async () => {
+  it("reports that it is falling behind if the revisions waiting for compaction exceed half of those being compacted", async () => {
     const engine = createEngine(6_000);
     const flags: boolean[] = [];
     const pause = (_batchMs: number, isBehind: boolean): Promise<void> => {
@@ -66,7 +66,7 @@ describe("Compactor", () => {
     assert.deepEqual(flags, [false, false, false, false, true, true, false, false, false]);
   });
 
-  it("passes the duration of each batch to pause()", async () => {
+  it("passes the duration of each batch of removals to the callback that pauses between batches", async () => {
     let nowMs = 0;
     const engine = createEngine(3_000);
     const { compactStep } = engine;
@@ -109,7 +109,7 @@ describe("Compactor", () => {
     });
   }
 
-  it("reports each batch, and the total duration and number of removed records, to its observer", async () => {
+  it("reports metrics for the duration of each batch, the total duration and the number of removed records", async () => {
     let nowMs = 0;
     const clock = { nowMs: () => nowMs++ };
     const batches: number[] = [];
@@ -144,7 +144,7 @@ describe("Compactor", () => {
     assert.deepEqual(finished, [[2 * batches.length + 1, 3_998]]);
   });
 
-  it("resolves finished() immediately if nothing is scheduled", async () => {
+  it("does not make a caller wait for completion if no compaction is scheduled", async () => {
     const compactor = new Compactor(
       { recordsWritten, engine: createEngine(1), yieldControl, pause: yieldControl },
       -1,
@@ -152,7 +152,7 @@ describe("Compactor", () => {
     await compactor.finished();
   });
 
-  it("merges requests that arrive during a compaction into one at the highest revision", async () => {
+  it("merges the compaction requests that arrive while it is running into one compaction at the highest revision", async () => {
     const compactor = new Compactor(
       { recordsWritten, engine: createEngine(3_000), yieldControl, pause: yieldControl },
       -1,
@@ -213,7 +213,7 @@ describe("Compactor", () => {
     await assert.rejects(store.hashKv(3), { code: "compacted" });
   });
 
-  it("remembers no hash for a store with more than 10,000 records, but HashKV still works", async () => {
+  it("does not cache a HashKV result if the store has more than 10,000 records", async () => {
     for (const [records, isLeft] of [
       [10_000, true],
       [10_001, false],
@@ -228,7 +228,7 @@ describe("Compactor", () => {
     }
   });
 
-  it("remembers the hash that HashKV gives for the same revision before the compaction", async () => {
+  it("caches a hash that equals the HashKV result for the same revision before the compaction", async () => {
     const { store } = createStore();
     const replica = createStore().store;
     for (const each of [store, replica]) {
@@ -242,7 +242,7 @@ describe("Compactor", () => {
     assert.deepEqual(await store.hashKv(40), before);
   });
 
-  it("cancels a compaction at any stage on reset()", async () => {
+  it("can be cancelled at any stage by reset()", async () => {
     for (const iterations of [0, 1, 2, 3, 5, 8]) {
       const engine = createEngine(5_000);
       const compactor = new Compactor({ recordsWritten, engine, yieldControl, pause: yieldControl }, -1);
@@ -266,7 +266,7 @@ describe("Compactor", () => {
     }
   });
 
-  it("removes, counts and hashes records on an engine with asynchronous reads", async () => {
+  it("removes old records and caches a hash if the storage engine reads asynchronously", async () => {
     const finished: number[] = [];
     const observer = {
       hashed: () => {},
@@ -285,7 +285,7 @@ describe("Compactor", () => {
     assert.equal(store.compactionHashes.length, 1);
   });
 
-  it("cancels a compaction if the store is restored while an asynchronous engine is running a batch", async () => {
+  it("is cancelled if the store is restored from a snapshot while records are being removed asynchronously", async () => {
     for (let iterations = 0; iterations < 10; iterations++) {
       const { engine, close } = createLoadingEngine();
       const driver = new StoreDriver(engine);

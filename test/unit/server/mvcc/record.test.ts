@@ -19,11 +19,11 @@ describe("MVCC records", () => {
     assert.equal(putRecord({ ...fields, lease: BigInt("0") }).lease, 0n);
   });
 
-  it("have the same field order for puts and tombstones, so that V8 sees one object shape", () => {
+  it("have the same property order whether they represent a put or a deletion, so that V8 uses one hidden class", () => {
     assert.deepEqual(Object.keys(putRecord(fields)), Object.keys(tombstoneRecord(bytes("k"), 1, 0)));
   });
 
-  it("keep all fields of a put, but only the key and revision of a tombstone, when encoded as a KeyValue", () => {
+  it("encode as a full KeyValue for a put, and as only the key and revision for a deletion", () => {
     assert.deepEqual(shown(putRecord(fields)), {
       key: "k",
       createRevision: 3,

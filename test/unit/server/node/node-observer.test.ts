@@ -30,7 +30,7 @@ class RecordingObserver implements NodeObserver {
   }
 }
 
-describe("NodeObserver", () => {
+describe("A member's metrics reporting", () => {
   let fixture: NodeFixture;
   let observer: RecordingObserver;
   beforeEach(async () => {
@@ -42,7 +42,7 @@ describe("NodeObserver", () => {
   });
   afterEach(() => fixture.settle(fixture.member.close()));
 
-  it("receives each applied or rejected command and the TTL of each granted lease", async () => {
+  it("reports each applied or rejected command, and the TTL of each granted lease", async () => {
     await fixture.settle(fixture.put("a"));
     await assert.rejects(fixture.settle(fixture.put("a", "v", 99n)), { code: "leaseNotFound" });
     await fixture.settle(fixture.node.leaseGrant(7n, 60));
@@ -54,21 +54,21 @@ describe("NodeObserver", () => {
     ]);
   });
 
-  it("receives the duration of each command separately, even within one batch", async () => {
+  it("reports a separate duration for each command if several commands are applied together", async () => {
     fixture.clock.stepMs = 1;
     await fixture.settle(Promise.all([fixture.put("a"), fixture.put("b"), fixture.put("c")]));
     fixture.clock.stepMs = 0;
     assert.deepEqual(observer.durationsMs, [1, 1, 1]);
   });
 
-  it("is complemented by the member's stats(), which shows whether a defragmentation is running", async () => {
+  it("shows whether a defragmentation is running", async () => {
     const running = fixture.node.defragment();
     assert.equal(fixture.node.stats().isDefragmenting, true);
     await fixture.settle(running);
     assert.equal(fixture.node.stats().isDefragmenting, false);
   });
 
-  it("is notified when a defragmentation has finished", async () => {
+  it("reports that a defragmentation has finished", async () => {
     for (let i = 0; i < 3; i++) await fixture.settle(fixture.put("a", `${i}`));
     await fixture.settle(
       fixture.node.propose<"compaction">({ kind: "compaction", request: { revision: 3, physical: false } }),
@@ -77,7 +77,7 @@ describe("NodeObserver", () => {
     assert.equal(observer.recorded.at(-1), "defragmented");
   });
 
-  it("is notified once per completed snapshot", async () => {
+  it("reports each completed snapshot once", async () => {
     for (let i = 0; i < 60; i++) await fixture.settle(fixture.put("a", "v".repeat(200)));
     await fixture.pass(1_000);
     assert.equal(observer.recorded.filter((recorded) => recorded === "snapshot").length, 1);

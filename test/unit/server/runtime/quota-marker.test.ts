@@ -5,8 +5,8 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 
 const path = "/quota-full";
 
-describe("QuotaMarker", () => {
-  it("remembers across a restart whether the storage quota was full", async () => {
+describe("The marker file that records a full storage quota", () => {
+  it("keeps its state across a restart", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await QuotaMarker.open(fs, path, silentLogger);
     assert.equal(first.wasSet, false);
@@ -19,7 +19,7 @@ describe("QuotaMarker", () => {
     assert.equal((await QuotaMarker.open(fs, path, silentLogger)).wasSet, false);
   });
 
-  it("logs a warning and continues if a write fails", async () => {
+  it("causes only a warning if it cannot be written", async () => {
     const fs = new SimFs({ seed: 1 });
     const warnings: string[] = [];
     const marker = await QuotaMarker.open(fs, path, { ...silentLogger, warn: (text) => warnings.push(text) });

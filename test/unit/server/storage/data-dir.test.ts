@@ -30,7 +30,7 @@ function populate(fs: SimFs): (paths: MemberPaths) => Promise<void> {
 }
 
 describe("DataDir", () => {
-  it("has no identity when new, and keeps the identity from initialize() across a power loss", async () => {
+  it("keeps the cluster id and member id from its initialization across a power loss", async () => {
     const fs = new SimFs({ seed: 1 });
     const fresh = await DataDir.open(fs, path, silentLogger);
     assert.equal(fresh.identity, undefined);
@@ -82,7 +82,7 @@ describe("DataDir", () => {
     await directory.close();
   });
 
-  it("isUnused() is true only for a missing or empty directory, or the remains of an interrupted restore", async () => {
+  it("counts as unused only if it is missing, is empty or holds only the remains of an interrupted backup restore", async () => {
     const fs = new SimFs({ seed: 1 });
     assert.equal(await DataDir.isUnused(fs, path), true);
     await fs.createDirectory(path);
@@ -96,7 +96,7 @@ describe("DataDir", () => {
     assert.equal(await DataDir.isUnused(fs, "/file"), false);
   });
 
-  it("cannot be opened by a server after an interrupted restore, but lets the restore start again", async () => {
+  it("allows a new backup restore, but not a server start, after a restore was interrupted", async () => {
     const fs = new SimFs({ seed: 1 });
     await fs.createDirectory(`${path}/member.restore/wal`);
     await assert.rejects(
@@ -117,7 +117,7 @@ describe("DataDir", () => {
     assert.deepEqual((await DataDir.open(fs, path, silentLogger)).identity, identity);
   });
 
-  it("can be initialized for another member after empty()", async () => {
+  it("can be initialized for a different member after it has been emptied", async () => {
     const fs = new SimFs({ seed: 1 });
     const directory = await DataDir.open(fs, path, silentLogger);
     await directory.initialize(identity, "memory", populate(fs));
@@ -180,7 +180,7 @@ describe("DataDir", () => {
     }
   });
 
-  it("throws StorageFailure if any file operation of the initialization fails, and can be initialized afterwards", async () => {
+  it("reports a storage failure if a file operation fails during initialization, and can be initialized on a second attempt", async () => {
     const { operations } = await initialized();
     for (let operation = 1; operation <= operations; operation++) {
       const fs = new SimFs({ seed: operation, failAt: { operation, code: "EIO" } });
@@ -226,7 +226,7 @@ describe("DataDir", () => {
     );
   });
 
-  it("rejects a directory from a development build with instructions, and changes no file", async () => {
+  it("refuses to open a directory in a pre-release data format, and explains how to migrate it", async () => {
     for (const format of [1, 2, 3]) {
       const fs = await initialized();
       fs.place(
@@ -243,7 +243,7 @@ describe("DataDir", () => {
     }
   });
 
-  it("raiseFormat() is atomic across a crash and never lowers the format", async () => {
+  it("upgrades its format version atomically even if the process crashes, and never downgrades it", async () => {
     const raised = async (fs: SimFs): Promise<SimFs> => {
       const directory = await DataDir.open(fs, path, silentLogger);
       await directory.raiseFormat(dataDirFormats.last + 1);

@@ -1,8 +1,8 @@
 import { strict as assert } from "node:assert";
 import { createWatchOptions, watchVariantCount } from "../../../../src/server/watch/watcher.ts";
 
-describe("createWatchOptions", () => {
-  it("gives two sets of watch options the same number if and only if their prev_kv setting and event filters are equal", () => {
+describe("Grouping of watchers by their options", () => {
+  it("puts two watchers in the same group exactly if their prev_kv settings and event filters are equal", () => {
     const seen = new Map<number, string>();
     for (let bits = 0; bits < 16; bits++) {
       const [prevKv, isPutDropped, isDeleteDropped, fragment] = [1, 2, 4, 8].map((bit) => (bits & bit) !== 0);

@@ -23,8 +23,8 @@ import type { StreamTable } from "./stream-table.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
 /**
- * A PING acknowledgement may be delayed, to share a socket write with later frames, only while the connection
- * has at most this many unsent bytes.
+ * Maximum number of unsent bytes on a connection at which a PING acknowledgement may still be delayed. The
+ * delay lets the acknowledgement share a socket write with later frames.
  */
 const DELAYED_ACK_BYTES_MAX = 1_024;
 const SETTING_BYTES = 6;

@@ -26,8 +26,8 @@ const budgets = {
 
 interface DiskRead<T> {
   /**
-   * Number of values that the read may load from disk before it can check their total size. Memory for a
-   * value of the maximum size is reserved for each.
+   * Number of values that this read may load from disk before it can check their size. The read reserves
+   * enough memory for that many values of the maximum size.
    */
   readonly keyCount: number;
   /** Maximum size of a value, in bytes. */
@@ -46,8 +46,8 @@ interface DiskResponse<T> extends DiskRead<T> {
 }
 
 /**
- * Reads from disk and encodes the response. If the result is too large to load alongside other reads, the
- * read is repeated in a queue that runs one read at a time.
+ * Reads the data for a client request from disk and encodes the response. If the data would take too much
+ * memory while other reads are running, the read is retried in a queue that runs one read at a time.
  */
 export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buffer> {
   const response = await readFromDisk(diskRead);
@@ -55,8 +55,8 @@ export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buf
 }
 
 /**
- * Reserves memory for the worst case, waiting if necessary, and then reads from disk. Returns undefined if
- * the result is too large to load alongside other reads.
+ * Reserves memory for a disk read, waiting until enough is available, and then performs the read. Returns
+ * undefined if the data is too large to hold in memory while other reads are running.
  */
 export async function readFromDisk<T>({
   keyCount,
@@ -89,8 +89,9 @@ export function unseenKeys({ rangeEnd }: RangeRequest): number {
 }
 
 /**
- * Returns how many values a read-only transaction may load from disk before their total size can be checked.
- * Counts the comparisons and both branches.
+ * Returns how many values a read-only transaction may load from disk before it can check their size, so that
+ * memory can be reserved for them. The count covers the comparisons and both the success and failure
+ * branches.
  */
 export function unseenKeysOfTxn({ compare, success, failure }: TxnRequest): number {
   let count = compare.length;

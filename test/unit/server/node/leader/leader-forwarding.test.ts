@@ -30,7 +30,7 @@ function setUp() {
 const rejection = (code: ErrorName) => (error: unknown) =>
   error instanceof RequestError && error.code === code;
 
-describe("LeaderForwarding", () => {
+describe("Forwarding of operations to the leader", () => {
   it("runs the operation locally on the leader and forwards it from a follower", async () => {
     const { raw, forwarding, requested, here, there } = setUp();
     raw.isLeader = true;
@@ -42,7 +42,7 @@ describe("LeaderForwarding", () => {
   });
 
   for (const code of ["notLeader", "stopped"] as const) {
-    it(`waits for a leader and retries on the next one if the first returns ${code}`, async () => {
+    it(`retries an operation on the next leader if the first leader returns the error ${code}`, async () => {
       const { raw, forwarding, requested, here, there, pass } = setUp();
       const done = forwarding.run(here, async (leader) => {
         if (leader === 7n) {
@@ -81,7 +81,7 @@ describe("LeaderForwarding", () => {
     assert.deepEqual(requested, ["member 8"]);
   });
 
-  it("does not retry a non-idempotent operation if the leader stopped while running it, but retries after a not-leader error", async () => {
+  it('retries a non-idempotent operation after a "not leader" error, but not if the leader stopped while running it', async () => {
     const { raw, forwarding, requested, here, there, pass } = setUp();
     raw.leader = 7n;
     const stopped = forwarding.runAtMostOnce(here, async () => {
@@ -99,7 +99,7 @@ describe("LeaderForwarding", () => {
     assert.deepEqual(requested, ["member 7"]);
   });
 
-  it("rejects with timeout without a leader, with stopped after a stop, and with the leader's own error", async () => {
+  it("fails an operation if no leader is found in time, if this member stops, or if the leader returns an error", async () => {
     const { raw, state, forwarding, here, there, pass } = setUp();
     const timedOut = assert.rejects(forwarding.run(here, there), rejection("timeout"));
     await pass(110);

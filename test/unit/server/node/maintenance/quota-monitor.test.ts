@@ -60,7 +60,7 @@ function setUp(isClearing = true, wasSet = false) {
 }
 
 describe("QuotaMonitor (NOSPACE alarm)", () => {
-  it("raises the alarm once if writes through other members fill this member's quota", async () => {
+  it("raises the alarm once if this member's quota is filled by writes that clients sent to other members", async () => {
     const { fixture, checkFiveTimes } = setUp();
     for (const usedBytes of [999, 1_000, 1_100]) {
       fixture.usedBytes = usedBytes;
@@ -73,7 +73,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(fixture.raised, []);
   });
 
-  it("clears only this member's alarm once usage falls below 90 %", async () => {
+  it("clears this member's alarm, but not another member's, once storage usage falls below 90 % of the quota", async () => {
     const { fixture, check, checkFiveTimes } = setUp();
     fixture.raised = [1n, 2n];
     await check(1_000);
@@ -85,7 +85,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.equal(fixture.proposals, 1);
   });
 
-  it("clears the alarm only after five consecutive seconds below the threshold", async () => {
+  it("clears the alarm only after storage usage has stayed below 90 % of the quota for five seconds", async () => {
     const { fixture, check } = setUp();
     fixture.raised = [1n];
     await check(1_000);
@@ -99,7 +99,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(fixture.raised, []);
   });
 
-  it("clears the alarm even if the quota was exceeded only briefly, between two periodic usage checks", async () => {
+  it("clears the alarm automatically even if the quota was exceeded too briefly for the periodic usage check to notice", async () => {
     const { fixture, check, checkFiveTimes } = setUp();
     await check(500);
     fixture.raised = [1n];
@@ -111,7 +111,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(fixture.raised, [1n], "an alarm raised by an operator must stay");
   });
 
-  it("clears the alarm even if it takes effect up to a minute after the rejected write that caused it", async () => {
+  it("clears the alarm automatically even if Raft applied the alarm up to a minute after the quota was exceeded", async () => {
     for (const [seconds, left] of [
       [1, []],
       [30, []],
@@ -154,7 +154,7 @@ describe("QuotaMonitor (NOSPACE alarm)", () => {
     assert.deepEqual(remembered, [false]);
   });
 
-  it("records on disk that the quota is full as soon as a write is rejected, without waiting for the periodic usage check", async () => {
+  it("records on disk that the quota is full as soon as a write is rejected for lack of space", async () => {
     const { fixture, check, remembered } = setUp();
     await check(700);
     fixture.quotaRejections++;

@@ -121,7 +121,7 @@ describe("Snapshotter", () => {
     assert.equal(warnings.length, 1);
   });
 
-  it("tolerates EMFILE while removing older snapshots, but fails on EIO", async () => {
+  it("tolerates running out of file descriptors (EMFILE) while deleting old snapshots, but fails on an I/O error (EIO)", async () => {
     for (const [removalFails, failures] of [
       ["EMFILE", 0],
       ["EIO", 1],
@@ -136,7 +136,7 @@ describe("Snapshotter", () => {
     }
   });
 
-  it("makes the file and then its WAL record durable before removing anything", async () => {
+  it("makes a new snapshot file durable and records it in the write-ahead log before deleting older files", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
@@ -144,7 +144,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, order);
   });
 
-  it("takes no snapshot of a small log that has reached only the minimum entry count or only the minimum size", async () => {
+  it("takes no snapshot of a small Raft log until the log has reached both the minimum entry count and the minimum size", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(9, 10_000));
     await settle();
@@ -155,7 +155,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(other.events, []);
   });
 
-  it("takes a snapshot once the applied entries total appliedLogBytesMax, even if they are fewer than the minimum count", async () => {
+  it("takes a snapshot if a few large applied entries reach the size limit (appliedLogBytesMax)", async () => {
     const { snapshotter, events, settle } = setUp();
     const [large] = entries(1, limits.appliedLogBytesMax / 2);
     snapshotter.onEntriesApplied([large!]);
@@ -166,7 +166,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("takes the next snapshot once the log has grown by logBytesMax, even if that is small compared with the previous snapshot", async () => {
+  it("takes a snapshot once the Raft log has grown by the configured maximum, however large the previous snapshot was", async () => {
     const { snapshotter, events, settle } = setUp({ logBytesMax: 20_000 });
     for (const count of [10, 10, 10]) {
       snapshotter.onEntriesApplied(entries(count, 500));
@@ -175,7 +175,7 @@ describe("Snapshotter", () => {
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("delays the next snapshot until the log has grown by twice the size of the previous snapshot, if logBytesMax is not set", async () => {
+  it("by default, takes the next snapshot only after the Raft log has grown by twice the size of the previous snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(10, 500));
     await settle();
@@ -191,14 +191,14 @@ describe("Snapshotter", () => {
     assert.equal(events.filter((event) => event.startsWith("write")).length, 2);
   });
 
-  it("counts a fixed overhead per entry, so that small entries also trigger a snapshot", async () => {
+  it("adds a fixed overhead per entry when measuring the Raft log's size, so that many tiny entries also trigger a snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(20, 1));
     await settle();
     assert.equal(events[0], "write 42 2");
   });
 
-  it("takes a snapshot after a startup that replayed enough entries, whatever their size", async () => {
+  it("takes a snapshot at startup if the number of replayed log entries reaches the minimum, however small they are", async () => {
     const { snapshotter, events, settle } = setUp();
     snapshotter.onEntriesApplied(entries(9, 1));
     snapshotter.started();
@@ -218,7 +218,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, ["close"]);
   });
 
-  it("takes no snapshot while paused, and counts log growth from the end of the pause", async () => {
+  it("does not count log entries that were applied while snapshots were paused towards the next snapshot", async () => {
     const { snapshotter, events, settle } = setUp();
     let end = (): void => {};
     const pause = snapshotter.pauseFor(() => new Promise((resolve) => (end = resolve)));
@@ -235,7 +235,7 @@ describe("Snapshotter", () => {
     assert.equal(events[0], "write 42 2");
   });
 
-  it("finishes the snapshot in progress, including its WAL record, before a pause begins", async () => {
+  it("finishes the snapshot in progress if it is asked to pause", async () => {
     const written = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ written: written.promise });
     snapshotter.onEntriesApplied(entries(10, 500));
@@ -252,7 +252,7 @@ describe("Snapshotter", () => {
     assert.equal(events.at(-1), "pause");
   });
 
-  it("sleeps after each chunk for three times as long as the chunk took to write, but not while stopping", async () => {
+  it("throttles the writing of a snapshot by sleeping three times as long as each write took, unless the member is stopping", async () => {
     const chunkWritten = async (clock: SimClock): Promise<void> => clock.advance(7);
     const { clock, snapshotter, events, settle } = setUp({ chunkWritten });
     snapshotter.onEntriesApplied(entries(10, 500));
@@ -283,7 +283,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, []);
   });
 
-  it("stop() waits for a removal of old files that is in progress, and no snapshot is taken meanwhile", async () => {
+  it("waits for a running deletion of old snapshot files when it is stopped", async () => {
     const removed = createDeferred<void>();
     const { snapshotter, events, settle } = setUp({ removed: removed.promise });
     snapshotter.removeBefore(30);
@@ -304,7 +304,7 @@ describe("Snapshotter", () => {
     assert.deepEqual(events, []);
   });
 
-  it("stop() waits for the callback of pauseFor(), whether it succeeds or fails", async () => {
+  it("waits, when it is stopped, for a running task that has paused snapshots", async () => {
     for (const end of ["resolve", "reject"] as const) {
       const { snapshotter, events, settle } = setUp();
       const work = createDeferred<void>();
@@ -375,7 +375,7 @@ async function setUpFiles() {
 }
 
 describe("Snapshotter with snapshot files", () => {
-  it("reuses the previous snapshot's records while the set of leases changes", async () => {
+  it("copies unchanged records from the previous snapshot file even if new leases were granted in between", async () => {
     const { state, begun, put, save } = await setUpFiles();
     await save();
     for (let round = 0; round < 4; round++) {
@@ -391,7 +391,7 @@ describe("Snapshotter with snapshot files", () => {
     assert.deepEqual(begun, [false, true, true, true, true, true]);
   });
 
-  it("writes a full snapshot after a compaction and after a snapshot was installed", async () => {
+  it("writes the next snapshot from scratch after a compaction or after installing a snapshot from the leader", async () => {
     const { state, snapshotter, begun, put, save } = await setUpFiles();
     for (const value of ["1", "2", "3"]) put("a", value);
     await save();
@@ -405,7 +405,7 @@ describe("Snapshotter with snapshot files", () => {
     assert.deepEqual(begun, [false, false, true, false, true]);
   });
 
-  it("does not reuse a snapshot that was being written when another was installed", async () => {
+  it("does not base the next snapshot on one that was still being written when a snapshot from the leader arrived", async () => {
     const { snapshotter, begun, put, save } = await setUpFiles();
     put("a", "1");
     const saved = save();

@@ -275,7 +275,7 @@ describe("HpackDecoder", () => {
       assertRejects(decoder, hex("20 be"));
     });
 
-    it("invalid fields even after the list has exceeded the limits", () => {
+    it("an invalid header field even if the header list is already too large", () => {
       for (const bytes of [
         "80",
         "be",
@@ -341,7 +341,7 @@ describe("HpackDecoder", () => {
   });
 
   describe("header list limits", () => {
-    it("marks a list as too large only above listBytesMax or fieldsMax", () => {
+    it("marks a header list as too large only if it exceeds the maximum size in bytes or the maximum number of fields", () => {
       const field = Buffer.concat([hex("00"), string("n", false), string("v".repeat(67), false)]);
       const isTooLarge = (limits: Partial<typeof options>, count: number) => {
         const list = decode(createDecoder(limits), ...Array.from({ length: count }, () => field));

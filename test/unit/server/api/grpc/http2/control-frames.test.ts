@@ -43,7 +43,7 @@ describe("HTTP/2 ControlFrames", () => {
   });
 
   describe("PING acknowledgement", () => {
-    it("is sent within a millisecond, with or without an open call", () => {
+    it("is sent within a millisecond, whether or not a gRPC call is in progress", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
       peer.clock.advance(1);
@@ -53,7 +53,7 @@ describe("HTTP/2 ControlFrames", () => {
       assert.deepEqual(peer.read(), ["PING ACK"]);
     });
 
-    it("is sent once, together with a response, if the response is written within the 1 ms acknowledgement delay", () => {
+    it("shares a socket write with a gRPC response that is ready less than 1 ms after the PING", () => {
       const peer = opened();
       assert.deepEqual(peer.send(pingFrame()), []);
       assert.deepEqual(peer.send(callOf(1, "Echo", nothing)), ["PING ACK", ...echoed(1)]);
@@ -85,8 +85,8 @@ const assertRejects = (code: number, ...settings: Setting[]) =>
     (error) => error instanceof ConnectionError && error.code === code,
   );
 
-describe("readSettings", () => {
-  it("passes on known and unknown settings in order", () => {
+describe("Parsing of an HTTP/2 SETTINGS frame", () => {
+  it("reports every setting in order, including settings with an unknown id", () => {
     const settings: Setting[] = [
       ...([
         [setting.headerTableSize, 0],

@@ -20,7 +20,7 @@ describe("HTTP/2 ReceiveWindow", () => {
     assert.equal(window.consume(49), 0);
   });
 
-  it("always withholds less than half of the window as consumed bytes that await credit, and rejects data beyond the credit", () => {
+  it("keeps the sender's credit plus the unconsumed bytes above half of the window size, for any order of receiving and consuming", () => {
     const step = fc.tuple(fc.boolean(), fc.nat(150));
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
