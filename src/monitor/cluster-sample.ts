@@ -57,11 +57,11 @@ export interface MemberSample {
   /** The host:port that was polled, or "-" if the member has no usable client URL. */
   readonly endpoint: string;
   readonly status: MemberStatus | undefined;
-  /** Why the status is missing, or undefined if there is a status. */
+  /** The reason why the member's status could not be fetched, or undefined if it was fetched. */
   readonly failure: string | undefined;
   /**
-   * True if the request to the member timed out, but the member has been silent for too short a time to count
-   * as unreachable.
+   * True if the status request to this member timed out, but the member does not count as unreachable yet. It
+   * counts as unreachable only after a longer silence.
    */
   readonly isLate: boolean;
   /** Response time of the status request, in milliseconds. */
@@ -69,7 +69,7 @@ export interface MemberSample {
   readonly metrics: MemberMetrics | undefined;
 }
 
-/** The result of polling all members once. */
+/** The status and metrics that the monitor collected in one poll of all cluster members. */
 export interface ClusterSample {
   /** Time of this poll of the cluster on the monotonic clock, in milliseconds. */
   readonly atMs: number;
@@ -84,8 +84,8 @@ export interface ClusterSample {
   /** The reason why the member list could not be fetched. Undefined once a member list is known. */
   readonly failure: string | undefined;
   /**
-   * True if the request to any member timed out, but that member has been silent for too short a time to
-   * count as unreachable.
+   * True if a member's status request timed out in this poll of the cluster, but that member does not count
+   * as unreachable yet.
    */
   readonly isLate: boolean;
 }

@@ -32,8 +32,8 @@ const grantsRemembered = 1_000;
 interface Lease {
   readonly id: bigint;
   /**
-   * The keep-alive objects that the application has created for this lease. A stopped object stays in the set
-   * if the application uses its AbortSignal, which must still report the loss of the lease.
+   * The keep-alive objects that the application has created for this lease. A stopped keep-alive is kept if
+   * the application uses its AbortSignal, because that signal must still fire when the lease is lost.
    */
   readonly keepAlives: Set<LeaseKeepAlive>;
   /**
@@ -48,7 +48,7 @@ interface Lease {
   expiresMs: number | undefined;
   /** True if a keep-alive is waiting for the response to a renewal. */
   isRenewalPending: boolean;
-  /** Time at which the latest renewal was sent. */
+  /** Time at which the client last sent a renewal request for this lease. */
   sentMs: number;
   /**
    * Number of renewal requests sent for this lease. Renewals are numbered from 1, so this is also the number
@@ -56,8 +56,9 @@ interface Lease {
    */
   renewalsSent: number;
   /**
-   * The sequence number of the newest lease renewal whose response must be ignored. A response is outdated
-   * once a later renewal has completed, or the lease has been revoked or granted again.
+   * The client ignores the responses to this lease's renewal requests up to this sequence number. Those
+   * responses are outdated because a later renewal has completed, or the lease has been revoked or granted
+   * again.
    */
   outdated: number;
   /**
@@ -90,14 +91,14 @@ export class KeepAliveStream {
    */
   #pending: Renewal[] = [];
   /**
-   * Maximum number of lease renewals that may await a response. It is normally unlimited. If the server ends
-   * the keep-alive call with "permission denied", the limit is lowered to find out which lease caused the
-   * error.
+   * Maximum number of lease renewals that may await a response, normally unlimited. The server can end the
+   * gRPC stream that all leases share with "permission denied". The client then lowers this limit to find out
+   * which lease caused the error.
    */
   #pendingMax = Number.POSITIVE_INFINITY;
   /**
-   * True if a lease renewal has been sent since the server last rejected the keep-alive call. If false, a new
-   * rejection cannot have been caused by one particular lease.
+   * True if a lease renewal has been sent since the server last ended the LeaseKeepAlive stream with an
+   * error. If none has been sent, the next such error cannot be blamed on any one lease.
    */
   #hasSentRenewal = false;
   /** Leases whose renewal has not been sent yet, because too many other renewals await a response. */
@@ -194,9 +195,9 @@ export class KeepAliveStream {
   }
 
   /**
-   * Handles an error that ends the keep-alive call shared by all leases. A single lease can cause this, if it
-   * has a key that the user may not write. To find that lease, the next call allows only one pending renewal
-   * at first, and doubles the limit with each response.
+   * Handles an error that ends the LeaseKeepAlive stream, which all leases share. One lease can cause the
+   * error by having a key that the user may not write. To identify that lease, the client reopens the stream
+   * and sends one renewal at a time. Each response then doubles the number of renewals allowed in flight.
    */
   #handleRejection(error: MetaStoreError): void {
     const [suspect, ...others] = new Set(this.#pending.map(({ lease }) => lease.id));

@@ -14,11 +14,11 @@ export interface KeyRange {
 /** A set of keys, built from ranges that may be adjacent or overlap. */
 export class KeyRanges {
   /**
-   * Start keys of the merged intervals in ascending order. The intervals are neither adjacent nor
-   * overlapping.
+   * The start keys of the set's key ranges, in ascending order. Ranges that touch or overlap have been
+   * merged.
    */
   readonly #starts: ByteString[] = [];
-  /** Exclusive end of each interval, or undefined if it is unbounded. */
+  /** The exclusive end key of each key range in the set, or undefined for a range without an upper bound. */
   readonly #ends: (ByteString | undefined)[] = [];
 
   constructor(ranges: readonly KeyRange[]) {
@@ -58,7 +58,10 @@ function endOf({ key, rangeEnd }: KeyRange): ByteString | undefined {
   return rangeEnd === OPEN_END ? undefined : rangeEnd;
 }
 
-/** Returns whether `end` is at or beyond `other`, where undefined means unbounded. */
+/**
+ * Compares the end keys of two key ranges, and returns whether `end` >= `other`. An undefined end key means
+ * "no upper bound" and is greater than every key.
+ */
 function reaches(end: ByteString | undefined, other: ByteString | undefined): boolean {
   return end === undefined || (other !== undefined && other <= end);
 }

@@ -23,21 +23,22 @@ export interface StoreCapacity {
 }
 
 /**
- * Maximum size of a received snapshot, as a multiple of the member's memory budget for stored data. A
- * snapshot of this size still fits in memory while the old data is there too. A peer with the same budget
- * does not normally send a larger one.
+ * Maximum size of a snapshot received from the leader, as a multiple of this member's memory budget for
+ * stored data. A snapshot of this size fits in memory together with the data that it will replace. A leader
+ * with the same budget does not normally send a larger one.
  */
 const RECEIVED_SNAPSHOT_FACTOR = 1.5;
 /**
- * When the store exceeds its memory budget by this factor, applying log entries pauses until a running
- * compaction has freed memory. Normal operation stays below this, because deleting every key at most doubles
- * the store's size.
+ * Applying log entries waits for a running compaction when the store's size exceeds its memory budget by this
+ * factor. Normal operation stays below the factor: even deleting every key, which adds a tombstone per key,
+ * at most doubles the size.
  */
 const COMPACTION_WAIT_FACTOR = 2;
 
 /**
- * Returns a function to call for each chunk of a snapshot. That function passes the total data size so far to
- * `check`. Tombstones are not counted, because deleting keys must never make a snapshot too large to load.
+ * Returns a function that adds up the size of a snapshot while it is read chunk by chunk. After each chunk,
+ * the function passes the running total to the `check` callback. Tombstones are not counted, because deleting
+ * keys must never make a snapshot too large to load.
  */
 export function snapshotSizeCheck(check: (sizeBytes: number) => void): (chunk: StateChunk) => void {
   let sizeBytes = 0;
@@ -64,18 +65,18 @@ export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void
 export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): void {
   if (sizeBytes <= RECEIVED_SNAPSHOT_FACTOR * capacity.storeBytes) return;
   throw new UsageError(
-    `the leader's snapshot is at least ${sizeBytes} bytes, and this member has memory for ${capacity.storeBytes}. ` +
+    `\`the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. \` + capacity.adviceFor(sizeBytes)` +
       capacity.adviceFor(sizeBytes),
     "Alternatively, delete keys and compact. This member cannot catch up until the snapshot fits in its memory.",
   );
 }
 
 /**
- * Waits for a running compaction if the memory engine is far over its memory budget. Throws UsageError if the
- * live keys alone do not fit in memory.
+ * Waits for a running compaction to finish if the in-memory store is far over its memory budget. In that
+ * state, throws UsageError if the data that is still in use does not fit in memory.
  *
- * During log replay, writes are applied much faster than compactions free memory. Without this wait, a member
- * could run out of memory on a log that it has applied successfully before.
+ * When a member replays its log, writes use up memory much faster than compactions free it. Without this
+ * wait, the replay could run out of memory.
  */
 export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;

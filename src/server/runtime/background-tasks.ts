@@ -10,7 +10,10 @@ export interface BackgroundTasks {
   stop(): Promise<void>;
 }
 
-/** Defragments the store if the flags request it, then starts the periodic tasks. */
+/**
+ * Starts the member's periodic tasks: automatic compaction, quota monitoring and corruption checks. Before
+ * that, defragments the store if the member is configured to do so at startup.
+ */
 export async function startBackgroundTasks(
   { config, clock, fs, log }: StartContext,
   node: MemberNode,

@@ -13,7 +13,10 @@ import type { Command } from "./command.ts";
 
 /** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
 const CACHED_LEASES_MAX = 10_000;
-/** Maximum number of distinct sets of write permissions whose check result is cached for one lease. */
+/**
+ * The check whether a user may write all keys of a lease is cached per set of write permissions. This is the
+ * maximum number of cached results for one lease.
+ */
 const WRITERS_PER_LEASE_MAX = 100;
 /**
  * Number of keys whose permissions are checked before yielding to the event loop, which takes one or two
@@ -22,19 +25,20 @@ const WRITERS_PER_LEASE_MAX = 100;
 const KEYS_PER_SLICE = 5_000;
 
 /**
- * Caches which permission sets may write all keys of a lease. A lease may have a million keys, and for a user
- * without the root role this check runs on every renewal and every put that uses the lease.
+ * Caches the result of checking whether a user may write all keys attached to one lease. The check is
+ * expensive, because a lease may have a million keys. For users without the root role, it is needed on every
+ * renewal of the lease and every put that uses the lease.
  */
 interface LeaseCacheEntry {
   readonly authRevision: number;
   /**
-   * The lease's key attachment counter when its keys were last checked for permissions. A different current
-   * value means that a key has been attached since.
+   * A counter that changes whenever a key is attached to the lease, as it was when write permission for the
+   * lease's keys was last checked. If the counter has changed since, the check must be repeated.
    */
   attachment: number;
   /**
-   * Cached permission checks of one lease. For each set of key ranges that a user may write, it holds one of
-   * the lease's keys that lies outside them, or undefined if there is none.
+   * Cached answers to "may this user write all keys of the lease?". Maps a user's writable key ranges to a
+   * key of the lease that the user may not write, or to undefined if the user may write them all.
    */
   readonly unwritable: Map<KeyRanges, ByteString | undefined>;
 }
@@ -50,8 +54,8 @@ export class Authorizer {
   readonly #lessor: Lessor;
   readonly #leaseCache = new Map<bigint, LeaseCacheEntry>();
   /**
-   * The keys that the current command may attach to leases. After the command is applied, they are used to
-   * update those leases' cached permission checks.
+   * The keys that the command being applied may attach to leases. They are needed afterwards to update the
+   * cache that records which users may write all keys of a lease.
    */
   #attaching: { readonly lease: bigint; readonly key: ByteString; readonly cached: LeaseCacheEntry }[] = [];
 
@@ -95,8 +99,8 @@ export class Authorizer {
   }
 
   /**
-   * Updates the cached lease permissions with the keys that the command has attached to leases. Call this
-   * after applying the command last passed to `assertCommand`.
+   * Updates the cache that records which users may write all keys of a lease. Call this after a command has
+   * been authorized and applied, because the command may have attached keys to leases.
    */
   recordAttachedKeys(): void {
     if (this.#attaching.length === 0) return;
@@ -178,8 +182,8 @@ export class Authorizer {
   }
 
   /**
-   * Returns the cached permission checks of a lease, or undefined if there are none or they are stale. They
-   * become stale when users or roles change, or when the lease gains a key that was not checked.
+   * Returns the cached record of which users may write all keys of a lease, or undefined if it is missing or
+   * stale. It becomes stale when users or roles change, or when an unchecked key is attached to the lease.
    */
   #validCacheEntry(id: bigint): LeaseCacheEntry | undefined {
     const cached = this.#leaseCache.get(id);

@@ -1,6 +1,7 @@
 /**
- * Gives each cluster an identity in addition to its cluster id. Members compare fingerprints when they
- * connect, so that data from unrelated clusters is never mixed.
+ * Gives each cluster a second identifier, called its fingerprint, because unrelated clusters can have the
+ * same cluster id. Members compare fingerprints when they connect, so that data from unrelated clusters is
+ * never mixed.
  */
 
 import type { CommandId } from "./command-codec.ts";
@@ -15,9 +16,9 @@ export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): st
 }
 
 /**
- * Distinguishes clusters that have the same ids because they were bootstrapped with the same flags or
- * restored from the same backup. The fingerprint is derived from the first command in the log, so it needs no
- * log entry of its own.
+ * An identifier that tells apart clusters with the same cluster id. Clusters share an id if they were
+ * bootstrapped with the same flags or restored from the same backup. The identifier is derived from the first
+ * command in the Raft log, so it needs no log entry of its own.
  */
 export class ClusterFingerprint {
   #text = "";
@@ -26,7 +27,7 @@ export class ClusterFingerprint {
     return this.#text;
   }
 
-  /** Whether no command has been applied since the cluster was bootstrapped or restored. */
+  /** True until the first command is applied after the cluster was bootstrapped or restored from a backup. */
   get isUnset(): boolean {
     return this.#text === "";
   }

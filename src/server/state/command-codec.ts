@@ -64,14 +64,14 @@ export const encodeProposed = encoder((writer: Writer, { id, command, caller }: 
   writer.bigUint64(PROPOSER_TAG, id.proposer);
 });
 
-/** Encodes a command that has no caller as the data of a log entry. */
+/** Encodes a command as the data of a Raft log entry, without the identity of an authenticated user. */
 export function encodeCommand(id: CommandId, command: Command): Buffer {
   return encodeProposed({ id, command });
 }
 
 /**
- * Returns a function that recognizes the commands of one process lifetime of a member without decoding them.
- * That function returns the sequence number of such a log entry, and 0 for any other entry.
+ * Returns a function that checks whether a log entry was proposed by the given process of a member, without
+ * fully decoding the entry. The function returns the command's sequence number if so, and 0 otherwise.
  */
 export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
   const prefix = encodeIncarnationPrefix(incarnation).subarray(0, -1);
@@ -91,8 +91,8 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
 }
 
 /**
- * Encodes the byte prefix shared by all commands that one process of a member proposes: the member id and the
- * process's incarnation id. A placeholder sequence number of 0 follows the prefix.
+ * Encodes the bytes that start every command proposed by one process of a member: the member id and the id of
+ * that process. They are followed by a placeholder sequence number of 0.
  */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {

@@ -12,8 +12,9 @@ import { UnknownFieldError } from "./unknown-field.ts";
 /** The details of a membership change, in addition to the type and member id in its ConfChange. */
 export interface MemberChange {
   /**
-   * The id by which the proposing member matches this membership change to its waiting caller. Its fields are
-   * all zero in a change that no member has proposed, such as the addition of an initial member.
+   * Identifies the proposal, so that the proposing member can respond to the request that asked for this
+   * membership change. All fields of the id are zero if no member proposed the change, as for a cluster's
+   * initial members.
    */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];

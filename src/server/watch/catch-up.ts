@@ -1,6 +1,6 @@
 /**
- * Schedules the passes over history that bring unsynced watchers up to the current revision. The work is
- * time-sliced and uses about half of the event loop at most.
+ * Schedules the reads of the key-value history for watchers that lag behind the current revision. The work
+ * runs in short bursts and uses at most about half of the event loop's time.
  */
 
 import type { Clock, Timer } from "../../lib/clock.ts";
@@ -15,27 +15,32 @@ import { isHistoryCompacted, type Watcher } from "./watcher.ts";
 
 export interface CatchUpLimits extends PassLimits {
   /**
-   * Minimum delay after the start of a catch-up pass before an idle scheduler starts the next, so that
-   * watchers created together share one read of the history.
+   * When no watcher is catching up, a new read of the history starts at least this long after the previous
+   * one started. The delay lets watchers that are created together share one read.
    */
   readonly intervalMs: number;
-  /** Target length of a time slice. Each slice is followed by a pause of about the same length. */
+  /**
+   * How long to read history for lagging watchers without a break, in milliseconds. Each burst of work is
+   * followed by a pause of about the same length.
+   */
   readonly timeSliceMs: number;
-  /** Maximum number of watchers in one catch-up pass. */
+  /** Maximum number of lagging watchers that share one scan of the key-value history. */
   readonly watchersMax: number;
   /**
-   * A commit with more records than this is matched against the watchers incrementally, and the affected
-   * watchers read it from history.
+   * Maximum number of changed keys in a write transaction whose events are sent to watchers immediately. For
+   * a larger transaction, the affected watchers are found in the background and read the events from the
+   * store's history.
    */
   readonly dispatchRecordsMax: number;
   /**
-   * Limit on the (record, watched range) matches that are found for one commit without yielding to the event
-   * loop. Beyond it, the commit is matched in time slices.
+   * Limits the work of finding the watchers for one write transaction. Each pair of a changed key and a
+   * watched range that contains it counts as one match. Above this many matches, the work is spread over
+   * several event-loop iterations.
    */
   readonly dispatchMatchesMax: number;
   /**
-   * Watchers that lag by fewer revisions than this catch up separately, so that they do not wait for watchers
-   * that must read a long history.
+   * Watchers that are fewer than this many revisions behind catch up in a separate scan of the history. That
+   * way they do not wait for watchers that are far behind.
    */
   readonly nearRevisions: number;
 }
@@ -73,7 +78,10 @@ export class CatchUp {
   readonly #limits: CatchUpLimits;
   readonly #targets: CatchUpTargets;
   readonly #outcome: PassOutcome;
-  /** Unsynced watchers that are waiting for a catch-up pass, in order of arrival. */
+  /**
+   * The watchers that lag behind the current revision and are waiting for their turn to read the history, in
+   * order of arrival.
+   */
   readonly #waiting = new Set<Watcher>();
   #pass: CatchUpPass | undefined;
   #wasNear = false;
@@ -103,7 +111,10 @@ export class CatchUp {
     };
   }
 
-  /** Number of events read from history but not yet sent. */
+  /**
+   * Number of watch events that have been read from the store's history for lagging watchers but not yet
+   * sent.
+   */
   get pendingEvents(): number {
     return this.#pass?.pendingEvents ?? 0;
   }
@@ -123,7 +134,10 @@ export class CatchUp {
     if (this.#awaited !== undefined && this.#pass?.isEmpty === true) this.restart();
   }
 
-  /** Reports a commit to the running catch-up pass. Call this once the records are visible in the store. */
+  /**
+   * Reports a committed write to the scan of the history that is running for lagging watchers, if there is
+   * one. Call this once the write is visible in the store.
+   */
   committed(records: readonly VersionedRecord[] | undefined): void {
     this.#pass?.committed(records);
   }
@@ -173,11 +187,11 @@ export class CatchUp {
   }
 
   /**
-   * Continues catching up watchers once a page of history has loaded from disk. The wait counts toward the
-   * pause between time slices.
+   * Waits for a disk read of the history, then continues to serve the lagging watchers. The waiting time
+   * counts toward the pause between two bursts of this work.
    *
-   * A failed read is left as an unhandled rejection, which ends the process. It is ignored if the engine is
-   * closed or has reported a storage failure, because the member is then shutting down anyway.
+   * If the read fails, the unhandled rejection ends the process. The exceptions are a closed storage engine
+   * and a reported storage failure, because the member is then shutting down anyway.
    */
   #await(arrival: Promise<void>, pauseEndMs: number): void {
     this.#awaited = arrival;
@@ -196,8 +210,9 @@ export class CatchUp {
   }
 
   /**
-   * Chooses the watchers for the next read of the history, alternating between those that lag a little and
-   * those that lag a lot. Returns undefined if no watcher was chosen.
+   * Chooses the lagging watchers that the next scan of the key-value history serves. Scans alternate between
+   * watchers that are slightly behind and watchers that are far behind. Returns undefined if there is no
+   * watcher to serve.
    */
   #begin(): CatchUpPass | undefined {
     this.#passAtMs = this.#clock.nowMs();

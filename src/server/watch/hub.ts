@@ -50,7 +50,7 @@ export interface WatchHubOptions {
 export interface WatchMetrics {
   readonly watchers: number;
   readonly streams: number;
-  /** Number of watchers that are waiting for their stream to resume. */
+  /** Number of watchers that are paused because their Watch stream cannot accept more events yet. */
   readonly slow: number;
   /** Number of events read from history but not yet passed to a watch stream. */
   readonly pendingEvents: number;
@@ -192,9 +192,9 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Matches the records of a commit against the watched key ranges. Returns one group of watchers per
-   * matching range, with the group's events in its `matched` field. Returns undefined if matching would take
-   * too long for one event-loop iteration.
+   * Finds the watchers that a write transaction affects. Returns one group of watchers for each watched key
+   * range that contains a changed key. Each group's `matched` field holds its events. Returns undefined if
+   * the search would block the event loop for too long.
    */
   #match(records: readonly VersionedRecord[]): WatchGroup[] | undefined {
     if (records.length > this.#limits.dispatchRecordsMax) return undefined;
@@ -219,8 +219,9 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Sends a commit's events to the watchers of one key range, except those that cannot receive them now.
-   * Watchers with the same options share one array of events.
+   * Sends the events of one write transaction to the watchers of one key range. A watcher that cannot receive
+   * them now, for example because its stream is full, is skipped and catches up later. Watchers with the same
+   * options share one array of events.
    */
   #dispatch(group: WatchGroup, revision: number): void {
     const matched = group.matched.splice(0);
@@ -249,7 +250,8 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Handles a commit whose records are not in memory by sending all synced watchers to read it from history.
+   * Makes all up-to-date watchers read their events from the store's history. This is used for a write
+   * transaction whose changes are not available in memory.
    */
   #readHistoryFrom(revision: number): void {
     const pin = this.#pinHistory();

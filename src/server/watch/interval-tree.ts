@@ -10,7 +10,7 @@ interface TreeNode<V> {
   readonly end: ByteString;
   readonly value: V;
   readonly priority: number;
-  /** The largest range end in this subtree. */
+  /** The highest end key of all key ranges stored in this tree node and its descendants. */
   endMax: ByteString;
   left: TreeNode<V> | undefined;
   right: TreeNode<V> | undefined;

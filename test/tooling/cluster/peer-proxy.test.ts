@@ -130,7 +130,7 @@ describe("PeerProxy (injects network faults between members)", () => {
     await waitFor(() => late.isReset);
   });
 
-  it("stalls only the responses if only that direction is cut", async () => {
+  it("delivers requests but holds back responses if only the return direction of a link is stalled", async () => {
     const peer = await opened("a1");
     links.set(["target"], ["a"], { kind: "stall" });
     peer.socket.write("there");
@@ -174,7 +174,7 @@ describe("PeerProxy (injects network faults between members)", () => {
     await waitFor(() => hasEnded);
   });
 
-  it("blocks a connection from an unidentified member only if the links from all members are cut", async () => {
+  it("stalls a connection whose sender is unknown only if the links from all members to the target are stalled", async () => {
     const anonymous = connect(proxy.port, "127.0.0.1");
     let response = "";
     anonymous.on("data", (bytes) => {

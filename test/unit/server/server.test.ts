@@ -41,7 +41,7 @@ describe("startServer", () => {
     assert.equal((await fetch(`${origin}/health`)).status, 200);
   });
 
-  it("limits transaction nesting like etcd 3.7.4: 128 levels with a put, 129 without operations", async () => {
+  it("accepts transactions nested 128 levels deep, or 129 if the innermost is empty, as etcd 3.7.4 does", async () => {
     const server = await fixture.start();
     const responseTo = async (levels: number, innermost: object): Promise<string | number> => {
       let txn = innermost;
@@ -59,7 +59,7 @@ describe("startServer", () => {
     assert.equal((await fixture.connect(await fixture.start()).kv.get("a"))?.value.toString(), "deep");
   });
 
-  it("rejects a request above requestSizeBytesMax with etcd's error, and one that also exceeds grpcOverheadBytes with gRPC's", async () => {
+  it("rejects a request above requestSizeBytesMax with etcd's error, or with gRPC's if the excess is over grpcOverheadBytes", async () => {
     const client = fixture.connect(await fixture.start());
     await assert.rejects(
       client.kv.put("a", "x".repeat(limits.requestSizeBytesMax + 64)),
@@ -72,7 +72,7 @@ describe("startServer", () => {
     await client.kv.put("a", "x".repeat(limits.requestSizeBytesMax - 100));
   });
 
-  it("has etcd's default ids when started without cluster flags, and advertises its actual port", async () => {
+  it("uses etcd's default member id and cluster id if it is started without cluster flags", async () => {
     const server = await fixture.start();
     assert.equal(server.memberId.toString(16), "8e9e05c52164694d");
     assert.equal(server.clusterId.toString(16), "cdf818194e3a8c32");
@@ -119,7 +119,7 @@ describe("startServer", () => {
     assert.equal((await again.kv.get("k1"))?.value.toString(), "rewritten");
   });
 
-  it("reaches the latest cluster version before serving as a single member, and records it in the data directory", async () => {
+  it("upgrades a single-member cluster to the latest cluster version before it serves clients", async () => {
     const server = await fixture.start();
     const metadata = readFileSync(join(fixture.folder, "data", "member", "metadata"), "utf8");
     assert.equal(JSON.parse(metadata).format, 1 + clusterVersionKnown);
@@ -129,7 +129,7 @@ describe("startServer", () => {
     assert.deepEqual([own, storageVersion], ["3.7.4", "3.7.0"]);
   });
 
-  it("returns a newly added second member as a voter from MemberAdd, but shows it as a learner in member lists before it has joined", async () => {
+  it("lists a second member as a learner until it joins, although MemberAdd reports it as a voter", async () => {
     const { cluster } = fixture.connect(await fixture.start());
     const { member, members } = await cluster.memberAdd(["http://127.0.0.1:46017"]);
     assert.equal(member.isLearner, false);
@@ -155,7 +155,7 @@ describe("startServer", () => {
     assert.equal((await fixture.connect(again).cluster.memberList()).members.length, 2);
   });
 
-  it("fails on a wiped member, and removes its new member directory, once a peer that remembers the member comes up", async () => {
+  it("fails to start a wiped member when a peer reports that the member has run before", async () => {
     const [first, second] = (await freePorts(2)).map((port) => `http://127.0.0.1:${port}`) as [
       string,
       string,
@@ -184,7 +184,7 @@ describe("startServer", () => {
     }
   });
 
-  it("starts with corrected flags after a first start failed on a busy peer port or was stuck on a mistyped peer URL", async () => {
+  it("starts with corrected flags after a first attempt with a busy peer port or a mistyped peer URL", async () => {
     const [taken, free, unreachable] = (await freePorts(3)).map(
       (port) => `http://127.0.0.1:${port}`,
     ) as string[];
@@ -265,7 +265,7 @@ describe("startServer", () => {
     await assert.rejects(fetch(`http://${server.addresses.client[0]}/health`));
   });
 
-  it("names the certificate file that is missing or invalid", async () => {
+  it("reports the file name if the certificate file is missing or invalid", async () => {
     const listen = { "listen-client-urls": "https://127.0.0.1:0", "key-file": tlsFile("key") };
     const missing = join(fixture.folder, "missing.pem");
     await assert.rejects(fixture.start({ ...listen, "cert-file": missing }), usageError(/missing\.pem/));
@@ -290,7 +290,7 @@ describe("startServer", () => {
     assert.equal((await fetch(`http://${server.addresses.metrics[0]}/a`)).status, 404);
   });
 
-  it("compacts automatically if configured, and logs its settings and ignored flags", async () => {
+  it("runs automatic compaction if configured, and writes the expected startup messages to the log", async () => {
     const server = await fixture.start({
       "auto-compaction-mode": "periodic",
       "auto-compaction-retention": "1s",

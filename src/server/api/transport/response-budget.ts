@@ -33,13 +33,17 @@ export class ResponseBudget {
     return this.#bytes >= this.#bytesMax / 2;
   }
 
-  /** Whether any caller is blocked in `waitForCapacity`. */
+  /**
+   * Whether any response is being delayed because responses that clients have not read yet use too much
+   * memory.
+   */
   get hasWaiters(): boolean {
     return this.#waiting.length > 0;
   }
 
   /**
-   * Adds `bytes` (negative to release) to the usage, and wakes all waiters if the budget is not exhausted.
+   * Adds `bytes` to the memory counted for responses that clients have not read yet. A negative value
+   * releases memory. If the total is below the limit, everything that is waiting for memory is resumed.
    */
   add(bytes: number): void {
     this.#bytes += bytes;
@@ -51,8 +55,9 @@ export class ResponseBudget {
   }
 
   /**
-   * Runs `listener` once, the next time that the memory used by unread responses changes and is below its
-   * limit. The listener does not count as a waiting response in `hasWaiters`.
+   * Registers a one-time callback for when memory is available for responses. It runs when the memory held by
+   * unread responses next changes, provided that the new total is below the limit. Registering it does not
+   * make `hasWaiters` true.
    */
   onCapacity(listener: () => void): void {
     this.#listeners.push(listener);

@@ -44,7 +44,10 @@ export const clusterVersionKey = "clusterVersion";
 /** Value stored under each member id in the bucket "members_removed". */
 export const removedValue = "removed";
 
-/** Size of an encoded revision, which is the key of a record. A tombstone's key has an additional "t". */
+/**
+ * Size of an encoded revision, in bytes. etcd's database stores each version of a key under its encoded
+ * revision, and appends a "t" if the version is a tombstone.
+ */
 export const revisionBytes = 17;
 export const tombstoneSuffix = 0x74;
 

@@ -56,8 +56,9 @@ export class Settings {
   }
 
   /**
-   * Returns the given or default flag values for the startup log. Flags marked as ignored or unsupported are
-   * omitted, and legacy flags are shown with their defaults.
+   * Returns the flag values to write to the log at startup, including defaults. Flags that MetaStore ignores
+   * or does not support are omitted. Flags that it accepts only as legacy flags are always logged with their
+   * default values.
    */
   toLogFields(): Record<string, unknown> {
     const loggedFlags = serveFlags.filter(
@@ -82,6 +83,6 @@ function typedValue(value: RawValue, { type }: FlagSpec): unknown {
 function specOf(name: string): FlagSpec {
   const spec = serveFlags.find((flag) => flag.name === name);
   if (spec === undefined)
-    throw new UsageError(`unknown flag --${name}`, "Run metastore serve --help to list the flags.");
+    throw new UsageError(`unknown flag --${name}`, 'Run "metastore serve --help" to list the flags.');
   return spec;
 }

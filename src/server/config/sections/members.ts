@@ -43,9 +43,11 @@ export function initialMembersOf(settings: Settings): InitialMembers {
 type Named = Pick<InitialMembers, "self" | "members">;
 
 /**
- * Reads --cluster, in which the n-th URL belongs to member n. Each member is named by its number, unless it
- * is this member and has a --name. If --initial-advertise-peer-urls is set, it selects this member's URL
- * instead of --id, which helps when a removal has left a gap in the numbers.
+ * Reads the initial members from --cluster, a list of peer URLs. Members are named by their position in the
+ * list ("1", "2", ...), but --name overrides this member's name.
+ *
+ * This member's position is normally given by --id. If --initial-advertise-peer-urls is set, that URL is
+ * looked up in the list instead. This helps when ids no longer match positions because a member was removed.
  */
 function membersByNumber(settings: Settings, name: string, number: number | undefined): Named {
   if (settings.isSet("initial-cluster")) {

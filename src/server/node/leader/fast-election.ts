@@ -4,8 +4,8 @@ import type { Clock, Timer } from "../../../lib/clock.ts";
 import { type RawNode, role } from "../../raft/index.ts";
 
 /**
- * Maximum number of times that each voter campaigns early after the leader's process has exited. After that,
- * only the election timeout applies.
+ * When the leader's process exits, each voter starts elections without waiting for the election timeout. This
+ * is the maximum number of such attempts per voter.
  */
 const ROUNDS_MAX = 3;
 
@@ -15,8 +15,8 @@ export interface FastElectionOptions {
   readonly clock: Clock;
   readonly wake: () => void;
   /**
-   * Delay between the early campaigns of two consecutive voters. It is one heartbeat interval, which is
-   * normally enough for an election.
+   * When the leader's process exits, the voters take turns to start an election. This is the delay between
+   * two turns. It is one heartbeat interval, which is normally enough for an election.
    */
   readonly slotMs: number;
 }

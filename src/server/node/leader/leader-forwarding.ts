@@ -8,10 +8,7 @@ import type { ClientCall } from "../types.ts";
 export interface LeaderForwardingOptions {
   readonly raw: Pick<RawNode, "isLeader" | "leader">;
   readonly clock: Clock;
-  /**
-   * Total time for which an operation that needs the leader is retried. `retryMs` is the delay between
-   * attempts.
-   */
+  /** Total time for which an operation that must run on the leader is retried, in milliseconds. */
   readonly timeoutMs: number;
   readonly retryMs: number;
   /** Returns whether this member has stopped or failed. */
@@ -25,8 +22,8 @@ export interface LeaderForwardingOptions {
 export class LeaderForwarding {
   readonly #options: LeaderForwardingOptions;
   /**
-   * The idempotent calls to a leader that are in flight. Each key is the function that aborts a call, and its
-   * value is the id of the leader that was called.
+   * The idempotent requests that this member has forwarded to a leader and that still await a response. Maps
+   * the function that aborts a request to the id of that leader.
    */
   readonly #inFlight = new Map<() => void, bigint>();
 
@@ -35,8 +32,9 @@ export class LeaderForwarding {
   }
 
   /**
-   * Calls `runLocally` if this member leads, otherwise `remote`, and retries if the leader changes or is
-   * unreachable. No attempt starts once the client has cancelled `call` or timed out.
+   * Runs an operation on the leader. Calls `runLocally` if this member is the leader, and otherwise calls
+   * `remote` to forward the operation. Retries if the leader changes or is unreachable, unless the client's
+   * request (`call`) has been cancelled or has timed out.
    * @throws RequestError `stopped` or `timeout`, or the operation's own error.
    */
   async run<T>(
@@ -61,8 +59,8 @@ export class LeaderForwarding {
   }
 
   /**
-   * Runs an operation that is safe to repeat on the leader, like `run`. If the leader changes, it retries
-   * without waiting for the old leader's response.
+   * Runs an idempotent operation on the leader, forwarding it if this member is not the leader. If the leader
+   * changes, the operation is retried without waiting for the old leader's response.
    */
   runIdempotent<T>(runLocally: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
     return this.run(runLocally, (leader) => {
@@ -83,8 +81,9 @@ export class LeaderForwarding {
   }
 
   /**
-   * Runs a non-idempotent operation on the leader, locally or by a call to it. If the call fails with
-   * `stopped`, its outcome is unknown, so this rejects with `timeoutLeaderFailed` and does not retry.
+   * Runs a non-idempotent operation on the leader, forwarding it if this member is not the leader. If a
+   * forwarded operation fails with "server stopped", it may still have taken effect. It is therefore not
+   * retried, and the caller gets a timeout error (`timeoutLeaderFailed`).
    */
   runAtMostOnce<T>(
     runLocally: () => Promise<T>,

@@ -22,9 +22,9 @@ import {
 /** Minimum interval between log messages about invalid proposals that other members have forwarded. */
 const LOG_INTERVAL_MS = 10_000;
 /**
- * Maximum number of forwarded commands that the leader caches in decoded form. Beyond it the cache is cleared
- * and commands are decoded again. Proposals that Raft dropped during a leader change would otherwise stay
- * forever.
+ * Maximum number of entries in the leader's cache of decoded commands that followers have forwarded. The
+ * cache is cleared when it is full. Without this limit, commands that Raft dropped during a leader change
+ * would stay cached forever.
  */
 const DECODED_MAX = 4_096;
 /**
@@ -34,15 +34,17 @@ const DECODED_MAX = 4_096;
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
- * Time by which a peer's incarnation id (the start time of its process) may be ahead of this member's clock.
- * A higher id is accepted only if it is close to or below the peer's last applied id. The limit is generous
- * because this host's clock may have been reset to 1970. It is needed so that a forged id leaves room for
- * higher ids after it.
+ * Maximum time by which the process start time in a forwarded command may be ahead of this member's clock.
+ * These start times serve as increasing process ids, so a forged, huge value would leave no higher id for the
+ * next restart. The limit is generous because this host's clock may have been reset to 1970.
+ *
+ * A value beyond the limit is still accepted if it is not much higher than the proposer's last applied one.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /**
- * Upper bound of the random amount that a member adds when it needs a higher incarnation id (the id of its
- * process, normally the start time). It needs one after the system clock has gone back.
+ * Each process of a member needs a higher id than the previous process, and normally uses its start time. If
+ * the system clock has gone back, the member raises the id by a random amount instead. This is the upper
+ * bound of that amount.
  */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
@@ -71,8 +73,8 @@ export interface ForwardedProposalsOptions {
 export class ForwardedProposals {
   readonly #options: ForwardedProposalsOptions;
   /**
-   * Commands that were decoded during validation, keyed by the buffer of their entry, so that the applier
-   * need not decode them again.
+   * Caches the forwarded commands that were decoded for validation, so that they need not be decoded again
+   * when they are applied. The map's key is the data buffer of the log entry.
    */
   readonly #decoded = new Map<Uint8Array, ProposedCommand>();
   #decodedBytes = 0;
@@ -130,11 +132,12 @@ export class ForwardedProposals {
   }
 
   /**
-   * Returns the reason for rejecting the id of a forwarded command, or undefined if the id is valid.
+   * Validates the id of a command that another member has forwarded. Returns the reason for rejecting it, or
+   * undefined if it is valid.
    *
-   * The state machine uses these ids to skip duplicates, so a forged id could make it skip a member's real
-   * commands. The proposer in the id need not be the sender, because a follower may forward another member's
-   * proposal.
+   * The state machine skips a command whose id it has already seen, so a forged id could suppress a real
+   * command. The id may name a member other than the sender, because a proposal can be forwarded more than
+   * once.
    */
   #validateId(id: CommandId): string | undefined {
     const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
@@ -149,7 +152,7 @@ export class ForwardedProposals {
       incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
     return isPossible
       ? undefined
-      : "the proposer's process start time in the forwarded command is too far in the future";
+      : "the forwarded command claims that the process that proposed it started too far in the future";
   }
 
   #cache(data: Uint8Array, proposed: ProposedCommand): void {
@@ -197,10 +200,10 @@ function validateCommand(command: Command): string | undefined {
       // Another member's lease clock may be hours ahead of this leader's, and the entry would advance the clock by as much.
       return command.leaseTimeMs === LEASE_TIME_UNKNOWN
         ? undefined
-        : "a forwarded lease grant must not carry a lease clock time, because only the leader may set one";
+        : "a forwarded lease grant must not carry a timestamp, because only the leader may set one";
     case "leaseTick":
     case "leaseFloat":
-      return "only the leader may propose commands that change the lease clock or lease deadlines";
+      return "only the leader may propose commands that advance the time used for lease expiry or change when leases expire";
     case "clusterVersion":
       return command.version > clusterVersionKnown
         ? "this member does not support the proposed cluster version"

@@ -17,8 +17,8 @@ export interface LogRetentionOptions {
   readonly clock: Pick<Clock, "nowMs">;
   readonly log: { readonly sizeBytes: number; firstIndex(): number; lastIndex(): number };
   /**
-   * Maximum memory, in bytes, that the log may take while entries are retained for followers that catch up
-   * from a snapshot.
+   * Memory limit for the leader's Raft log, in bytes. Above it, the leader stops keeping old entries for
+   * followers that are catching up from a snapshot.
    */
   readonly bytesMax: number;
   /** Returns the last index that the peer has, or undefined if this member is not its leader. */
@@ -48,9 +48,9 @@ export class LogRetention {
   }
 
   /**
-   * Returns the index, at most `index`, up to which the leader may drop its log without losing entries that a
-   * follower needs after a snapshot. A follower is no longer considered once it has caught up, has taken too
-   * long, or needs too much of the log.
+   * Returns the index up to which the leader may truncate its log. This is the requested `index`, or a lower
+   * one if a follower that was sent a snapshot still needs the entries. A follower stops holding back
+   * truncation once it has caught up, has taken too long, or needs too much of the log.
    */
   droppable(index: number): number {
     const { clock, log, bytesMax, matchIndexOf } = this.#options;

@@ -6,8 +6,8 @@
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 
 /**
- * Copies the record chunks of the previous snapshot file into the next snapshot, which is cheaper than
- * encoding them again. An instance can be used once.
+ * Copies the already encoded key-value data from the previous snapshot file into the next snapshot, which is
+ * cheaper than encoding it again. An instance can be used only once.
  */
 export class ReusableChunks {
   /** The error from reading the previous snapshot, if any. */
@@ -16,9 +16,9 @@ export class ReusableChunks {
   readonly #headChunks: number;
 
   /**
-   * Prepares to copy the key-value chunks of the previous snapshot file.
-   * @param open - Opens that file.
-   * @param headChunks - Number of chunks (metadata and leases) that precede the key-value records in it.
+   * Prepares to copy the key-value data of the previous snapshot file into a new snapshot.
+   * @param open - Opens the previous snapshot file as a sequence of chunks.
+   * @param headChunks - Number of chunks to skip at the start of that file. They hold metadata and leases.
    */
   constructor(open: () => Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>, headChunks: number) {
     this.#open = open;
@@ -26,8 +26,9 @@ export class ReusableChunks {
   }
 
   /**
-   * Yields a complete new snapshot: the first `headChunks` of `chunks` (metadata and leases), then the
-   * key-value chunks copied from the previous snapshot, then the rest of `chunks`.
+   * Yields the chunks of a new snapshot file, reusing the key-value data of the previous snapshot.
+   * @param chunks - The newly encoded chunks: metadata and leases, followed by new key-value data.
+   * @param headChunks - Number of metadata and lease chunks. The reused data is inserted after them.
    */
   async *continuedBy(chunks: MaybeAsyncIterable<Uint8Array>, headChunks: number): AsyncGenerator<Uint8Array> {
     let passed = 0;

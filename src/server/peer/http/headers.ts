@@ -34,7 +34,10 @@ export interface Handshake {
   readonly versionKnown: number;
   /** The sender's --initial-advertise-peer-urls. */
   readonly peerUrls: readonly string[];
-  /** The sender's cluster fingerprint, which distinguishes clusters that have the same ids. */
+  /**
+   * A value that identifies the sender's cluster. It tells apart two clusters that have the same cluster id,
+   * for example because both were restored from one backup.
+   */
   readonly fingerprint: string;
   /**
    * True if the sender knows that the receiver has run as a member of the cluster before. Always false in a
@@ -46,9 +49,9 @@ export interface Handshake {
   /** Random id of the sender's process, which changes at every restart. */
   readonly process: string;
   /**
-   * The process id of the receiving member as the sender knows it from an existing, recently active
-   * connection, or "" if the sender reports none. A receiver with a different process id learns that a second
-   * process may be using its member id.
+   * Lets the receiver of a handshake detect that a second process may be using its member id. If the sender
+   * already has a recently active connection to that member, this is the id of the process at the other end.
+   * It is "" if the sender reports no such connection.
    */
   readonly connectedProcess: string;
 }

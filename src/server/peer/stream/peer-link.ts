@@ -61,7 +61,10 @@ export class PeerLink {
    * peer's new URL before the peer actually moves there.
    */
   #reachedUrls: readonly string[] = [];
-  /** The URLs that the peer announced in its handshake while this member had no dialled connection to it. */
+  /**
+   * Additional URLs at which to dial the peer. The peer announced them in a handshake while this member had
+   * no outgoing connection to it.
+   */
   #announcedUrls: readonly string[] = [];
   #isConnected = false;
   #isClosed = false;
@@ -74,8 +77,8 @@ export class PeerLink {
   }
 
   /**
-   * The peer's trusted URLs: the one at which it was last reached, and those in the membership. URLs that the
-   * peer has only claimed in a handshake are excluded.
+   * The URLs that are trusted to belong to the peer: the URL at which it was last reached, and its URLs in
+   * the cluster's member list. URLs that the peer has merely announced when connecting are not included.
    */
   get verifiedUrls(): readonly string[] {
     return [...this.#reachedUrls, ...this.#memberUrls];
@@ -126,8 +129,8 @@ export class PeerLink {
   }
 
   /**
-   * Remembers the URLs that the peer claimed in its handshake, as further addresses to dial. Does nothing if
-   * this member has already dialled the peer successfully and is still connected.
+   * Remembers the URLs that the peer announced in its handshake, as further addresses to dial. Does nothing
+   * if this member already has an outgoing connection to the peer.
    */
   announce(urls: readonly string[]): void {
     if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
@@ -167,8 +170,8 @@ export class PeerLink {
   }
 
   /**
-   * Takes ownership of an admitted socket, replacing any earlier connection of the same channel and
-   * direction.
+   * Starts using a socket to the peer that has passed the handshake. It replaces any earlier connection with
+   * the same direction (incoming or outgoing) and the same kind of traffic (log entries or other messages).
    */
   attach(upgraded: UpgradedSocket): void {
     const { peer, self, clock, limits, log, observer, handler } = this.#options;
@@ -276,8 +279,9 @@ export class PeerLink {
   }
 
   /**
-   * Reports the peer as unreachable, at most once per `unreachableIntervalMs` unless a connection has opened
-   * or closed in between. The report is deferred because the handler may send again.
+   * Tells Raft that the peer is unreachable. Reports are rate-limited, but the limit is reset when a
+   * connection opens or closes. The report is made asynchronously, because handling it may send another
+   * message to the peer.
    */
   #reportUnreachable(): void {
     const { peer, clock, limits, handler } = this.#options;

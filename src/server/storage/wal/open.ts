@@ -24,8 +24,8 @@ export interface OpenedWal {
   /** The last hard state in the log. All fields are zero if none was ever written. */
   readonly hardState: HardState;
   /**
-   * The entries after the newest snapshot, or all entries if there is none. Their data are views of the
-   * segments' buffers.
+   * The Raft log entries after the newest snapshot, or all entries if there is no snapshot. Their data is not
+   * copied: it shares memory with the buffers into which the log files were read.
    */
   readonly entries: readonly Entry[];
   /** The newest snapshot that the log records. Its file must exist. */
@@ -38,8 +38,9 @@ const DEFAULT_SEGMENT_BYTES = 64 * 1024 * 1024;
 const SEGMENT_BYTES_MIN = 4096;
 
 /**
- * Creates the first segment of a new log, which openWal can then open. Tests pass `salt` to be reproducible.
- * Throws StorageFailure.
+ * Creates the first segment file of a new write-ahead log.
+ * @param salt - A random value by default. Tests pass a fixed one to get reproducible files.
+ * @throws StorageFailure if the directory already has a log or cannot be written.
  */
 export async function createWal(options: WalOptions, salt = secretUint32()): Promise<void> {
   const identity = identityOf(options, salt);
@@ -101,8 +102,9 @@ export async function openWal(options: WalOptions): Promise<OpenedWal> {
 }
 
 /**
- * Replaces a segment that has another hard link, as after `cp -al`, with a private copy. The last segment is written in place,
- * so each of the two data directories would otherwise corrupt the other.
+ * Replaces a write-ahead log file with a private copy if the file has another hard link. This happens when a
+ * data directory is copied with `cp -al`. The newest log file is modified in place, so a write in one
+ * directory would otherwise corrupt the other.
  */
 async function breakHardLink(fs: Fs, path: string): Promise<void> {
   if ((await fs.stat(path))?.linkCount === 1) return;

@@ -173,7 +173,7 @@ describe("Member identity check at startup", function () {
       assert.deepEqual(await keysAt(away), ["acked1", "acked2"]);
     });
 
-    it(`rejects a leftover old data directory after the cluster was bootstrapped again (${storage})`, async () => {
+    it(`rejects a member that still has its old data after the other members were wiped and formed a new cluster (${storage})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
@@ -194,7 +194,7 @@ describe("Member identity check at startup", function () {
       assert.deepEqual(await keysAt(old), ["real1"]);
     });
 
-    it(`lets --force-new-cluster recover the last member with data after its wiped peers formed a new cluster (${storage})`, async () => {
+    it(`lets --force-new-cluster recover the data of the only member that was not wiped (${storage})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       spawn(storage, ...hosts);
       await ready(...hosts);
@@ -213,7 +213,7 @@ describe("Member identity check at startup", function () {
   }
 
   for (const startsTogether of [false, true]) {
-    it(`rejects a member that missed the second restore of the same backup (${startsTogether ? "all members start together" : "that member starts last"})`, async () => {
+    it(`rejects a member with data from an earlier restore if the others were restored again from the same backup (${startsTogether ? "all members start together" : "that member starts last"})`, async () => {
       const [first, second, old] = hosts as [Host, Host, Host];
       await saveAndStop();
       await Promise.all(hosts.map(restore));
@@ -244,7 +244,7 @@ describe("Member identity check at startup", function () {
     spawn("memory", { ...host, token });
   }
 
-  it("does not bootstrap a cluster with a new cluster token until every member of the old cluster has been wiped", async () => {
+  it("makes wiped members with a new --initial-cluster-token wait until all other members are wiped too", async () => {
     const [first, second, last] = hosts as [Host, Host, Host];
     spawn("memory", ...hosts);
     await ready(...hosts);
@@ -296,7 +296,7 @@ describe("Member identity check at startup", function () {
     assert.match(await exitMessage(hosts[0]!), /has already been bootstrapped.*metastore member replace/s);
   });
 
-  it("makes a member without data exit if a peer was restored from a backup, and join with --initial-cluster-state=existing", async () => {
+  it("requires --initial-cluster-state=existing for an empty member whose peer was restored from a backup", async () => {
     const [restored, , empty] = hosts as [Host, Host, Host];
     await saveAndStop();
     for (const { dataDir } of hosts) rmSync(dataDir, { recursive: true });
@@ -312,7 +312,7 @@ describe("Member identity check at startup", function () {
     assert.deepEqual(await keysAt(empty), ["base"]);
   });
 
-  it("stops the first member of a cluster that has since grown from serving alone after it loses its disk", async () => {
+  it("keeps a cluster's founding member from starting a new cluster on its own after it loses its disk", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
@@ -347,7 +347,7 @@ describe("Member identity check at startup", function () {
     hosts.push(second);
   });
 
-  it("rejects a wiped member that has run as a single-member cluster, once its flags list its former peer", async () => {
+  it("rejects a member that was wiped and then ran alone, when it tries to rejoin its old cluster", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
@@ -365,7 +365,7 @@ describe("Member identity check at startup", function () {
     assert.match(await exitMessage(first), /has already been bootstrapped/);
   });
 
-  it("keeps a cluster serving after a second restore from backup, when a leftover member of the first restore connects", async () => {
+  it("keeps a restored cluster serving when a member from an earlier restore of the same backup connects", async () => {
     const [first, second] = hosts as [Host, Host];
     await restoreAndGrow(first, second);
     await put(first, "drill1", "drill2", "drill3");
@@ -383,7 +383,7 @@ describe("Member identity check at startup", function () {
     assert.deepEqual(await keysAt(first), ["base", "real"]);
   });
 
-  it("rejects a member of a restored cluster that has lost its disk, if its flags list the members added after the restore", async () => {
+  it("rejects a member that loses its disk after its cluster was restored from a backup and then enlarged", async () => {
     const [first, second] = hosts as [Host, Host];
     await restoreAndGrow(first, second);
     await first.process.kill();

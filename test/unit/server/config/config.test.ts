@@ -176,7 +176,7 @@ describe("loadConfig", () => {
     assert.deepEqual(load({ flags: { "host-whitelist": "a, b" } }).hostWhitelist, ["a", "b"]);
   });
 
-  it("derives the key API's allowed Host headers from the member's own URLs and --host-whitelist", () => {
+  it("allows localhost, the member's own host names and --host-whitelist as Host headers for the HTTP key API", () => {
     assert.deepEqual(load().keyApiHosts, ["localhost"]);
     const flags = {
       "listen-client-urls": "http://0.0.0.0:2379",

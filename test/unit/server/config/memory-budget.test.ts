@@ -25,12 +25,12 @@ describe("Memory budget", () => {
     assert.equal(configWith(memoryOf(528, 8_192)).quotaBytes, 64 * MIB);
   });
 
-  it("uses etcd's default quota if it fits, and always with RocksDB", () => {
+  it("defaults to etcd's storage quota if that much data fits in memory or the storage engine is RocksDB", () => {
     assert.equal(defaultQuotaBytes("memory", memoryOf(65_536, 16_384)), limits.quotaBytes);
     assert.equal(defaultQuotaBytes("rocksdb", memoryOf(256, 128)), limits.quotaBytes);
   });
 
-  it("caps an explicit quota that cannot fit, and names settings with which it fits", () => {
+  it("lowers a storage quota that does not fit in memory, and warns how much memory it would need", () => {
     const flags = { "quota-backend-bytes": "8589934592" };
     const capped = configWith(memoryOf(2_048, 256), flags);
     assert.equal(capped.quotaBytes, 64 * MIB);
@@ -40,7 +40,7 @@ describe("Memory budget", () => {
     assert.deepEqual(enlarged.warnings, []);
   });
 
-  it("caps a disabled quota with the memory engine, but not with RocksDB", () => {
+  it("limits the stored data even with --quota-backend-bytes=-1, unless the storage engine is RocksDB", () => {
     const flags = { "quota-backend-bytes": "-1" };
     const capped = configWith(memoryOf(2_048, 256), flags);
     assert.equal(capped.quotaBytes, 64 * MIB);
@@ -49,12 +49,12 @@ describe("Memory budget", () => {
     assert.equal(onDisk.quotaBytes, Number.MAX_SAFE_INTEGER);
   });
 
-  it("keeps each memory limit above the default maximum request size, even on a host with only 64 MiB of memory", () => {
+  it("leaves room for a request of the default maximum size on a host with only 64 MiB of memory", () => {
     const { adviceFor: _, ...budget } = memoryBudgetOf(memoryOf(64, 16));
     for (const bytes of Object.values(budget)) assert.ok(bytes > limits.requestSizeBytesMax);
   });
 
-  it("excludes the young generation from the heap limit", () => {
+  it("does not count V8's young generation as available heap", () => {
     const options = "--max-old-space-size=4096 --max_old_space_size=256";
     assert.equal(oldGenerationBytes(448 * MIB, options), 256 * MIB);
     assert.equal(oldGenerationBytes(1_000 * MIB, "--enable-source-maps"), 900 * MIB);

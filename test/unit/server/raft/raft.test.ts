@@ -121,7 +121,7 @@ describe("Raft: incoming messages", () => {
     );
   });
 
-  it("appends every entry of a batched proposal, replacing a premature configuration change with an empty entry", () => {
+  it("replaces a proposed configuration change with an empty entry if an earlier change is still pending", () => {
     const { raw, stable, receive, collect, lead } = setUp();
     lead();
     receive({ type: messageType.appResp, index: 11 });
@@ -182,7 +182,7 @@ function tail(...terms: number[]) {
 }
 
 describe("Raft: divergent logs", () => {
-  it("makes a follower hint at the last index whose term may match the leader's log", () => {
+  it("makes a follower that rejects an append report the last index at which its log may match the leader's", () => {
     const { receive, collect } = setUp();
     receive({ type: messageType.app, term: 3, index: 10, logTerm: 1, entries: tail(1, 3, 3, 3) });
     collect();
@@ -197,7 +197,7 @@ describe("Raft: divergent logs", () => {
     assert.deepEqual([short?.index, short?.rejectHint, short?.logTerm], [20, 14, 3]);
   });
 
-  it("makes a leader skip its entries whose term is higher than the hinted term", () => {
+  it("makes the leader skip back over entries with a higher term than the follower reported in its rejection", () => {
     const { raw, receive, collect, lead } = setUp();
     receive({ type: messageType.app, term: 3, index: 10, logTerm: 1, entries: tail(1, 3, 3) });
     collect();
@@ -211,7 +211,7 @@ describe("Raft: divergent logs", () => {
     assert.equal(raw.role, role.leader);
   });
 
-  it("returns from pipelining to probing when a peer rejects an append", () => {
+  it("makes the leader stop pipelining appends to a follower that rejects one", () => {
     const { raw, receive, collect, lead } = setUp();
     lead();
     collect();
@@ -230,7 +230,7 @@ describe("Raft: divergent logs", () => {
     );
   });
 
-  it("does not mark an entry durable when an old write completes, if the entry was since overwritten and appended again", () => {
+  it("does not mark a rewritten entry as durable when the disk write of its earlier copy completes", () => {
     const { raw, receive, collect } = setUp();
     const append = (term: number, entryTerm: number): Message => {
       receive({ type: messageType.app, term, index: 10, logTerm: 1, entries: tail(entryTerm) });
@@ -344,7 +344,7 @@ describe("Raft: startup and status", () => {
 });
 
 describe("Raft: synchronous storage writes", () => {
-  it("requires advance() between Readys, and forbids it with asynchronous writes", () => {
+  it("requires a call to advance() between two calls to ready(), unless writes are asynchronous", () => {
     const { raw } = setUp({ asyncStorageWrites: false });
     raw.campaign();
     raw.ready();
@@ -356,7 +356,7 @@ describe("Raft: synchronous storage writes", () => {
 });
 
 describe("RaftState.send", () => {
-  it("throws on a vote without a term, an append with a preset term, or a self-addressed append", () => {
+  it("throws if a vote request has no term, or if an append message already has a term or is addressed to its sender", () => {
     const { state } = setUp().raw;
     assert.throws(() => state.send({ type: messageType.vote, to: 2n }), /must set the term of a MsgVote/);
     assert.throws(

@@ -50,8 +50,9 @@ export class LeaseListEncoder {
 }
 
 /**
- * Yields once and then returns the encoded `parts` of a lease list. Hundreds of calls may each copy a large
- * list, and the yield spreads those copies over event-loop iterations.
+ * A generator that pauses once and then returns `parts`, the buffers of an encoded LeaseLeases response.
+ * Hundreds of concurrent requests may each copy a large response. The pause spreads that copying over several
+ * event-loop iterations.
  */
 function* afterYield(parts: Buffer[]): ResponseParts {
   yield;

@@ -46,7 +46,7 @@ export class WatchPermissions {
 
   /**
    * Rechecks the permissions of all open Watch calls, 100 at a time. Checking them one by one would be slow,
-   * because there may be thousands and each check can require a read barrier.
+   * because there may be thousands and each check may wait for a linearizable read.
    */
   async #review(): Promise<void> {
     const calls = [...this.#calls];

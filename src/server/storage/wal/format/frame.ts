@@ -34,15 +34,21 @@ export interface FrameHeader {
   readonly type: FrameType;
   readonly bodyBytes: number;
   /**
-   * For a data frame, its sequence number in the log. For a marker, the sequence number of the last data
-   * frame before it.
+   * The sequence number of this frame among the data frames of the write-ahead log. A marker frame, which
+   * holds no data, repeats the number of the last data frame before it.
    */
   readonly sequence: number;
-  /** The value that each 32-bit word of the body is XORed with on disk. */
+  /**
+   * The XOR mask applied to each 32-bit word of the frame's body on disk, or 0 for none. Masking keeps zeros
+   * in the data from looking like unwritten sectors.
+   */
   readonly mask: number;
 }
 
-/** Returns the size of a data frame with `bodyBytes` bytes of records. */
+/**
+ * Returns the size on disk of a write-ahead log frame with a body of `bodyBytes` bytes, including its header,
+ * padding and trailer.
+ */
 export function dataFrameBytes(bodyBytes: number): number {
   const bytes = frameHeaderBytes + bodyBytes + frameTrailerBytes;
   return Math.ceil(bytes / slotBytes) * slotBytes;
@@ -58,7 +64,10 @@ export function encodeFrameHeader(target: Buffer, at: number, header: FrameHeade
   target.writeUInt32LE(HEADER_MAGIC, at + 28);
 }
 
-/** Encodes a sync marker or an end marker. */
+/**
+ * Encodes a write-ahead log frame without a body. Such a frame marks all earlier frames as durable (type 2),
+ * or also marks the end of the segment file (type 3).
+ */
 export function encodeMarker(type: 2 | 3, sequence: number, seed: number): Buffer {
   const bytes = Buffer.alloc(frameHeaderBytes);
   encodeFrameHeader(bytes, 0, { type, bodyBytes: 0, sequence, mask: 0 }, seed);
@@ -80,9 +89,11 @@ export function decodeFrameHeader(source: Buffer, at: number, seed: number): Fra
 }
 
 /**
- * Writes the header and trailer of a data frame that will be stored at file offset `position`, and masks the
- * body if necessary. The body must already be in `frame`, followed by zeros. Returns the chained checksum for
- * the next frame.
+ * Completes a write-ahead log frame in place by writing its header and trailer. The `frame` buffer must
+ * already hold the body, padded with zeros. The body is XOR-masked if it could be mistaken for unwritten
+ * sectors.
+ * @param position - The file offset at which the frame will be stored.
+ * @returns The frame's checksum, which seeds the checksum of the next frame.
  */
 export function sealFrame(
   frame: Buffer,
@@ -103,21 +114,24 @@ export function sealFrame(
 }
 
 /**
- * Returns the chained checksum of the frame in [start, end): the previous frame's checksum, continued over
- * header and body.
+ * Returns the CRC-32 of the write-ahead log frame at offsets [start, end), excluding its trailer. The CRC is
+ * seeded with `chain`, the previous frame's checksum.
  */
 export function chainOf(source: Buffer, start: number, end: number, chain: number): number {
   return crc32(source, chain, start, end - frameTrailerBytes);
 }
 
-/** Returns whether the frame that ends at `end` has a valid trailer with the checksum `chain`. */
+/**
+ * Returns whether the write-ahead log frame that ends at offset `end` has a valid trailer. The trailer must
+ * hold the expected checksum (`chain`) and the magic number.
+ */
 export function isTrailer(source: Buffer, end: number, chain: number): boolean {
   return source.readUInt32LE(end - frameTrailerBytes) === chain && source.readUInt32LE(end - 4) === END_MAGIC;
 }
 
 /**
- * XORs the body and padding of the log frame in [start, end) with `mask`, in place. Doing it twice restores
- * the original bytes.
+ * XORs the body and padding of a write-ahead log frame with a 32-bit mask, in place. The frame is at offsets
+ * [start, end) of the buffer. Applying the same mask again restores the original bytes.
  */
 export function applyMask(frame: Buffer, start: number, end: number, mask: number): void {
   const bytes = [mask & 0xff, (mask >>> 8) & 0xff, (mask >>> 16) & 0xff, mask >>> 24] as const;
@@ -126,11 +140,11 @@ export function applyMask(frame: Buffer, start: number, end: number, mask: numbe
 }
 
 /**
- * Chooses the mask for a frame's body, or 0 if it needs none.
+ * Chooses a value to XOR the body of a write-ahead log frame with, or 0 if none is needed.
  *
- * Recovery recognizes a torn write by sectors that are still zero. A complete frame must never look torn,
- * even after a bit flip, so each of its inner sectors must have at least two bits set. If the records violate
- * this, the mask is chosen so that the masked body does not.
+ * Crash recovery treats an all-zero disk sector inside a frame as a sign of a torn write. The XOR value
+ * ensures that each such sector has at least two bits set. A complete frame then never looks torn, even if
+ * one bit flips.
  */
 function chooseMask(frame: Buffer, position: number): number {
   const first = sectorBytes - (position % sectorBytes);
@@ -153,8 +167,8 @@ function chooseMask(frame: Buffer, position: number): number {
 }
 
 /**
- * If the disk sector at offset `at` repeats a single 32-bit word, returns that word. One flipped bit is
- * tolerated. Otherwise returns undefined.
+ * Checks whether the disk sector at offset `at` consists of one repeated 32-bit word, allowing for one
+ * flipped bit. Returns that word, or undefined if there is none.
  */
 function nearlyConstant(frame: Buffer, at: number): number | undefined {
   for (const probe of [0, 4]) {

@@ -160,7 +160,7 @@ describe("HttpServer with the JSON gateway", () => {
 });
 
 describe("HttpServer with a minimal request handler", () => {
-  it("serves requests on sockets that another listener accepted, and responds with 408 if the headers arrive too slowly", async () => {
+  it("serves sockets that another listener hands to it, and applies its header timeout to them", async () => {
     const server = new HttpServer({ ...bare(), timeouts: quick });
     const acceptor = createServer((socket) => server.serve(socket));
     acceptor.listen(0, "127.0.0.1");

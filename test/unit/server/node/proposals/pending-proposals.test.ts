@@ -18,7 +18,7 @@ describe("PendingProposals", () => {
     assert.equal(proposals.pending, 0);
   });
 
-  it("caches the decoded command, if one was registered, until the proposal completes", () => {
+  it("keeps the decoded command that was supplied with a proposal until the proposal completes", () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     const command: Command = { kind: "leaseRevoke", request: { id: 5n } };
     const given = proposals.nextSequence;
@@ -32,7 +32,7 @@ describe("PendingProposals", () => {
     assert.equal(proposals.cachedCommand(given), undefined);
   });
 
-  it("recognizes a log entry as a pending proposal only if it has the bytes of the original proposal or of its retry", () => {
+  it("matches a log entry to a pending proposal only if the entry's bytes are those that were proposed or retried", () => {
     const proposals = new PendingProposals(new SimClock(), limits);
     void proposals.register(1, Buffer.from("first"), { term: 1, retryData: Buffer.from("again") });
     const matches = (text: string): boolean => proposals.matches(1, Buffer.from(text));
@@ -71,7 +71,7 @@ describe("PendingProposals", () => {
     assert.throws(() => proposals.assertCapacity(41), /too many requests/);
   });
 
-  it("drain resolves when no proposal is pending, or after its timeout (stopWritesMsMax)", async () => {
+  it("lets a caller wait until no proposal is pending, up to a timeout (stopWritesMsMax)", async () => {
     const { stopWritesMsMax } = productLimits;
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
@@ -108,7 +108,7 @@ describe("PendingProposals", () => {
     await assert.rejects(late.promise(), /request timed out/);
   });
 
-  it("passes a timed-out proposal's start time to the callback that chooses the timeout error", async () => {
+  it("lets the caller choose the timeout error based on when the proposal was made", async () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     clock.advance(300);
@@ -143,7 +143,7 @@ describe("PendingProposals", () => {
     assert.equal(proposals.hasQueued, false);
   });
 
-  it("removes expired proposals from the queue while there is still no leader", () => {
+  it("drops a proposal that times out while it is waiting for a leader to be elected", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, limits);
     for (const sequence of [1, 2]) {
@@ -180,7 +180,7 @@ describe("PendingProposals", () => {
     assert.deepEqual(offered, ["1", "3", "4"]);
   });
 
-  it("retries only the newest of several overdue proposals, and retries the older ones once that one completes", () => {
+  it("resends only the newest of several seemingly lost proposals, and resends the rest after it completes", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];
@@ -205,7 +205,7 @@ describe("PendingProposals", () => {
     assert.deepEqual(offered, ["1", "2"]);
   });
 
-  it("retries older overdue proposals once the retry of a newer one completes with an error", () => {
+  it("resends older proposals that seem lost when a newer, resent proposal fails", () => {
     const clock = new SimClock();
     const proposals = new PendingProposals(clock, { ...limits, countMax: 10 });
     const offered: string[] = [];

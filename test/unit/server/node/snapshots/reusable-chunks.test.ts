@@ -17,8 +17,8 @@ async function continued(later: string, headChunks: number, earlier: string, ear
   return found;
 }
 
-describe("ReusableChunks", () => {
-  it("builds a snapshot from the new metadata chunks, then the previous snapshot's key records, then the new key records", async () => {
+describe("ReusableChunks (copies data from the previous snapshot into a new one)", () => {
+  it("inserts the previous snapshot's keys between the new snapshot's metadata and its new keys", async () => {
     assert.equal(await continued("abxy", 2, "HIJKLM", 3), "abKLMxy");
     assert.equal(await continued("abxy", 1, "H", 1), "abxy");
   });
@@ -27,7 +27,7 @@ describe("ReusableChunks", () => {
     assert.equal(await continued("ab", 2, "HKL", 1), "abKL");
   });
 
-  it("records and rethrows an error from opening or reading the previous snapshot", async () => {
+  it("stores and rethrows the error if the previous snapshot cannot be opened or read", async () => {
     const gone = new Error("gone");
     async function* broken(): AsyncGenerator<Uint8Array> {
       yield* chunksOf("HK");

@@ -10,8 +10,8 @@ function setUp() {
   return { clock, called, callback, backoff: new RetryBackoff(clock, peerLimits) };
 }
 
-describe("RetryBackoff", () => {
-  it("doubles from snapshotRetryMsMin to snapshotRetryMsMax, and starts over after a reset", () => {
+describe("RetryBackoff (delays resending a snapshot to a peer)", () => {
+  it("doubles the delay from snapshotRetryMsMin up to snapshotRetryMsMax until it is reset", () => {
     const { clock, called, callback, backoff } = setUp();
     const lengths: number[] = [];
     for (let i = 0; i < 8; i++) {
@@ -27,7 +27,7 @@ describe("RetryBackoff", () => {
     assert.equal(backoff.begin(2n, callback("after reset")), peerLimits.snapshotRetryMsMin);
   });
 
-  it("runs a callback that is added during a peer's backoff when that backoff ends, and does not delay other peers", () => {
+  it("holds a callback until the current delay for its peer ends, without delaying other peers", () => {
     const { clock, called, callback, backoff } = setUp();
     assert.equal(backoff.join(2n, callback("none")), false);
     backoff.begin(2n, callback("first"));
@@ -38,7 +38,7 @@ describe("RetryBackoff", () => {
     assert.equal(backoff.join(2n, callback("third")), false);
   });
 
-  it("calls each callback once if the backoff is reset or closed", () => {
+  it("runs each waiting callback exactly once if the delay is cut short by reset() or close()", () => {
     const { clock, called, callback, backoff } = setUp();
     backoff.begin(2n, callback("left"));
     backoff.reset(2n);

@@ -24,7 +24,7 @@ describe("Peer frame encoding", () => {
     assert.equal(read.messages.length, 3);
   });
 
-  it("rejects a frame that exceeds messagesPerFrameMax or entriesPerFrameMax", () => {
+  it("rejects a frame with too many Raft messages (messagesPerFrameMax) or log entries (entriesPerFrameMax)", () => {
     const entry = { term: 1, index: 1, type: 0, data: Buffer.alloc(0) } as const;
     const app = message(messageType.app, 1n, 2n, { entries: [entry, entry, entry, entry, entry, entry] });
     const many = encodeFrame({

@@ -75,7 +75,7 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, true);
   });
 
-  it("keeps entries unstable while their write is in flight, without handing them out to be persisted a second time", () => {
+  it("keeps entries in memory while they are being written to disk, and does not request a second write", () => {
     const { log, persist } = setUp(2, 3);
     log.unstable.acceptInProgress();
     persist(4);
@@ -86,13 +86,13 @@ describe("RaftLog", () => {
     assert.equal(log.unstable.length > 0, false);
   });
 
-  it("does not hand out already durable entries to be persisted, even if their write was never marked as started", () => {
+  it("does not request a write of entries that have already been reported as durable", () => {
     const { log, persist } = setUp(2, 2);
     persist(4);
     assert.equal(log.unstable.hasNextEntries(), false);
   });
 
-  it("ignores stableTo for an entry that has another term, is missing, or is already durable", () => {
+  it("ignores a report that an entry is durable if the entry has another term, is missing, or is already durable", () => {
     const { log } = setUp(2, 2);
     log.unstable.stableTo(1, 4);
     log.unstable.stableTo(2, 9);
@@ -138,7 +138,7 @@ describe("RaftLog", () => {
     assert.deepEqual(indexes(log.nextCommitted(false)), [3]);
   });
 
-  it("returns no more entries for applying while applyBytesMax bytes are being applied", () => {
+  it("returns no more committed entries while those being applied have reached the size limit (applyBytesMax)", () => {
     const each = 10 + ENTRY_OVERHEAD_BYTES;
     const { log } = setUp(10, 0, 3 * each);
     log.commitTo(10);
@@ -198,7 +198,7 @@ describe("RaftLog", () => {
     assert.equal(log.maybeAppend(2, 1, entries(3, 3, 1), 0), 3);
   });
 
-  it("finds the last index that may match another log with findConflictByTerm", () => {
+  it("finds the last index at which it may agree with another member's log, given an index and term from that log", () => {
     const stable = new MemoryLog();
     stable.reset(10, 1);
     const log = new RaftLog(stable, 100, createRaftLogger(silentLogger));

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { Inflights } from "../../../../../src/server/raft/tracker/inflights.ts";
 
-describe("Inflights", () => {
-  it("matches a model under any sequence of adds and frees", () => {
+describe("Inflights (the leader's unacknowledged append messages)", () => {
+  it("agrees with a simple array implementation when messages are added and acknowledged at random", () => {
     const action = fc.record({ free: fc.boolean(), amount: fc.nat(100) });
     fc.assert(
       fc.property(fc.array(action, { maxLength: 300, size: "max" }), (actions) => {
@@ -28,7 +28,7 @@ describe("Inflights", () => {
     );
   });
 
-  it("enforces the count limit, and lets one append exceed the byte limit", () => {
+  it("becomes full at its message limit or byte limit, and lets the last message overshoot the byte limit", () => {
     const inflights = new Inflights(2, 100);
     inflights.add(1, 99);
     assert.equal(inflights.isFull, false);

@@ -57,7 +57,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
     }
   });
 
-  it("uses the right dynamic table indexes if the first block that it writes holds trailers instead of headers", () => {
+  it("refers to the correct dynamic table entries if it encodes trailers before it has encoded any headers", () => {
     const encoder = new ResponseHeaderEncoder();
     const decoder = createDecoder();
     for (let i = 0; i < 2; i++) {
@@ -96,7 +96,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
     fc.oneof(fc.nat(5_000), fc.constantFrom(0, 147, 148, 149, 4_096)),
   );
 
-  it("produces decodable blocks for any sequence of lists and table size changes", () => {
+  it("produces decodable header blocks for random sequences of headers and dynamic table size changes", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const encoder = new ResponseHeaderEncoder();
@@ -133,7 +133,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
       }
     });
 
-    it("uses the smallest size that the client has announced, and ignores later increases", () => {
+    it("keeps using the smallest table size that the client has announced, even if the client raises it later", () => {
       const encoder = warm();
       for (const bytes of [1_000, 200, 4_096]) encoder.setTableBytesMax(bytes);
       assert.equal(hex(trailersOf(encoder)), "3fa901bfbe");
@@ -141,7 +141,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
       assert.equal(hex(trailersOf(encoder)), "bfbe");
     });
 
-    it("stops using the table for good once it is too small for the headers and trailers of a successful response", () => {
+    it("permanently stops using the table if the standard gRPC response headers and trailers no longer fit in it", () => {
       for (const sizes of [[147], [0], [100, 4_096], [1_000, 0, 200]]) {
         const encoder = warm();
         const decoder = createDecoder(4_096);
@@ -171,7 +171,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
     });
   });
 
-  it("throws AssertionError instead of truncating a block that does not fit in its buffer", () => {
+  it("throws AssertionError if the encoded headers do not fit in the output buffer", () => {
     const fields = ["grpc-message", "m".repeat(100)];
     const length = fieldsOf(new ResponseHeaderEncoder(), fields).length;
     for (let sizeBytes = 0; sizeBytes < length; sizeBytes++) {
@@ -203,7 +203,7 @@ describe("HPACK ResponseHeaderEncoder", () => {
       { headerTableSize: 150 },
       { headerTableSize: 65_536 },
     ]) {
-      it(`exchanges header blocks in both directions with settings ${JSON.stringify(settings)}`, async () => {
+      it(`exchanges request and response headers when the client's HTTP/2 settings are ${JSON.stringify(settings)}`, async () => {
         const client = await connectNodeClient(respond, settings);
         const lists = new Set();
         try {

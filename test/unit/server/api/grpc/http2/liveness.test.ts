@@ -14,7 +14,7 @@ function liveness(): { clock: SimClock; liveness: PeerLiveness; isGone: () => bo
 }
 
 describe("PeerLiveness (HTTP/2 keepalive)", () => {
-  it("pings a client once after a whole check interval of silence, and reports the client as gone if the PING times out", () => {
+  it("sends one PING to a silent client, and reports the client as gone if the PING times out", () => {
     const { clock, liveness: peer, isGone } = liveness();
     assert.equal(peer.needsPing(), false);
     assert.equal(peer.needsPing(), true);
@@ -35,7 +35,7 @@ describe("PeerLiveness (HTTP/2 keepalive)", () => {
     assert.equal(peer.needsPing(), false);
   });
 
-  it("reports no timeout after stop", () => {
+  it("does not report a PING timeout after the keepalive check has been stopped", () => {
     const { clock, liveness: peer, isGone } = liveness();
     peer.needsPing();
     peer.needsPing();
@@ -44,7 +44,7 @@ describe("PeerLiveness (HTTP/2 keepalive)", () => {
     assert.equal(isGone(), false);
   });
 
-  it("reports no timeout if the acknowledgement arrived while this process was paused", () => {
+  it("does not report a PING timeout if the client replied while the server process was paused", () => {
     let peer: PeerLiveness | undefined;
     // Mimic the event loop's order: timers, then I/O, then the callbacks that the timers deferred.
     const clock = new (class extends SimClock {
@@ -65,7 +65,7 @@ describe("PeerLiveness (HTTP/2 keepalive)", () => {
     assert.equal(isGone, false);
   });
 
-  it("does not count time during which the server process was paused as time that the client failed to read", () => {
+  it("does not report that a client has stopped reading if the delay came from a pause of the server process", () => {
     const { clock, liveness: peer } = liveness();
     for (const ms of [0, 0, limits.http2StallMsMax]) {
       clock.advance(ms);

@@ -144,7 +144,7 @@ describe("The JSON gateway", () => {
     await until(() => fixture.node.watchHub.metrics().watchers === 0);
   });
 
-  it("accepts more requests on an open keep-alive stream, and names the invalid field in the error for a bad request", async () => {
+  it("responds to each request on an open lease keep-alive stream, including an error for an invalid lease ID", async () => {
     await post("/v3/lease/grant", { TTL: 100, ID: 7 });
     const { lines, call } = open("/v3/lease/keepalive", '{"ID":"7"}');
     await until(() => lines.length === 1);
@@ -206,7 +206,7 @@ describe("The JSON gateway", () => {
     call.destroy();
   });
 
-  it("yields to the event loop while it processes 30,000 watch requests that were sent at once (loop-lag)", async () => {
+  it("does not block the event loop when a client sends 30,000 watch requests at once (loop-lag)", async () => {
     const { lines, call } = open("/v3/watch", "{}".repeat(30_000));
     call.write(`{"create_request":{"key":"${base64("a")}"}}`);
     let iterations = 0;
@@ -244,7 +244,7 @@ describe("The JSON gateway", () => {
     assert.equal((await post("/v3/kv/txn", { success: [...reads.success, deletion] })).status, 200);
   });
 
-  it("rejects a read of httpGatewayResponseMessagesMax keys, but accepts it with a limit of 1,000 keys", async () => {
+  it("rejects a range request that would return too many keys (httpGatewayResponseMessagesMax)", async () => {
     for (let i = 0; i < limits.httpGatewayResponseMessagesMax; i++) {
       await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, "") });
     }
@@ -253,7 +253,7 @@ describe("The JSON gateway", () => {
     assert.equal((await post("/v3/kv/range", { ...all, limit: 1_000 })).status, 200);
   });
 
-  it("does not apply its response size limits to the response of a delete or to the resulting watch events", async () => {
+  it("sends delete responses and their watch events in full, even if they exceed the size limits for reads", async () => {
     const value = "x".repeat(1 << 20);
     const fewLarge = limits.httpGatewayResponseBytesMax / value.length + 1;
     const manySmall = limits.httpGatewayResponseMessagesMax;

@@ -37,8 +37,8 @@ async function keysOf(pages: Awaited<ReturnType<typeof listInPages>>["pages"]): 
   return keys;
 }
 
-describe("listInPages", () => {
-  it("lists all keys at one revision and reads each page only on demand", async () => {
+describe("listInPages (reads a key listing from the store page by page)", () => {
+  it("reads each page only when it is needed, at the same revision as the first page", async () => {
     const { operations, requests } = memberWith(400_000);
     const { more, count, pages } = await listInPages(operations, listRequest);
     assert.deepEqual([more, count, requests.length], [true, 50, 1]);
@@ -60,7 +60,7 @@ describe("listInPages", () => {
     assert.equal(requests.length, 2);
   });
 
-  it("reads everything in one request if the engine keeps all data in memory", async () => {
+  it("reads all keys in one request if the storage engine keeps its data in memory", async () => {
     const { operations, requests } = memberWith(400_000, true);
     const { pages } = await listInPages(operations, listRequest);
     assert.deepEqual(await keysOf(pages), names.slice(0, 40));
