@@ -162,7 +162,7 @@ function assertKnownFlags(input: ConfigInput): void {
     (name) => input.flags[name] !== undefined && !known.has(name),
   );
   if (unknown !== undefined) {
-    throw new UsageError(`unknown flag --${unknown}`, "Run metastore serve --help to list the flags.");
+    throw new UsageError(`unknown flag --${unknown}`, 'Run "metastore serve --help" to list the flags.');
   }
 }
 

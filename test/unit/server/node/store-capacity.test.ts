@@ -81,7 +81,10 @@ describe("A member with limited memory", () => {
     await deleteAll(fixture);
     check();
     await putKeys(fixture, 100, "");
-    assert.throws(check, /snapshot is at least \d+ bytes, and this member has memory for 100000. Add memory/);
+    assert.throws(
+      check,
+      /snapshot is at least \d+ bytes, but this member has memory for only 100000 bytes of data. Add memory/,
+    );
   });
 
   it("reports when its store grows, so that the NOSPACE alarm can also be raised for writes made through other members", async () => {
