@@ -4,7 +4,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Config, type Interfaces } from "@oclif/core";
 
-/** The package's root directory and, in development, a replacement for its package.json. */
+/**
+ * Tells the CLI where its npm package is installed. `pjson`, if given, is used instead of the package.json in
+ * that directory.
+ */
 export interface PackageOptions {
   readonly root: string;
   readonly pjson?: Interfaces.PJSON;

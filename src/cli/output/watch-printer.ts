@@ -31,7 +31,10 @@ export class WatchPrinter {
     await this.#out.line(`${event.type.toUpperCase()}\t${toLine(event.kv.key)}${value}${previous}`);
   }
 
-  /** Prints a sync, progress or reconnect record if `--control` is set. */
+  /**
+   * Prints a status line of the watch command, such as a progress notification or a reconnection. Prints
+   * nothing unless `--control` is set.
+   */
   async control(record: JsonRecord): Promise<void> {
     if (!this.#hasControl) return;
     if (this.#out.isJson) await this.#out.record(record);

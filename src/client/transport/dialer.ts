@@ -14,7 +14,7 @@ interface Connector {
   tcpConnect(address: NetConnectOpts, options: ChannelOptions): Promise<Socket>;
 }
 
-/** Settings for the connection attempts of one channel. */
+/** Settings that apply whenever a gRPC channel of the client tries to connect to a server. */
 export interface DialSettings {
   /**
    * The sockets of the gRPC channel. A socket is added when it starts connecting and removed when it closes.
@@ -34,8 +34,8 @@ const connector = Http2SubchannelConnector.prototype as unknown as Connector;
 const { connect: makeReady, tcpConnect } = connector;
 
 /**
- * Adds a timeout to the connection attempts of grpc-js. Without it, an attempt whose packets are dropped
- * could wait indefinitely and block later calls.
+ * Adds a timeout to the connection attempts of grpc-js. Otherwise, if the network drops packets, an attempt
+ * could hang indefinitely and block later calls.
  */
 connector.connect = async function (address, secureConnector, options) {
   const settings: DialSettings | undefined = options[dialSettingsOption];

@@ -55,8 +55,8 @@ export interface MemberState {
 }
 
 /**
- * A member's open and locked data directory. `state` holds what was recovered from the snapshot or the
- * engine.
+ * A member's open and locked data directory. `state` is the state machine, recovered from a snapshot or from
+ * the database on disk.
  */
 export interface MemberStorage extends Omit<MemberState, "close"> {
   readonly identity: MemberIdentity;
@@ -73,7 +73,7 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
    * version refuse to open the directory. Throws StorageFailure if the write fails.
    */
   markVersion(clusterVersion: number): Promise<void>;
-  /** Arranges for the contents of the data directory to be deleted when the storage is closed. */
+  /** Makes the later call to close() also delete the contents of the data directory. */
   discardOnClose(): void;
   /**
    * Closes the storage engine and the WAL, and unlocks the data directory. If `isStateKept` is false, state
@@ -204,8 +204,8 @@ class OpenResources {
 }
 
 /**
- * Deletes the member's data. A failure is only logged, so that it does not hide the error that aborted the
- * start.
+ * Deletes the member's data after a failed start. If the deletion fails too, that error is only logged, so
+ * that it does not hide the startup error.
  */
 async function clearDirectory(directory: DataDir, log: Logger): Promise<void> {
   await directory
@@ -214,8 +214,8 @@ async function clearDirectory(directory: DataDir, log: Logger): Promise<void> {
 }
 
 /**
- * Initializes a new data directory and creates its empty WAL. The cluster and member ids are taken from
- * `fresh` if it is given, and otherwise from the `identify` callback.
+ * Initializes a new data directory and creates its empty WAL. If the caller passes no cluster and member ids,
+ * they are obtained from the `identify` callback.
  */
 async function initialize(
   directory: DataDir,

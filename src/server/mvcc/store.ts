@@ -59,9 +59,15 @@ import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 
 const DELETES_PER_SLICE_MAX = 1_000;
 
-/** Receives the durations of the store's long-running work, for metrics. */
+/**
+ * Is told how long the store's compactions and hash computations take, so that the durations can be exported
+ * as metrics.
+ */
 export interface StoreObserver extends CompactionObserver {
-  /** Called after a hash has been computed, with the elapsed time including the time between its slices. */
+  /**
+   * Called after a hash of the key-value store has been computed. The duration includes the pauses in which
+   * other work ran.
+   */
   hashed(durationMs: number): void;
 }
 
@@ -72,9 +78,9 @@ export interface StoreOptions {
   /** Yields to the event loop. Called between the time slices of long-running work. */
   readonly yieldControl: () => Promise<void>;
   /**
-   * Number of keys after which the deletion of a large range or lease yields to the event loop. It does not
-   * apply to a transaction whose data was all prefetched from disk. Default: 1,000, which takes a few
-   * milliseconds.
+   * Number of keys to delete before yielding to the event loop, when a large range is deleted or a lease with
+   * many keys is revoked. The default of 1,000 takes a few milliseconds. Transactions whose data was all
+   * prefetched from disk ignore this limit.
    */
   readonly deletesPerSliceMax?: number;
   /**
@@ -82,13 +88,16 @@ export interface StoreOptions {
    * limits.txnKeysMax.
    */
   readonly txnKeysMax?: number;
-  /** Pauses between the batches of a compaction (see CompactorOptions.pause). Default: `yieldControl`. */
+  /**
+   * Function that a compaction awaits between two batches of records, so that other work can run. By default
+   * it only yields to the event loop.
+   */
   readonly pauseCompaction?: CompactorOptions["pause"];
   /** Maximum number of records per compaction batch. It can only lower the default. */
   readonly compactionBatchRecordsMax?: number | undefined;
   /**
-   * The observer of long-running work and the clock that times it. The measured times also set the length of
-   * the pauses between compaction batches.
+   * A clock that times compactions and hash computations, and an observer that receives the durations. The
+   * durations also determine how long a compaction pauses between batches.
    */
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
@@ -97,15 +106,15 @@ export interface StoreOptions {
  * The multi-version key-value store, which executes every read and write of keys with etcd's semantics (see
  * DESIGN.md in this folder).
  *
- * If the engine has a loader, reads return promises, and the caller must prefetch a write's read set
- * (prefetch.ts) before the write.
+ * If the data is on disk, reads return promises. Before a write, the caller must then prefetch the keys that
+ * the write will read (see prefetch.ts).
  */
 export class Store implements KvReader, KvWriter {
   readonly loader: EngineLoader | undefined;
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
-  /** Number of keys per time slice of a large delete (see StoreOptions.deletesPerSliceMax). */
+  /** Number of keys that a large delete removes before it yields to the event loop. */
   readonly deletesPerSliceMax: number;
   readonly #txnKeysMax: number;
   readonly #compactor: Compactor;
@@ -114,7 +123,7 @@ export class Store implements KvReader, KvWriter {
   readonly #commitListeners: CommitListener[] = [];
   #currentRevision = FIRST_REVISION;
   #compactRevision = NEVER_COMPACTED;
-  /** True while a write that spans several time slices is in progress. */
+  /** True while a large write is being applied over several event-loop iterations. */
   #isWriting = false;
   /**
    * Incremented each time the store is restored from a snapshot, so that long reads can detect the
@@ -123,8 +132,8 @@ export class Store implements KvReader, KvWriter {
   #epoch = 0;
   #recordsWritten = 0;
   /**
-   * Queue in which long reads of the memory engine wait for their next time slice. Without it, a hundred
-   * reads could each run a time slice in the same event-loop iteration and block the loop.
+   * Makes long reads of in-memory data take turns after they yield to the event loop. Otherwise a hundred
+   * reads could all continue in the same event-loop iteration and delay other work.
    */
   #readQueue: Promise<void> = Promise.resolve();
 
@@ -164,20 +173,26 @@ export class Store implements KvReader, KvWriter {
     return this.#compactRevision;
   }
 
-  /** The hashes of the last ten compactions that computed one, oldest first. */
+  /**
+   * Hashes of the key-value history that were computed during compactions, for detecting corruption. Holds
+   * the last ten, oldest first.
+   */
   get compactionHashes(): readonly CompactionHash[] {
     return this.#compactor.hashes;
   }
 
   /**
-   * True while a write that spans several time slices is in progress. Reads then see the state before that
-   * write.
+   * True while a large write is being applied over several event-loop iterations. Reads then see the state
+   * before that write.
    */
   get isWriting(): boolean {
     return this.#isWriting;
   }
 
-  /** The operation counters. The returned object keeps being updated. */
+  /**
+   * Counts of the operations that the store has executed, such as ranges and deletes. The returned object is
+   * live, not a copy.
+   */
   get operations(): Readonly<OperationCounts> {
     return this.#operations;
   }
@@ -190,7 +205,7 @@ export class Store implements KvReader, KvWriter {
     this.#commitListeners.push(listener);
   }
 
-  /** The interface through which the watch hub reads the store. */
+  /** The interface through which the watch subsystem reads the store's history. */
   get watchSource(): WatchSource {
     return watchSourceOf(this, this.#engine);
   }
@@ -267,8 +282,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Returns true if a deleteKeys() call with `count` keys would load them from disk itself, in batches. The
-   * caller then need not prefetch them.
+   * Returns true if deleting `count` keys is a large enough job that deleteKeys() loads the keys from disk
+   * itself, in batches. The caller then need not prefetch them.
    */
   loadsKeys(count: number): boolean {
     return this.loader !== undefined && count > this.#keysPerSlice;
@@ -281,7 +296,10 @@ export class Store implements KvReader, KvWriter {
     this.#compactor.schedule(revision);
   }
 
-  /** Delays later compactions until the returned function is called (see WatchSource.pin). */
+  /**
+   * Keeps compactions that are requested from now on from removing records, until the returned function is
+   * called.
+   */
   pin(): () => void {
     return this.#compactor.pin(this.#compactRevision);
   }
@@ -299,8 +317,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Opens a snapshot of the history after `afterRevision`. None of its records are removed until it is
-   * closed.
+   * Opens a snapshot of the key-value records that are newer than `afterRevision`. Compaction does not remove
+   * these records until the snapshot is closed.
    */
   openSnapshot(afterRevision = 0): StoreSnapshot {
     const epoch = this.#epoch;
@@ -318,13 +336,13 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Starts replacing the store's contents with a snapshot. Pass all records to the returned object, await its
-   * prepare(), restore the leases, then call its finish().
+   * Starts replacing the store's contents with a snapshot, and returns an object for the remaining steps. The
+   * caller must append() all records, await prepare(), restore the leases, and then call finish().
    */
   restore(state: StoreState): StoreRestore {
     assert(
       state.finishedCompactRevision <= state.compactRevision,
-      "the finished compact revision must not exceed the compact revision",
+      "the revision of the last finished compaction must not exceed that of the last requested compaction",
     );
     assert(
       state.compactRevision <= state.currentRevision,
@@ -373,8 +391,8 @@ export class Store implements KvReader, KvWriter {
   // ---- Reads. Each captures its view and the store's revisions before its first await.
 
   /**
-   * While a large write is being applied in time slices, this is the revision before that write, which reads
-   * must treat as current. Otherwise undefined.
+   * While a large write is being applied over several event-loop iterations, this is the revision before that
+   * write. Reads must treat it as the current revision. Undefined at other times.
    */
   get #now(): number | undefined {
     return this.#isWriting ? this.#currentRevision : undefined;
@@ -418,8 +436,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Runs a read of the memory engine in time slices. Compaction is pinned meanwhile, so that the read sees
-   * one state.
+   * Runs a read of in-memory data, yielding to the event loop if it takes long. Later compactions wait until
+   * the read ends, so that they cannot remove records that it needs.
    */
   #readSliced<T>(steps: Steps<T, unknown>): MaybePromise<T> {
     const epoch = this.#epoch;
@@ -452,7 +470,10 @@ export class Store implements KvReader, KvWriter {
     return writes.count > 0;
   }
 
-  /** Number of individually named keys that are deleted in one time slice. */
+  /**
+   * Number of keys to delete before yielding to the event loop, when the keys are given as a list (such as
+   * the keys of a revoked lease).
+   */
   get #keysPerSlice(): number {
     return this.loader === undefined
       ? this.deletesPerSliceMax
@@ -498,8 +519,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Runs all steps of a write and then marks the write as ended, without yielding after the last change.
-   * Other code therefore never sees a fully applied write that is still marked as running.
+   * Runs a write that may yield to the event loop between its steps. The write is marked as finished
+   * synchronously after the last step, so other code never sees a completed write as still running.
    */
   *#runToEnd<T>(steps: WriteSteps<T>, writeOf: () => IncrementalWrite | undefined): WriteSteps<T> {
     try {
@@ -530,7 +551,10 @@ export class Store implements KvReader, KvWriter {
   }
 }
 
-/** Returns the keys in ascending order without duplicates, yielding after every `perSliceMax` keys. */
+/**
+ * Sorts the keys in ascending order and removes duplicates. Pauses after every `perSliceMax` keys so that
+ * other work can run.
+ */
 function* ascending(keys: readonly ByteString[], perSliceMax: number): WriteSteps<Iterable<ByteString>> {
   const sorted = new SortedMap<true>();
   for (const [i, key] of keys.entries()) {

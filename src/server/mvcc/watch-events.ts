@@ -1,4 +1,7 @@
-/** Connects the store to the watch hub (server/watch/), and converts records to watch events. */
+/**
+ * Gives the watch subsystem (server/watch/) access to the key-value store, and converts stored records to
+ * watch events.
+ */
 
 import type { Event } from "../../codec/index.ts";
 import { eventType } from "../../codec/index.ts";
@@ -6,17 +9,17 @@ import type { ByteString } from "../../lib/bytes.ts";
 import type { Engine, EngineLoader, RecordCursor, VersionedRecord } from "../storage/index.ts";
 import type { WatchEvent } from "./types.ts";
 
-/** What the watch hub needs from the store. Tests implement it with a model. */
+/** The part of the key-value store that the watch subsystem uses. Tests supply a fake implementation. */
 export interface WatchSource {
   /** The newest revision whose records are visible. */
   readonly currentRevision: number;
   /** The compact revision, or -1 if the store was never compacted. */
   readonly compactRevision: number;
-  /** Returns a cursor over history (see Engine.records). */
+  /** Returns a cursor over the stored key changes between two revisions. */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * Returns the record of `key` at `revision`. With the disk engine, this works only for the keys of the
-   * commit that is being delivered.
+   * Returns the record of `key` at `revision`. If the data is on disk, this works only for keys changed by
+   * the write that is currently being sent to watchers.
    */
   at(key: ByteString, revision: number): VersionedRecord | undefined;
   /** Prefetches records from disk. Undefined for the memory engine. */
@@ -43,7 +46,10 @@ export function watchSourceOf(
   };
 }
 
-/** Creates the watch events for one record lazily, so that all watchers share them. */
+/**
+ * Converts one stored key change to a watch event on first use, and caches the event so that all watchers
+ * share it.
+ */
 export class RecordEvents {
   readonly record: VersionedRecord;
   #plain: WatchEvent | undefined;
@@ -59,8 +65,9 @@ export class RecordEvents {
   }
 
   /**
-   * Returns the event with prev_kv, the key's state just before this revision. prev_kv is omitted if the key
-   * did not exist, that revision is compacted, or `source` returns no record because of a size limit.
+   * Returns the watch event including prev_kv, the key's state before the change. prev_kv is omitted if the
+   * key did not exist, if the previous revision is compacted, or if a size limit kept the old value from
+   * being loaded.
    */
   withPrevious(source: PreviousSource): WatchEvent {
     if (this.#withPrevious === undefined) {
@@ -74,12 +81,12 @@ export class RecordEvents {
   }
 }
 
-/** The source from which prev_kv is read. */
+/** The part of the store that is needed to look up a key's previous value (prev_kv) for a watch event. */
 export type PreviousSource = Pick<WatchSource, "compactRevision" | "at">;
 
 /**
- * Returns whether the record's event can have a prev_kv: the record did not create the key, and the previous
- * revision is not compacted.
+ * Returns whether the watch event for a key change can include the previous value (prev_kv). It can unless
+ * the change created the key or the previous revision is compacted.
  */
 export function hasPrevious(
   record: VersionedRecord,

@@ -50,8 +50,8 @@ export interface Listeners {
   /** The ports that the client listeners are bound to, in the order of Config.clientListeners. */
   readonly clientPorts: readonly number[];
   /**
-   * Stops accepting requests, and waits up to `graceMs` for running requests to finish. For pending writes it
-   * waits until `waitForPendingWrites` resolves instead.
+   * Stops accepting requests, and waits up to `graceMs` for running requests to finish. Pending writes can
+   * get longer: until the `waitForPendingWrites` callback resolves.
    */
   close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }
@@ -64,8 +64,8 @@ export interface ListenersOptions {
   readonly tracer: Tracing["tracer"] | undefined;
   readonly earlyPorts?: EarlyPorts;
   /**
-   * A startup step that runs after the metrics listeners have opened. Clients are served only once it has
-   * finished, as in etcd.
+   * A callback that runs during startup, after the metrics ports have opened. The member starts serving
+   * clients only after the callback has finished.
    */
   readonly beforeClients?: () => Promise<void>;
   readonly fs: Fs;

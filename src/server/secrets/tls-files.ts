@@ -13,7 +13,10 @@ import type { NamedFile, PairFiles, TlsFiles } from "../config/index.ts";
 
 const pemHint = "Use a PEM certificate and its matching PEM private key, without a passphrase.";
 
-/** The TLS files of the client or peer side, after any self-signed certificate has been generated. */
+/**
+ * Paths of the TLS files for client or for peer connections. A certificate and key are always present, either
+ * configured or self-signed.
+ */
 export type GivenTlsFiles = TlsFiles & { readonly pair: PairFiles };
 
 /**

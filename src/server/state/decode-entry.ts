@@ -31,7 +31,10 @@ export function decodeConfChangeEntry(data: Uint8Array): ConfChange | undefined 
   return decodeOrIgnore(decodeValidChange, data, data.subarray(CONTEXT_OFFSET));
 }
 
-/** Offset in an encoded ConfChange at which Raft's fields end and the MemberChange begins. */
+/**
+ * Byte offset of the context field in an encoded Raft ConfChange. The context holds the server's own details
+ * of the membership change.
+ */
 const CONTEXT_OFFSET = 9;
 
 function decodeValidCommand(data: Uint8Array): ProposedCommand {

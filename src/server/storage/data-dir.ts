@@ -61,12 +61,14 @@ interface Metadata {
  */
 export class DataDir {
   readonly path: string;
-  /** Undefined until initialize() has assigned a new directory to a member. */
+  /**
+   * Contents of the data directory's metadata file. Undefined if the directory has not been initialized yet.
+   */
   #metadata: Metadata | undefined;
   readonly #fs: Fs;
   readonly #lock: FsLock;
   readonly #purpose: DataDirPurpose;
-  /** Resolves when the latest raiseFormat() call has finished. Never rejects. */
+  /** Resolves when the latest update of the data directory's format version has finished. Never rejects. */
   #formatRaised: Promise<void> = Promise.resolve();
 
   private constructor(
@@ -156,7 +158,10 @@ export class DataDir {
     return this.#metadata?.identity;
   }
 
-  /** The engine recorded in the metadata, or undefined if the directory is not initialized. */
+  /**
+   * The storage engine (memory or RocksDB) that the data directory was created for, or undefined if the
+   * directory is not initialized.
+   */
   get engine(): EngineKind | undefined {
     return this.#metadata?.engine;
   }
@@ -237,8 +242,9 @@ export class DataDir {
   }
 
   /**
-   * Returns the directory to its uninitialized state. Does nothing if `member` contains snapshots or files
-   * that MetaStore did not create. All files in it must be closed.
+   * Deletes the member's data, which leaves the data directory uninitialized. Does nothing if the `member`
+   * subdirectory contains snapshots or files that MetaStore did not create. The caller must close all files
+   * first.
    *
    * @throws StorageFailure on an I/O error, or if this process has lost the directory's lock.
    */
@@ -251,8 +257,8 @@ export class DataDir {
   }
 
   /**
-   * Throws StorageFailure if this process's lock file is gone from the data directory. A process on another
-   * host that shares the volume, for example, cannot see that this process is alive, and takes the lock.
+   * Throws StorageFailure if this process no longer holds the lock on the data directory. This can happen on
+   * a shared volume: a process on another host cannot tell that this one is alive, so it takes over the lock.
    */
   async assertHeld(): Promise<void> {
     // If the check itself fails, for example for lack of file descriptors, leave the decision to the next
@@ -309,8 +315,8 @@ async function takeLock(fs: Fs, path: string): Promise<FsLock> {
 }
 
 /**
- * Throws StorageFailure if the metadata file is corrupt or has an unsupported format. Runs before the lock is
- * taken, so that such a directory is not modified at all.
+ * Throws StorageFailure if the data directory's metadata file is corrupt or has an unsupported format. The
+ * check runs before the lock file is created, so that a rejected directory stays unchanged.
  */
 async function assertReadableMetadata(fs: Fs, directory: string): Promise<void> {
   const path = join(directory, "member", "metadata");
@@ -429,7 +435,10 @@ async function guard<T>(path: string, work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Converts a held lock to UsageError and a system error to StorageFailure. Returns other errors unchanged. */
+/**
+ * Translates an error from accessing the data directory. "Locked by another process" becomes a UsageError,
+ * and an operating system error becomes a StorageFailure. Other errors are returned unchanged.
+ */
 function asFailure(path: string, error: unknown): unknown {
   if (error instanceof DirectoryLocked) {
     return new UsageError(

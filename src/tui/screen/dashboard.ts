@@ -1,4 +1,7 @@
-/** Runs the dashboard: polls the cluster, handles keys and signals, and connects Ink to the terminal. */
+/**
+ * Runs the terminal dashboard: polls the cluster, handles key presses and signals, and draws the screen with
+ * the Ink library.
+ */
 
 import { EventEmitter } from "node:events";
 import { constants } from "node:os";
@@ -27,7 +30,10 @@ export interface DashboardOptions {
    * this action.
    */
   readonly moveLeader?: (memberId: string) => Promise<void>;
-  /** Kills, starts, pauses or resumes a playground member. Resolves with a description of the result. */
+  /**
+   * Kills, starts, pauses or resumes a member of the local demo cluster (the playground). Resolves with a
+   * description of the result.
+   */
   readonly injectFault?: (action: FaultAction, memberName: string) => Promise<string>;
 }
 
@@ -242,7 +248,10 @@ class Dashboard {
   }
 }
 
-/** The stream that Ink uses as its stdout. Each write is a complete frame. */
+/**
+ * A substitute for stdout that receives the output of the Ink rendering library. Each write contains the
+ * whole screen.
+ */
 class Canvas extends EventEmitter {
   /**
    * Always false, so that the Ink rendering library does not treat this stream as a terminal and write its

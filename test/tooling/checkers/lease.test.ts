@@ -51,7 +51,7 @@ describe("The checker of recorded lease histories", () => {
     assert.deepEqual(violated(history, { driftMax: 0.01 }), ["never early"]);
   });
 
-  it("allows a lease to end early after a revoke, even one with an unknown outcome", () => {
+  it("allows a lease to end before its TTL if a revoke request was sent, even if that request got no response", () => {
     const observations = [gone(3_000)];
     assert.deepEqual(violated(lease({ revokes: [{ callMs: 2_000, returnMs: 2_001 }], observations })), []);
     assert.deepEqual(violated(lease({ revokes: [{ callMs: 2_000, returnMs: never }], observations })), []);

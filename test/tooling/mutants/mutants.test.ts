@@ -11,7 +11,7 @@ const root = fileURLToPath(new URL("../../../", import.meta.url));
 describe("The catalog of mutation tests", () => {
   for (const area of areas) {
     for (const mutant of mutantsOf[area]) {
-      it(`mutant ${mutant.number} patches exactly one place in the source and yields valid syntax (${mutant.rule})`, () => {
+      it(`mutant ${mutant.number} (a deliberate bug) changes exactly one place in the source and has valid syntax; rule under test: ${mutant.rule}`, () => {
         const path = join(root, "src", "server", area, mutant.file);
         const text = readFileSync(path, "utf8");
         const mutated = applyMutant(mutant, text);

@@ -24,7 +24,7 @@ const tokenOf = (call: WatchCall): string => String(call.metadata.get("token")[0
 describe("Recovery of a client's watch", () => {
   const open = openClients(connect);
 
-  it("authenticates again if the server has forgotten the token after being unavailable", async () => {
+  it("authenticates again if the server rejects the old auth token after an outage", async () => {
     const { logins, unary } = authentication();
     let calls = 0;
     const server = await startFakeServer({
@@ -155,7 +155,7 @@ describe("Recovery of a client's watch", () => {
     }
   });
 
-  it("continues on a lagging member if the cluster still has every revision that the watch has seen", async () => {
+  it("continues without an error after reconnecting to a member that merely lags behind the cluster", async () => {
     const server = await startReplaced({ clusterId: 1n, revision: 100 });
     const watcher = open({ endpoints: server.endpoint }).watch("a");
     await once(watcher, "disconnected");
@@ -164,7 +164,7 @@ describe("Recovery of a client's watch", () => {
     await sleep(100);
   });
 
-  it("continues on a lagging member even if a proxy fails the first read of the cluster's revision", async () => {
+  it("continues after reconnecting to a lagging member, even if the request that checks the cluster's revision fails once", async () => {
     for (const code of [grpcCode.internal, grpcCode.unknown, grpcCode.canceled]) {
       const server = await startReplaced(
         { clusterId: 1n, revision: 100 },

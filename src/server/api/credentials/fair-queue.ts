@@ -15,8 +15,8 @@ export class FairQueue<T> {
   }
 
   /**
-   * Queues an item under a path of nested group names, such as [address, user, connection]. All paths in one
-   * queue must have the same length.
+   * Adds an item to the round-robin queue. The array names the item's group at each level of nesting, such as
+   * [address, user, connection]. It must have the same length for all items.
    */
   add([key, ...rest]: readonly string[], item: T): void {
     if (key === undefined) {
@@ -44,8 +44,8 @@ export class FairQueue<T> {
   }
 
   /**
-   * Ends the turn of the nested groups named by the path, such as [address, user, connection]. Each moves
-   * behind its siblings in the round-robin order.
+   * Moves a group to the back of the round-robin order, so that other groups are served next. Groups are
+   * nested, such as [address, user, connection], and the move happens at every level.
    */
   endTurn([key, ...rest]: readonly string[]): void {
     const group = key === undefined ? undefined : this.#groups.get(key);
@@ -55,7 +55,10 @@ export class FairQueue<T> {
     group.endTurn(rest);
   }
 
-  /** Removes the items that match and appends them to `removed`, which is returned. */
+  /**
+   * Removes all queued items for which `matches` returns true. Appends them to the `removed` array and
+   * returns that array.
+   */
   remove(matches: (item: T) => boolean, removed: T[] = []): T[] {
     for (const item of this.#items) {
       if (!matches(item)) continue;

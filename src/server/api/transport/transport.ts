@@ -76,8 +76,8 @@ export interface ServerStream {
   /** Number of messages that are queued and not yet sent. */
   readonly queuedMessages: number;
   /**
-   * Runs `fn` when the send queue has shrunk to half of its limits after `send` signalled backpressure. A new
-   * listener replaces the previous one.
+   * Registers a callback for the end of backpressure. After `send` has returned false, the callback runs when
+   * the queue of unsent responses has shrunk to half of its limits. It replaces any earlier callback.
    */
   onDrain(fn: () => void): void;
   /** Ends the call with OK, or with the status of `error` (see `toStatus`). */
@@ -97,7 +97,10 @@ export interface DuplexStream extends ServerStream {
    */
   pause(): void;
   resume(): void;
-  /** Stops delivery of messages until the send queue is empty, independently of `pause` and `resume`. */
+  /**
+   * Stops passing the client's messages to the handler until all queued responses have been sent. This is
+   * independent of `pause` and `resume`.
+   */
   pauseUntilSent?(): void;
 }
 
@@ -151,7 +154,10 @@ export interface ListenAddress {
   readonly tls: TlsSource | undefined;
   /** Whether a TLS port also accepts plaintext connections. */
   readonly acceptsPlaintext?: boolean | undefined;
-  /** The listener that has held the port open during startup, if any. */
+  /**
+   * The listener that bound this port early in startup, if any, so that clients wait instead of being
+   * refused.
+   */
   readonly startupListener?: StartupListener | undefined;
 }
 
@@ -162,8 +168,8 @@ export interface ListenAddress {
 export const sendQueueLimits = { bytesMax: 65_536, messagesMax: 64 } as const;
 
 /**
- * Resolves, within a bounded time, when the writes in flight have their results. A client cannot know the
- * outcome of a write that is cut off.
+ * Waits, for a limited time, until the clients' pending writes have their results. Shutdown uses this because
+ * a client that is disconnected earlier cannot know whether its write succeeded.
  */
 export type WaitForPendingWrites = () => Promise<void>;
 

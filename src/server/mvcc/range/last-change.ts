@@ -6,7 +6,10 @@ import { prefetchAtRevision } from "../prefetch.ts";
 import type { RevisionWindow } from "../revision.ts";
 import type { LastChange } from "../types.ts";
 
-/** Returns the last change to `key` (see KvReader.lastChange). */
+/**
+ * Returns the revision at which `key` last changed, and whether that change deleted it. Returns undefined if
+ * the key is not in the retained history.
+ */
 export function lastChangeIn(
   view: EngineView,
   key: ByteString,

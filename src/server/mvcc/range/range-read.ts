@@ -64,8 +64,8 @@ function* count(engine: EngineView, interval: KeyInterval, revision: number): St
 }
 
 /**
- * Returns how many records to fetch, or 0 for all. As in etcd, a sort target without a sort order does not
- * prevent the limit from being applied in key order, before sorting.
+ * Returns how many records to fetch for a Range request, or 0 for all. As in etcd, if the request has a sort
+ * target but no sort order, the limit is applied first, in key order, and the result is sorted afterwards.
  */
 export function fetchLimit(request: RangeRequest): number {
   const isInKeyOrder =

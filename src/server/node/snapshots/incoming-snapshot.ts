@@ -5,13 +5,18 @@
 
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 
-/** A snapshot that is being received. Reading it stops as soon as the member no longer needs it. */
+/**
+ * A snapshot that this member is downloading from the leader. The download stops if the member no longer
+ * needs the snapshot.
+ */
 export class IncomingSnapshot {
   /** The term of the leader that sends the snapshot. */
   readonly term: number;
   readonly #isNeeded: () => boolean;
   readonly #ended = createDeferred<void>();
-  /** The pending read of the snapshot's next chunk. */
+  /**
+   * Settles when the next chunk of the snapshot arrives from the leader. Cancelling the download rejects it.
+   */
   #next: Deferred<IteratorResult<Uint8Array>> | undefined;
   #isReplaced = false;
 
@@ -44,8 +49,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Aborts the snapshot transfer, without waiting for the sender's next chunk. Resolves once `end` has been
-   * called.
+   * Aborts the download of the snapshot without waiting for the leader's next chunk. Resolves once this
+   * member has stopped writing the snapshot to disk.
    */
   cancel(): Promise<void> {
     this.#isReplaced = true;
@@ -53,7 +58,10 @@ export class IncomingSnapshot {
     return this.#ended.promise;
   }
 
-  /** Reports that the receiver has finished or stopped writing this snapshot to disk. */
+  /**
+   * Signals that this member is no longer writing the downloaded snapshot to disk, because the download has
+   * completed or was aborted.
+   */
   end(): void {
     this.#ended.resolve();
   }

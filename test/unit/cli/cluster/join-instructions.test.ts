@@ -10,7 +10,7 @@ const member = (id: bigint, name: string, ...peerUrls: string[]) => ({
   isLearner: false,
 });
 
-describe("joinInstructions", () => {
+describe("The instructions for starting a newly added member", () => {
   const added = member(3n, "", "http://10.0.0.3:2380", "http://10.1.0.3:2380");
   const guide = joinInstructions(
     {
@@ -21,7 +21,7 @@ describe("joinInstructions", () => {
     "n3",
   );
 
-  it("lists all members with their peer URLs, using the id for a member that has not started", () => {
+  it("list all members with their peer URLs, using the id for a member that has not started", () => {
     assert.deepEqual(guide.environment, {
       ETCD_NAME: "n3",
       ETCD_INITIAL_CLUSTER:
@@ -31,7 +31,7 @@ describe("joinInstructions", () => {
     });
   });
 
-  it("produces a valid server configuration, both as variables and as a command line", () => {
+  it("give a valid server configuration, both as environment variables and as a command line", () => {
     const words = guide.command.split(" ").slice(2);
     const flags = Object.fromEntries(
       words.flatMap((word, i) => (word.startsWith("--") ? [[word.slice(2), words[i + 1]!]] : [])),
@@ -49,7 +49,7 @@ describe("joinInstructions", () => {
     }
   });
 
-  it("adds a note about certificates if the peer URLs use https", () => {
+  it("include a note about certificates if the peer URLs use https", () => {
     assert.equal(guide.note, undefined);
     const secured = member(3n, "", "https://10.0.0.3:2380");
     const header = { clusterId: 1n, memberId: 1n, revision: 0, raftTerm: 2 };
@@ -59,7 +59,7 @@ describe("joinInstructions", () => {
     );
   });
 
-  it("relies on shellWord, which turns a value into a single shell word and quotes it if necessary", () => {
+  it("quote a value if the shell would otherwise split or interpret it", () => {
     assert.equal(shellWord("n1=http://a:1,n2=http://b:1"), "n1=http://a:1,n2=http://b:1");
     assert.equal(shellWord("it's a name"), `'it'\\''s a name'`);
     assert.equal(shellWord("http://[::1]:1"), "'http://[::1]:1'");

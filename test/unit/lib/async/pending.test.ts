@@ -8,8 +8,8 @@ function record<T>(pending: Pending<T>): unknown[] {
   return outcomes;
 }
 
-describe("Pending (a result with one synchronous listener)", () => {
-  it("calls its listener synchronously from resolve() or reject(), or from listen() if it is already settled", () => {
+describe("Pending (a promise-like result with one synchronous listener)", () => {
+  it("calls its listener synchronously, whether the listener is added before or after the result is settled", () => {
     const error = new Error("no");
     for (const isEarly of [false, true]) {
       const [resolved, failed] = [new Pending<number>(), new Pending<number>()];
@@ -42,7 +42,7 @@ describe("Pending (a result with one synchronous listener)", () => {
     assert.throws(() => record(pending), { name: "AssertionError" });
   });
 
-  it("applies map() to the value, whether it is resolved before or after", () => {
+  it("transforms its value with map(), whether map() is called before or after resolve()", () => {
     for (const isEarly of [false, true]) {
       const pending = new Pending<number>();
       if (isEarly) pending.resolve(7);

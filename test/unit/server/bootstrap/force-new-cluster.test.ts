@@ -24,7 +24,7 @@ function force(
 
 const membersOf = ({ state }: MemberStorage): bigint[] => state.membership.list().map(({ id }) => id);
 
-describe("forceNewCluster", () => {
+describe("Starting a member with --force-new-cluster", () => {
   for (const isOnDisk of [false, true]) {
     it(`removes all other members and keeps every log entry (records ${isOnDisk ? "on disk" : "in memory"})`, async () => {
       const fixture = await new StoppedMemberFixture(isOnDisk).ofThree().put("tail").write(1);
@@ -54,7 +54,7 @@ describe("forceNewCluster", () => {
     await assert.rejects(force(fixture, storage), /EIO/);
   });
 
-  it("leaves either the old or the new membership after a crash at any point", async () => {
+  it("leaves either the old or the new membership on disk if the process crashes partway through", async () => {
     const clean = await new StoppedMemberFixture().ofThree().put("tail").write(1);
     const found = new Set<string>();
     for (let crashAt = 1; crashAt <= 40; crashAt++) {
@@ -73,7 +73,7 @@ describe("forceNewCluster", () => {
     assert.deepEqual([...found].sort(), ["5 4", "7 7"]);
   });
 
-  it("removes a member that was added after an earlier forced start, with no normal start in between", async () => {
+  it("removes a member that was added since the previous start, if that start also used the flag", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().write(0);
     const first = await fixture.open();
     const { hardState } = await force(fixture, first);
@@ -113,7 +113,7 @@ describe("forceNewCluster", () => {
     await storage.close();
   });
 
-  it("ignores a member of another cluster at a former peer's URL", async () => {
+  it("succeeds if a former peer's URL is now used by a member of a different cluster", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().write(0);
     const storage = await fixture.open();
     await force(fixture, storage, { fetchMembers: async () => ({ clusterId: 0xc2n, members: [] }) });

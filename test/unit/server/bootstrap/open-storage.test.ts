@@ -69,7 +69,7 @@ async function withSnapshot(fs: SimFs): Promise<StateMachine> {
   return state;
 }
 
-describe("openMemberStorage", () => {
+describe("Opening a member's data directory", () => {
   it("initializes a new directory with the given identity and keeps that identity when reopened", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await open(fs);
@@ -124,7 +124,7 @@ describe("openMemberStorage", () => {
     await close();
   });
 
-  it("loads the snapshot that the WAL records and removes all others", async () => {
+  it("loads the snapshot that the WAL refers to, and deletes all other snapshot files", async () => {
     const fs = new SimFs({ seed: 1 });
     const state = await withSnapshot(fs);
     fs.place("/data/member/snap/00000000000000ff-0000000000000001.snap", Buffer.from("not in the WAL"));
@@ -137,7 +137,7 @@ describe("openMemberStorage", () => {
     await close();
   });
 
-  it("logs etcd's recovery message only if it loads a snapshot", async () => {
+  it('logs "Recovering from snapshot backend", as etcd does, only if a snapshot is loaded', async () => {
     const messages: string[] = [];
     const log = { ...silentLogger, info: (message: string) => void messages.push(message) };
     const isLogged = (): boolean => messages.includes("Recovering from snapshot backend");
@@ -196,7 +196,7 @@ describe("openMemberStorage", () => {
     }
   });
 
-  it("reports the corruption rather than a subsequent error from closing", async () => {
+  it("reports corrupt data as the error, even if closing the database afterwards also fails", async () => {
     const fs = new SimFs({ seed: 1 });
     const assertConsistent = (): never => {
       throw new Error("the membership is corrupt");
@@ -223,7 +223,7 @@ describe("openMemberStorage", () => {
     await (await open(fs)).close();
   });
 
-  it("creates nothing if identify() fails, and does not call it for an existing member", async () => {
+  it("needs the lookup of cluster and member ids only for a new directory, and creates nothing if the lookup fails", async () => {
     const fs = new SimFs({ seed: 1 });
     const identify = () => Promise.reject(new Error("unknown member"));
     await assert.rejects(open(fs, { identify }), /unknown member/);

@@ -5,7 +5,7 @@ import { idsInOrder } from "../../../../src/server/lease/lease-order.ts";
 
 const remainingMs = ({ leftMs }: { readonly leftMs: number }): number => leftMs;
 
-describe("idsInOrder", () => {
+describe("Sorting of lease ids", () => {
   it("sorts leases by remaining time and keeps the order of equal ones", () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 30_000 }), fc.integer({ min: 1, max: 7 }), (count, step) => {
@@ -20,7 +20,7 @@ describe("idsInOrder", () => {
     );
   });
 
-  it("yields after processing at most 2,000 leases", () => {
+  it("lets other work run after each batch of at most 2,000 leases", () => {
     const batchSizes: number[] = [0];
     const leases = Array.from({ length: 50_000 }, (_, i) => ({ id: BigInt(i), leftMs: -i }));
     const steps = idsInOrder(leases, (lease) => {

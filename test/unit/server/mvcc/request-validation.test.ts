@@ -119,7 +119,7 @@ describe("Request validation", () => {
     assert.equal(txnCode({ success: [op.txn({ success: [inner] })] }, 3), "tooManyOps");
   });
 
-  it("limits all nested operations together to txnOpsNestedMax, or to the per-list limit if that is higher", () => {
+  it("limits the total number of operations in nested transactions to txnOpsNestedMax or --max-txn-ops, whichever is higher", () => {
     const side = Math.ceil(Math.sqrt(limits.txnOpsNestedMax));
     const success = Array.from({ length: side }, () => op.range("a"));
     const siblings = Array.from({ length: side }, () => op.txn({ success }));

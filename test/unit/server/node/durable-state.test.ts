@@ -62,11 +62,11 @@ async function run(fixture: NodeFixture, commands: readonly Command[]): Promise<
   return await fixture.settle(Promise.all(results));
 }
 
-describe("DurableState (a member with the disk engine)", function () {
+describe("A member that stores its data on disk", function () {
   this.timeout(60_000);
 
   for (const mode of ["clean", "torn", "dropped"] as const) {
-    it(`returns the same results as the memory engine across restarts and crashes (${mode})`, async () => {
+    it(`returns the same results as an in-memory member across restarts and crashes (crash mode: ${mode})`, async () => {
       for (let seed = 1; seed <= 4; seed++) {
         const { memory, disk } = await startBothEngines(seed);
         const prng = createPrng(seed);
@@ -83,7 +83,7 @@ describe("DurableState (a member with the disk engine)", function () {
     });
   }
 
-  it("remembers a newly added second voter across a restart, so that the member does not start serving alone", async () => {
+  it("does not start serving alone after a restart if a second voter had just been added", async () => {
     for (let seed = 1; seed <= 12; seed++) {
       const { disk } = await startBothEngines(seed);
       await disk.settle(disk.put("a1", "1"));
@@ -116,7 +116,7 @@ describe("DurableState (a member with the disk engine)", function () {
     }
   });
 
-  it("keeps users out of the metadata that each database write stores, and recovers them after a restart", () => {
+  it("persists auth users without enlarging the metadata record that accompanies every database write", () => {
     const side = new Map<string, SideChange>();
     let describe = (): EngineCheckpoint =>
       assert.fail("DurableState did not register its checkpoint callback");

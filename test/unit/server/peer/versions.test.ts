@@ -9,7 +9,7 @@ describe("Peers with different versions", () => {
   const fixture = new PeerFixture();
   afterEach(() => fixture.close());
 
-  it("report the newest cluster version that the other supports while connected", async () => {
+  it("each know the newest cluster version that the other peer supports, as long as they are connected", async () => {
     const [old, fresh] = [await fixture.member(1n, { versionKnown: 0 }), await fixture.member(2n)];
     assert.equal(fresh.network.versionKnown(1n), undefined);
     for (const member of [old, fresh]) startWithPeers(member, [old, fresh]);
@@ -21,7 +21,7 @@ describe("Peers with different versions", () => {
     await until(() => fresh.network.versionKnown(1n) === undefined, "forgotten");
   });
 
-  it("do not connect, and both log the reason, if one does not support the cluster version", async () => {
+  it("refuse to connect and log why if one of them does not support the cluster's current version", async () => {
     const [old, fresh] = [await fixture.member(1n, { versionKnown: 0 }), await fixture.member(2n)];
     fresh.clusterVersion = 1;
     for (const member of [old, fresh]) startWithPeers(member, [old, fresh]);

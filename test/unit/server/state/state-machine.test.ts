@@ -221,7 +221,7 @@ describe("StateMachine", () => {
     assert.equal(copy.recordCommandId({ ...id, sequence: 2 }), "first");
   });
 
-  it("treats a command as outdated if it is applied after the member that proposed it was removed", () => {
+  it("treats a command as outdated if its proposer has already been removed from the cluster", () => {
     const state = createState();
     for (const nodeId of [5n, 6n]) {
       const context = encodePeerUrls([`http://m${nodeId}:2380`]);
@@ -233,7 +233,7 @@ describe("StateMachine", () => {
     assert.equal(state.recordCommandId({ proposer: 6n, incarnationId: 9, sequence: 1 }), "first");
   });
 
-  it("is marked as partially applied (isTorn) after an unexpected error, but not after a RequestError", () => {
+  it("marks its state as possibly inconsistent if a command throws an unexpected error, but not if a request is merely rejected", () => {
     const state = createState();
     state.store.onCommit(() => {
       throw new Error("a bug");
@@ -265,7 +265,7 @@ describe("StateMachine", () => {
     }
   });
 
-  it("restores the same state from a full snapshot, or from an incremental one combined with the earlier snapshot's records", async () => {
+  it("is restored correctly from a full snapshot, and from an incremental snapshot combined with its predecessor", async () => {
     const counts = { continued: 0, whole: 0 };
     for (let seed = 1; seed <= 60; seed++) {
       const state = createState();
@@ -319,7 +319,7 @@ describe("StateMachine", () => {
     assert.ok(state.store.stats().records < 10);
   });
 
-  it("writes the leases as they were when the snapshot was opened, even if they change while it is read", async () => {
+  it("puts leases into a snapshot as they were when the snapshot began, even if they change while it is being produced", async () => {
     const state = createState();
     for (let id = 1n; id <= 12_000n; id++) state.apply(grant(id, 10 + Number(id % 7n)));
     state.apply(put("k", "v", 9_000n));
@@ -352,7 +352,7 @@ describe("StateMachine", () => {
     assert.equal(await digestOf(copy), await digestOf(state));
   });
 
-  it("fails an open snapshot instead of omitting leases if the state is replaced meanwhile", async () => {
+  it("aborts the snapshot that it is producing if its state is replaced by a restore in the meantime", async () => {
     const state = createState();
     for (let id = 1n; id <= 12_000n; id++) state.apply(grant(id));
     state.apply(put("k"));
@@ -393,7 +393,7 @@ describe("StateMachine", () => {
     assert.equal(await digestOf(copy), await digestOf(state));
   });
 
-  it("writes many leases and many records into chunks of bounded size", async () => {
+  it("splits a snapshot with many leases and keys into chunks of limited size", async () => {
     const state = createState();
     for (let i = 1; i <= 12_000; i++) state.apply(grant(BigInt(i)));
     for (let i = 0; i < 3_000; i++) state.apply(put(`key${i}`, "x".repeat(300)));
@@ -411,7 +411,7 @@ describe("StateMachine", () => {
     assert.throws(() => createState().beginRestore().finish(), /must contain its metadata/);
   });
 
-  it("reaches the same state on an engine that must load keys before each command as on the memory engine", async () => {
+  it("reaches the same state whether keys are held in memory or must be loaded from storage before each command", async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const memory = createState();
       const loading = createLoadingState();
@@ -433,7 +433,7 @@ describe("StateMachine", () => {
     await close();
   });
 
-  it("snapshots and restores keys and leases with a prefetching engine, and continues identically", async () => {
+  it("behaves like the original after being restored from a snapshot, if the storage engine loads keys on demand", async () => {
     for (let seed = 1; seed <= 10; seed++) {
       const [source, target] = [createLoadingState(), createLoadingState()];
       const commands = randomCommands(createPrng(seed), 200);

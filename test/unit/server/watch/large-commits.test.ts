@@ -37,8 +37,8 @@ function createFixtureWithDeferredEvents() {
   return { fixture, eventsInTheEnd };
 }
 
-describe("LargeCommits (matching a large commit against watchers in steps)", () => {
-  it("stops blocking compaction if the watch subsystem is closed before the matching ends", () => {
+describe("Delivery of large writes to watchers", () => {
+  it("stops blocking compaction if the watch subsystem is closed partway through the delivery", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream } = fixture.open();
     stream.create(createRequest({ key: bytes("c") }));
@@ -49,7 +49,7 @@ describe("LargeCommits (matching a large commit against watchers in steps)", () 
     assert.deepEqual([fixture.source.pins.length, fixture.clock.timerCount], [0, 0]);
   });
 
-  it("treats a commit as large if its few records match very many watched ranges", () => {
+  it("is asynchronous even for a write of few keys, if those keys match very many watched ranges", () => {
     const fixture = new WatchFixture({ dispatchMatchesMax: 5 });
     const { stream, sink } = fixture.open();
     for (const end of ["l", "m", "n"])
@@ -67,7 +67,7 @@ describe("LargeCommits (matching a large commit against watchers in steps)", () 
     assert.equal(sink.take().length, 3, "the watchers must be synced again");
   });
 
-  it("yields to the event loop even if all watchers of the matching ranges filter out the events", () => {
+  it("yields to the event loop even if every watcher filters out the events", () => {
     const fixture = new WatchFixture({ dispatchMatchesMax: 5, stepsPerTimeCheck: 5 });
     const { stream, sink } = fixture.open();
     fixture.put("k1", "k2", "k3");
@@ -105,7 +105,7 @@ describe("LargeCommits (matching a large commit against watchers in steps)", () 
     assert.equal(sink.take().length, 51);
   });
 
-  it("delivers events that were queued behind a large commit, even if they are compacted and another large commit follows", () => {
+  it("does not lose the events of small writes between two large writes, even if their revisions are compacted", () => {
     const { fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
     fixture.put("a", "b", "c");
     assert.deepEqual(eventsInTheEnd(), ["put w@3", "put w@4"]);
@@ -116,7 +116,7 @@ describe("LargeCommits (matching a large commit against watchers in steps)", () 
     );
   });
 
-  it("delivers events that were queued behind a large commit, even if they are compacted and the next commit must be read from history", () => {
+  it("does not lose waiting events to compaction if a later write's events have to be read from the store's history", () => {
     const { fixture, eventsInTheEnd } = createFixtureWithDeferredEvents();
     fixture.source.apply(["a", "b", "c"].map((key) => ({ kind: "delete", key }) as const));
     fixture.hub.notify(5, undefined);
@@ -128,7 +128,7 @@ describe("LargeCommits (matching a large commit against watchers in steps)", () 
     );
   });
 
-  it("delivers events that were queued behind a large commit, even while a real MVCC store compacts them", async () => {
+  it("does not lose the events of later writes if the real MVCC store compacts their revisions during the delivery", async () => {
     const { store } = createStore();
     const clock = new ManualClock();
     const source = store.watchSource;

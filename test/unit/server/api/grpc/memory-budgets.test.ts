@@ -62,7 +62,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     return stream;
   }
 
-  it("make compressed requests wait while decompressedRequestBytesMax is in use, and all are served in the end", async () => {
+  it("delay compressed requests while the memory for decompressed requests (decompressedRequestBytesMax) is used up", async () => {
     const responded = createDeferred<Buffer>();
     let received = 0;
     const handle = () => {
@@ -110,7 +110,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     assert.equal(responseBudget.isFull, false);
   });
 
-  it("close a slow reader that exceeds unreadResponseBytesMax only once another response has to wait for memory", async () => {
+  it("disconnect a slow client whose unread data exceeds unreadResponseBytesMax only when another response needs the memory", async () => {
     responseBudget.add(-responseBudget.bytes);
     const response = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
     await start({ kind: "unary", handle: () => response }, 1_000, new FastClock());
@@ -130,7 +130,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     await capacity;
   });
 
-  it("let a paused client continue once the unread responses of other connections fall below unreadResponseBytesMax", async () => {
+  it("resume a client's delayed request once the total size of unread responses falls below unreadResponseBytesMax", async () => {
     responseBudget.add(-responseBudget.bytes);
     const list = Buffer.alloc(MEBIBYTE);
     await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);

@@ -42,7 +42,7 @@ async function recordsOf(reader: EtcdReader): Promise<number[]> {
   return found;
 }
 
-describe("EtcdReader", () => {
+describe("The reader of etcd database files", () => {
   it("reads an empty database", async () => {
     const { metadata } = await open({});
     assert.deepEqual([metadata.meta.currentRevision, metadata.meta.compactRevision], [1, -1]);
@@ -53,7 +53,7 @@ describe("EtcdReader", () => {
     );
   });
 
-  it("takes the revision from the entry that --bump-revision writes, without yielding it as a record", async () => {
+  it("treats the placeholder entry written by etcdutl's --bump-revision as the current revision, not as a key", async () => {
     const reader = await open({
       key: [record(5), [encodeRevision(1_005), ""]],
       meta: [["scheduledCompactRev", encodeRevision(1_005)]],
@@ -63,7 +63,7 @@ describe("EtcdReader", () => {
     assert.deepEqual([currentRevision, compactRevision, finishedCompactRevision], [1_005, 1_005, -1]);
   });
 
-  it("ignores a backup's note of which member it came from if the backup's index or revision no longer matches the note", async () => {
+  it("ignores the source member recorded in a backup if the backup's index or revision has changed since it was taken", async () => {
     const origin = {
       ...{ clusterId: 0xc1n, memberId: 0x51n, memberName: "n1", productVersion: "0.1.0" },
       ...{ takenAtMs: 5, leaseTimeMs: 6, index: 7, revision: 8 },
@@ -83,7 +83,7 @@ describe("EtcdReader", () => {
       assert.deepEqual([stale.origin, stale.header.clusterId, stale.meta.leaseTimeMs], [undefined, 0n, 0]);
   });
 
-  it("maps etcd's cluster version to MetaStore's: up to 3.6 to the oldest supported version, and after 3.7 to an unsupported one", async () => {
+  it("treats etcd cluster versions up to 3.6 as the oldest supported version, and those after 3.7 as unsupported", async () => {
     const versionOf = async (text: string) =>
       (await open({ cluster: [["clusterVersion", text]] })).metadata.meta.clusterVersion;
     assert.deepEqual(await Promise.all(["3.5.0", "3.6.0", "3.7.0", "3.8.0", "4.0.0", "?"].map(versionOf)), [

@@ -82,7 +82,7 @@ describe("WriteTransaction", () => {
     assert.deepEqual(leases.keysOf(1n), []);
   });
 
-  it("stores the key in each of its successive records", () => {
+  it("stores two records with the same key if that key is put at two revisions", () => {
     const { at, engine } = createTransactions();
     at(1).put(putOf("a"));
     at(2).put(putOf("a"));

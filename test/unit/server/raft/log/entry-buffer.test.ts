@@ -19,7 +19,7 @@ const action = fc.oneof(
   fc.record({ kind: fc.constant("reset" as const), count: fc.nat(1_000) }),
 );
 
-describe("EntryBuffer", () => {
+describe("The in-memory buffer of Raft log entries", () => {
   it("matches a plain array under any sequence of appends, drops, truncations and resets", () => {
     fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
@@ -89,7 +89,7 @@ describe("EntryBuffer", () => {
     assert.deepEqual(buffer.slice(2, 2, 100), []);
   });
 
-  it("counts data plus a fixed overhead in entriesBytes, and only data in payloadBytes", () => {
+  it("includes a fixed overhead per entry in the total size (entriesBytes), but not in the payload size (payloadBytes)", () => {
     const entries = [entry(1, 0), entry(2, 10)];
     assert.deepEqual([entriesBytes(entries), payloadBytes(entries)], [42, 10]);
   });

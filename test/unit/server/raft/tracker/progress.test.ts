@@ -39,7 +39,7 @@ describe("Progress (the leader's replication state for one follower)", () => {
     assert.deepEqual([peer.next, peer.isPaused, peer.isInflightFull], [8, true, true]);
   });
 
-  it("pauses after a non-empty probe but not an empty one, and throws on an append in the snapshot state", () => {
+  it("pauses probing only after an append that carries entries, and throws if entries are sent during a snapshot transfer", () => {
     const peer = progress();
     peer.sentEntries(0, 0);
     assert.equal(peer.isPaused, false);
@@ -86,7 +86,7 @@ describe("Progress (the leader's replication state for one follower)", () => {
     assert.equal(peer.canBumpCommit(9), false, "the peer does not have entry 6");
   });
 
-  it("clones all fields but shares the in-flight window", () => {
+  it("can be cloned, and the clone shares the original's list of in-flight appends", () => {
     const peer = progress({ isLearner: true, isRecentlyActive: true, sentCommit: 2, isFlowPaused: true });
     const copy = peer.clone();
     assert.deepEqual({ ...copy }, { ...peer });

@@ -111,7 +111,7 @@ describe("Corruption of the write-ahead log", function () {
   for (const isClosed of [false, true]) {
     const how = isClosed ? "closed" : "killed right after its last acknowledgement";
 
-    it(`a single bit flip is detected or loses no entry, in a log that was ${how} (etcd PR 11924)`, async () => {
+    it(`a single flipped bit is either detected or causes no loss of entries (the log was ${how}; etcd PR 11924)`, async () => {
       const { files, expected } = await sampleLog(isClosed);
       const [[path, content]] = [...files] as [[string, Buffer]];
       const result = counts();
@@ -123,7 +123,7 @@ describe("Corruption of the write-ahead log", function () {
       assert.ok(result.detected > 100 && result.repaired > 100);
     });
 
-    it(`truncation at any length is detected, in a log that was ${how}`, async () => {
+    it(`a truncated log file is detected, wherever it was cut off (the log was ${how})`, async () => {
       const { files, expected } = await sampleLog(isClosed);
       const [[path, content]] = [...files] as [[string, Buffer]];
       const result = counts();
@@ -147,7 +147,7 @@ describe("Corruption of the write-ahead log", function () {
     assert.equal(result.silent, 0);
   });
 
-  it("a zeroed or misplaced sector is detected or loses no entry if a later write proves that it was durable", async () => {
+  it("overwriting an already synced disk sector with zeros or with another sector is either detected or causes no loss of entries", async () => {
     const { files, expected } = await sampleLog(true);
     const [[path, content]] = [...files] as [[string, Buffer]];
     const result = counts();
@@ -165,7 +165,7 @@ describe("Corruption of the write-ahead log", function () {
     assert.equal(result.repaired, 0);
   });
 
-  it("a missing, swapped, enlarged or foreign segment is detected", async () => {
+  it("a segment file is detected as invalid if it is missing, swapped with another, too long, or taken from a different log", async () => {
     const { files, expected } = await sampleLog(false, 16_384);
     const paths = [...files.keys()];
     const check = async (change: (copy: Map<string, Buffer>) => void): Promise<void> => {

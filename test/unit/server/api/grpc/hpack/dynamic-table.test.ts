@@ -17,7 +17,7 @@ function entriesOf(table: DynamicTable): Entry[] {
 }
 
 describe("HPACK DynamicTable", () => {
-  it("matches a plain list model after any sequence of insertions and resizes", () => {
+  it("holds the same entries as a simple array-based implementation after random insertions and resizes", () => {
     const text = fc.nat(60).map((length) => "x".repeat(length));
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.tuple(text, text) },
@@ -55,7 +55,7 @@ describe("HPACK DynamicTable", () => {
     assert.deepEqual(entriesOf(table), [["c", "3".repeat(67)]]);
   });
 
-  it("holds as many of the smallest entries as fit", () => {
+  it("holds 128 headers with empty names and values if its size is 4,096 bytes", () => {
     const table = new DynamicTable(4_096, 4_096);
     for (let i = 0; i < 1_000; i++) table.insert("", "");
     assert.equal(table.count, 128);

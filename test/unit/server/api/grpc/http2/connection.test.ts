@@ -83,7 +83,7 @@ describe("HTTP/2 Connection", () => {
       assert.equal(peer.socket.isPaused(), false);
     });
 
-    it("writes other connections' responses before it resumes a connection that has used up its time slice", () => {
+    it("lets other connections send their responses before a busy connection continues processing frames", () => {
       const { peer, started } = slowPeer();
       const other = new PeerSocket();
       peer.transport.connect(other, "peer:2");
@@ -99,7 +99,7 @@ describe("HTTP/2 Connection", () => {
       assert.equal(started(), calls + 1);
     });
 
-    it("does not reset a finished call whose END_STREAM frame has arrived but waits for a later time slice", () => {
+    it("does not reset a finished call if the client's END_STREAM frame has arrived but is not yet processed", () => {
       const { peer } = slowPeer();
       const begun = streams.map((stream) => callOf(stream, "Echo", nothing, 0));
       const ends = streams.map((stream) => dataFrame(stream, nothing, frameFlag.endStream));
@@ -110,7 +110,7 @@ describe("HTTP/2 Connection", () => {
       );
     });
 
-    it("discards frames that wait for a later time slice if the socket is destroyed", () => {
+    it("discards received frames that are not yet processed if the socket is destroyed", () => {
       const { peer, started } = slowPeer();
       peer.socket.emit("data", together);
       const before = started();
@@ -199,7 +199,7 @@ describe("HTTP/2 Connection", () => {
       assert.equal(peer.isOver, false);
     });
 
-    it("stops reading from a client with more than http2ControlBytesMax of unread control frames until it reads them", async () => {
+    it("stops reading from a client while the control frames queued for that client exceed http2ControlBytesMax", async () => {
       const peer = opened({ keepalive: { minTimeMs: 0, intervalMs: 7_200_000, timeoutMs: 20_000 } });
       peer.send(callOf(1, "Never", nothing));
       peer.socket.isStuck = true;
@@ -246,7 +246,7 @@ describe("HTTP/2 Connection", () => {
       peer.socket.destroy();
     });
 
-    it("resumes paused requests when the client resets the stream whose response caused the backpressure", () => {
+    it("resumes handling requests when the client resets a stream whose unread response had filled the send queue", () => {
       const peer = opened({ messageBytesMax: 100_000_000 }, [[initialWindowSize, 0]]);
       peer.send(callOf(1, "Pour", uint32(limits.http2QueuedBytesMax - 5)));
       peer.send(callOf(3, "Echo", nothing));
@@ -307,7 +307,7 @@ describe("HTTP/2 Connection", () => {
       assert.deepEqual(peer.read(), ["GOAWAY 1 ENHANCE_YOUR_CALM stalled"]);
     });
 
-    it("keeps a connection open beyond http2StallMsMax if it reads a byte per minute or has nothing to read", () => {
+    it("stays open beyond the stall timeout (http2StallMsMax) if the client reads very slowly or has nothing to read", () => {
       const slow = opened({}, [[initialWindowSize, 0]]);
       slow.send(callOf(1, "Pour", uint32(1_000)));
       const idle = opened();
