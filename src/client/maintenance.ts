@@ -114,7 +114,7 @@ export interface EndpointHealth {
    * learner is healthy if it knows a leader.
    */
   readonly isHealthy: boolean;
-  /** The duration of the test read, in milliseconds. */
+  /** How long the health check's read request took, in milliseconds. */
   readonly tookMs: number;
   /**
    * The error of the call that failed during the health check, if any. It is also set for a healthy learner,
@@ -362,7 +362,10 @@ export class MaintenanceClient {
     return toHeader(response.header);
   }
 
-  /** Runs `query` for every endpoint in parallel, without retries. */
+  /**
+   * Calls the given function for every endpoint in parallel, with call options that select that endpoint and
+   * disable retries.
+   */
   async #atEach<T>(
     options: CallOptions,
     query: (at: CallOptions & CallTarget, endpoint: string, endpointIndex: number) => Promise<T>,

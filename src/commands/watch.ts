@@ -110,7 +110,10 @@ function toOnly(text: string): WatchOptions["only"] {
   return kinds.has("put") ? "put" : "delete";
 }
 
-/** Prints the current keys in the range and returns the next revision, at which the watch starts. */
+/**
+ * Prints the keys that currently exist in the watched range. Returns the revision at which the watch must
+ * start in order to report every later change.
+ */
 async function printInitial(
   { client }: Connected,
   target: KeyTarget,
@@ -124,8 +127,8 @@ async function printInitial(
 }
 
 /**
- * Waits until the server has created the watch. Fails early once there have been as many connection failures
- * as endpoints.
+ * Waits until the server has created the watch. Rejects after the timeout, or sooner if the number of
+ * connection failures reaches the number of endpoints.
  */
 function accepted(watcher: Watcher, { client, timeoutMs }: Connected): Promise<number> {
   let failures = 0;

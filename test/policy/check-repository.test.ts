@@ -11,7 +11,7 @@ const folderWith = (folder: string, count: number) =>
   );
 
 describe("The repository check", () => {
-  it("reports a source folder with more than 16 files, and src/server with more than 3", async () => {
+  it("reports a folder with too many source files (more than 16, or more than 3 directly in src/server)", async () => {
     assert.equal(await problemsIn({ ...folderWith("src/a", 16), ...folderWith("src/server", 3) }), "");
     assert.match(await problemsIn(folderWith("src/a", 17)), /^src\/a: has 17 source files/);
     assert.match(await problemsIn(folderWith("src/server", 4)), /^src\/server: has 4 source files/);

@@ -173,8 +173,8 @@ async function firstResponse(
 }
 
 /**
- * Waits for the earlier attempts of a request after its last attempt has failed with `failure`. Returns the
- * first response that still arrives, or `failure` if all attempts fail.
+ * Waits for a late response to a request that was sent several times and whose last attempt has failed.
+ * Returns the first response to an earlier attempt, or a failure if those attempts fail too.
  */
 async function lateResponse(
   attempts: readonly Promise<Buffer>[],

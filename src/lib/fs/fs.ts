@@ -39,8 +39,11 @@ export interface Fs {
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): Promise<void>;
   /**
-   * Locks the directory of `path` with an entry whose name begins with `path`. Rejects with DirectoryLocked if a live
-   * process holds the lock. A stale or copied lock is removed.
+   * Locks a directory by creating a lock entry in it. `path` is the directory followed by the prefix of the
+   * entry's name.
+   *
+   * Rejects with DirectoryLocked if a live process holds the lock. A lock that is stale, or was copied from
+   * another directory, is removed.
    */
   lock(path: string): Promise<FsLock>;
   /**
@@ -241,8 +244,8 @@ class NodeFile implements FsFile {
   }
 
   /**
-   * Writes the buffers to the file, starting at offset `skip` in `buffers[first]`. After a partial write,
-   * continues with the remaining bytes.
+   * Writes a list of buffers to the file, retrying after partial writes. Writing starts in the buffer with
+   * index `first`, after its first `skip` bytes.
    */
   #writeFrom(
     buffers: readonly Uint8Array[],
@@ -310,7 +313,10 @@ class NodeFile implements FsFile {
     });
   }
 
-  /** Like `sync()`, but also makes all metadata durable (fsync), including the entries of a directory. */
+  /**
+   * Makes the file's contents and all of its metadata durable (fsync). For a directory, this includes its
+   * entries.
+   */
   syncAll(): Promise<void> {
     return new Promise((resolve, reject) => {
       nodeFs.fsync(this.#fd, (error) => (error ? reject(error) : resolve()));

@@ -40,7 +40,7 @@ export class TlsReloader implements TlsSource {
   /** The contents of the TLS files when they were last checked for changes. */
   #lastPolled: TlsContents;
   #next: Timer | undefined;
-  /** Wall-clock time of the next expiry warning. */
+  /** Wall-clock time at which to log the next warning that the TLS certificate is expiring. */
   #nextWarningWallMs: number;
 
   private constructor(options: TlsReloaderOptions, contents: TlsContents, material: TlsMaterial) {

@@ -26,8 +26,8 @@ export const tracingPackages = {
 
 export interface Tracing {
   /**
-   * Returns an observer for one gRPC method. It records a span per sampled request, as part of the caller's
-   * trace if there is one.
+   * Returns an observer that traces the requests of one gRPC method. It records an OpenTelemetry span for
+   * each request selected for tracing. The span joins the client's trace if there is one.
    */
   readonly tracer: (path: string) => CallObserver;
   /** Flushes pending spans and stops the exporter. */

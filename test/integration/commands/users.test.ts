@@ -27,7 +27,7 @@ describe("user, role and auth commands", function () {
   });
   after(cleanUp);
 
-  it("explain each missing prerequisite for enabling authentication", async () => {
+  it('say what is missing if "auth enable" is run before the root user is set up', async () => {
     const anyone = (args: string) => run(args, "", "");
     const stderrOf = async (args: string) => (await anyone(args)).stderr;
     assert.match(
@@ -79,7 +79,7 @@ describe("user, role and auth commands", function () {
     assert.deepEqual(JSON.parse(await out("user list -o json")), { users: ["alice", "root"] });
   });
 
-  it('"del" with many keys reports how many it had deleted before permission was denied for a later key', async () => {
+  it('report how many keys "del" has already deleted if permission is denied for a later key', async () => {
     const keys = Array.from({ length: 127 }, (_, i) => `config/${i}`).join(" ");
     const { exitCode, stderr } = await run(`del config/a ${keys} other -o json`, "", "alice:her own");
     const { error } = JSON.parse(stderr);
@@ -88,7 +88,7 @@ describe("user, role and auth commands", function () {
     assert.equal((await run("get config/a", "", "alice:her own")).exitCode, 3);
   });
 
-  it("interoperate with the client library and accept etcdctl's command names", async () => {
+  it("work on the same users and roles as the client library, and accept etcdctl's command names", async () => {
     const client = connect({ endpoints: server.endpoint, user: { name: "root", password: "of-all" } });
     try {
       await client.auth.roleAdd("viewer");

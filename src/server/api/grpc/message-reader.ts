@@ -22,8 +22,8 @@ export interface MessageSink {
    */
   rejectOverBudget(): void;
   /**
-   * Adds `bytes` (negative to release) to the memory held by partially received messages. Returns false if a
-   * budget is exceeded.
+   * Adjusts the count of bytes held by partially received gRPC messages. A negative amount releases bytes.
+   * Returns false if a memory limit for such messages is exceeded.
    */
   trackPartialBytes(bytes: number): boolean;
 }
@@ -43,8 +43,8 @@ export class MessageReader {
   #bufferStart = 0;
   #bufferEnd = 0;
   /**
-   * Size of the incomplete gRPC message at which parsing stopped, including its 5-byte length prefix. It is 0
-   * if the prefix has not fully arrived or parsing stopped for another reason.
+   * Full size of the partially received gRPC message, including its 5-byte length prefix. It is 0 unless the
+   * parser has read a message's prefix and is waiting for the rest of that message.
    */
   #expectedBytes = 0;
   #isParsing = false;
@@ -106,8 +106,8 @@ export class MessageReader {
   }
 
   /**
-   * Delivers the complete messages in `source[start, end)`, until delivery is paused or stopped. Returns the
-   * position of the remaining bytes.
+   * Parses gRPC messages from a range of a buffer and passes each complete one to the call's handler. Ends
+   * early if this reader is paused or stopped. Returns the offset of the first unparsed byte.
    */
   #parse(source: Buffer, start: number, end: number): number {
     let at = start;

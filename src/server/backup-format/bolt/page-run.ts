@@ -36,8 +36,9 @@ export interface BoltChild {
 const SPARE_BYTES = 1 << 12;
 
 /**
- * A leaf or branch node of a bbolt B+ tree that is being filled. It occupies as many consecutive pages as it
- * needs. Large nodes waste proportionally less space, which makes the file size easier to predict.
+ * A leaf or branch node of a bbolt B+ tree, while elements are being added to it. The node occupies as many
+ * consecutive pages as it needs. Large nodes leave a smaller share of their pages unused, which makes the
+ * file size easier to predict.
  */
 export class PageRun {
   readonly #bytesMin: number;

@@ -10,7 +10,7 @@ import type { VersionedRecord } from "../../storage/index.ts";
 
 type RecordOrder = (left: VersionedRecord, right: VersionedRecord) => number;
 
-/** Sorting a record takes about as long as copying this many records. */
+/** The estimated cost of sorting one record, as a multiple of the cost of copying one record. */
 const COPIES_PER_SORT = 2;
 
 const orders = new Map<number, RecordOrder>([
@@ -27,9 +27,11 @@ export function isReordered(request: RangeRequest): boolean {
 }
 
 /**
- * Sorts records, which arrive in key order, as the request specifies. The sort is stable. If the request has
- * a limit, records beyond it may be omitted. `copiedMax` is the number of records that could be copied in one
- * time slice.
+ * Sorts the records of a Range result in the order that the request specifies. The input must be in key
+ * order, and the sort is stable. Records beyond the request's limit may be omitted.
+ *
+ * @param copiedMax - Limits the work done before yielding to the event loop, expressed as a number of record
+ *   copies.
  */
 export function* sortRecords(
   records: VersionedRecord[],

@@ -33,8 +33,8 @@ export interface LeaderRpcHandlers {
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
   memberPromote(id: bigint): Promise<Member[]>;
   /**
-   * Proposes a membership change that the calling member has already validated. The leader assigns its
-   * command id.
+   * Makes the leader propose a membership change on behalf of another member, which has already validated the
+   * change. The leader assigns the proposal's id.
    */
   memberChange(change: ConfChange): Promise<Member[]>;
   /** Transfers leadership to another member. */

@@ -1,6 +1,7 @@
 /**
- * Finds the records that a compaction removes from the database. A record is entered in the compaction index
- * (key space G in layout.ts) when it is superseded or deleted, so a compaction reads only that index.
+ * Finds the old key versions that a compaction removes from the database. When a version is overwritten or
+ * deleted, it is added to an index of removable records (see layout.ts). A compaction therefore only has to
+ * read that index.
  */
 
 import { RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
@@ -13,20 +14,25 @@ const NUL = Buffer.alloc(1);
 /** One batch of records that a compaction removes from the database. */
 export interface GarbageBatch {
   /**
-   * The database operations that delete the compacted records and their index entries. Unless the list is
-   * empty, the last operation deletes an entry of the index that lists the removable records.
+   * The database operations that delete a batch of compacted records, along with their entries in the index
+   * of records awaiting compaction. The last operation, if any, deletes an entry of that index.
    */
   readonly operations: readonly DiskOperation[];
   readonly records: number;
-  /** Total size of the records, as computed by costOf(). */
+  /**
+   * Total size of the records in this compaction batch, in bytes: their keys and values, plus a fixed
+   * overhead per record.
+   */
   readonly sizeBytes: number;
-  /** True if the search reached the end of the removable records, so that no further batch is needed. */
+  /** True if the compaction has no more records to remove after this batch. */
   readonly isFinished: boolean;
 }
 
 /**
- * Collects up to `recordsMax` records that a compaction at `revision` removes, without changing the database.
- * Reads the index of removable records from the key `from`, or from the beginning if `from` is undefined.
+ * Collects the next batch of records that a compaction at `revision` removes, without changing the database.
+ * The records are found by scanning an index of overwritten and deleted key versions.
+ *
+ * @param from - The index key at which the scan resumes, or undefined to start at the beginning.
  */
 export async function collectGarbage(
   database: DiskDatabase,
@@ -63,8 +69,8 @@ export async function collectGarbage(
 }
 
 /**
- * Returns the key in the index of removable records at which compaction continues after `batch`. `batch` must
- * not be empty.
+ * Returns the database key at which a compaction resumes its scan for removable records after the given
+ * batch. The batch must not be empty.
  */
 export function nextBatchStart({ operations }: GarbageBatch): Buffer {
   return Buffer.concat([operations.at(-1)!.key, NUL]);

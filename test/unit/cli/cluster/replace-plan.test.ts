@@ -15,15 +15,15 @@ function replace(all: readonly Member[], running: readonly bigint[], url = "http
   assertReplaceable(all, all[1] ?? (all[0] as Member), next, ({ id }) => running.includes(id));
 }
 
-describe("assertReplaceable (metastore member replace)", () => {
-  it("allows a replacement if the remaining members have a quorum, even at the same address", () => {
+describe('The safety check of "metastore member replace"', () => {
+  it("allows replacing a member, even by one at the same address, if the other members form a quorum", () => {
     replace(members(3), [1n, 3n]);
     replace(members(3), [1n, 2n, 3n], "http://h:2");
     replace(members(5), [1n, 3n, 4n]);
     replace(members(2, 2n), [1n]);
   });
 
-  it("rejects a replacement without a quorum, stating the numbers of voters", () => {
+  it("reports how many voters are needed and how many are reachable if there is no quorum", () => {
     assert.throws(() => replace(members(3), [1n, 2n]), {
       message: /^no quorum without m2 \(2\): 2 of 2 voting members are needed, but 1 is reachable$/,
       hint: /^start m3 \(3\) first, or add their client URLs to --endpoints.*--force-new-cluster/,
@@ -34,7 +34,7 @@ describe("assertReplaceable (metastore member replace)", () => {
     assert.throws(() => replace(members(1), [1n]), { message: /the only voting member/, hint: /member add/ });
   });
 
-  it("rejects replacing a member that is already running at the new address, as when the command is run twice", () => {
+  it("rejects the replacement if the command is repeated after the new member has started", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:2", "m2"), {
       message: /^m2 \(2\) is already running at this address$/,
       hint: /nothing left to do/,
@@ -42,7 +42,7 @@ describe("assertReplaceable (metastore member replace)", () => {
     replace(members(3), [1n, 3n], "http://h:2", "m2");
   });
 
-  it("rejects a replacement if the new member could not be added afterwards", () => {
+  it("rejects the replacement if the new member could not be added, for example because its peer URL is in use", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:3"), {
       message: /^m3 \(3\) already uses one of these/,
     });

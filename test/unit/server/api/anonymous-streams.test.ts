@@ -30,7 +30,7 @@ describe("A watch stream without credentials, with authentication enabled", () =
     return Number(/^grpc_server_msg_received_total\{.*grpc_method="Watch".*\} (\d+)/m.exec(text)?.[1]);
   }
 
-  it("has its next request read only after the server has sent the rejection of the previous request", async () => {
+  it("is not read further until the server has sent the rejection of the previous request", async () => {
     const request = methodOf("Watch/Watch").requestSerialize({ create_request: spanOf("k") });
     const framed = Buffer.concat([Buffer.from([0, 0, 0, 0, request.length]), request]);
     const stream = session.request(head).on("error", () => {});

@@ -20,7 +20,7 @@ function check(own: number, named: readonly number[], memberId: bigint, hosts: r
   assertRestoredMembers({ self, members, state: "new", token: "t" }, memberId, restored(...hosts));
 }
 
-describe("assertRestoredMembers", () => {
+describe("The check of a member's flags against data restored from a backup", () => {
   it("accepts flags that list the restored members in any order, with URLs in any letter case", () => {
     check(2, [3, 2, 1], 2n, [1, 2, 3]);
     const members = [{ name: "n1", peerUrls: ["HTTP://10.0.0.1:2380"] }];
@@ -28,11 +28,11 @@ describe("assertRestoredMembers", () => {
     assertRestoredMembers({ self: members[0]!, members, state: "new", token: "" }, 1n, restored(1, 2));
   });
 
-  it("accepts a different peer URL in the flags if both the flags and the restored data describe a one-member cluster", () => {
+  it("accepts a changed peer URL if the cluster has only one member", () => {
     check(9, [9], 1n, [1]);
   });
 
-  it("rejects another member's directory and a different member list", () => {
+  it("fails if the data was restored for another member or for a different list of members", () => {
     const isMismatchError = (error: unknown): boolean => {
       assert.ok(error instanceof UsageError, String(error));
       assert.match(error.message, /was restored for the member at .* the flags describe/);

@@ -28,7 +28,7 @@ const isWrongDirectoryError = (error: unknown): boolean => {
 };
 
 describe("Data directory checks on restart", () => {
-  it("reject flags that match another member by name or by peer URL", () => {
+  it("fail if the name or peer URL in the flags identifies a member other than the directory's owner", () => {
     assert.throws(
       () => start({ name: "m2", peerUrls: [url(2)] }),
       /directory of member m3 .* describe member m2 /,
@@ -39,7 +39,7 @@ describe("Data directory checks on restart", () => {
     assert.throws(() => start({ name: "default", peerUrls: [url(2)] }, unnamed), isWrongDirectoryError);
   });
 
-  it("accept outdated flags and default flags", () => {
+  it("pass if the name or peer URL in the flags is merely out of date or left at its default", () => {
     start({ name: "m3", peerUrls: [url(3)] });
     start({ name: "m3", peerUrls: [url(9)] });
     // The member has moved, and another member now has its old address.
@@ -50,15 +50,15 @@ describe("Data directory checks on restart", () => {
     start({ name: "default", peerUrls: ["http://localhost:2380"] }, [local, ...three.slice(1)]);
   });
 
-  it("accept a --name such as 2 that belongs to another member, if the peer URL is this member's own", () => {
+  it("pass if --name is another member's numeric name but the peer URL is this member's own", () => {
     start({ name: "2", peerUrls: [url(3)] }, members(["1", "2", "3"]));
   });
 
-  it("accept a changed peer URL if --name is a number that this member shares with another member", () => {
+  it("pass with a changed peer URL if this member and another member have the same numeric name", () => {
     start({ name: "3", peerUrls: [url(9)] }, members(["2", "3", "3"]));
   });
 
-  it("name the running member in the error for a copied directory", () => {
+  it("report which member is already running if the directory is a copy of that member's directory", () => {
     const { message, hint } = alreadyRunningError("/data", three[2]!, url(3));
     assert.match(message, /member m3 .* is already running at http:\/\/10\.0\.0\.3:2380: \/data is a copy/);
     assert.match(hint ?? "", /metastore member add/);

@@ -56,14 +56,14 @@ describe("A crash during a large delete on the disk engine", () => {
     const when = isRestarted
       ? "if the store was restarted before the delete"
       : "if the store was never restarted";
-    it(`leaves no trace of the delete, ${when}`, async () => {
+    it(`leaves all keys as they were before the delete, ${when}`, async () => {
       for (let seed = 1; seed <= 20; seed++) {
         const { before, again } = await crashWithinDelete(seed, isRestarted);
         assert.deepEqual(await again.records(), before, `seed ${seed}`);
       }
     });
 
-    it(`does not prevent a repeated delete from removing all keys from the store and from later snapshots, ${when}`, async () => {
+    it(`leaves no key behind once the delete is retried, not even in snapshots, ${when}`, async () => {
       for (let seed = 1; seed <= 20; seed++) {
         const { again } = await crashWithinDelete(seed, isRestarted);
         await again.deleteRange(deleteOf("k", "l"));

@@ -37,7 +37,7 @@ async function compact(fixture: NodeFixture): Promise<void> {
 }
 
 describe("A member with limited memory", () => {
-  it("limits its peak memory use while replaying a log whose writes, before compaction, exceed its memory", async () => {
+  it("keeps its memory use bounded while replaying a log whose total writes would not fit in memory", async () => {
     const fixture = await started({ snapshotEntriesMin: 1_000_000 });
     for (let round = 0; round < 12; round++) {
       await putKeys(fixture, 10, "x".repeat(100_000));
@@ -68,7 +68,7 @@ describe("A member with limited memory", () => {
     assert.match(failures[0].hint, /^Add memory for 40\d{4}/);
   });
 
-  it("rejects a received snapshot that does not fit in memory, but does not count tombstones toward the snapshot's size", async () => {
+  it("rejects a received snapshot if its data, excluding deleted keys, does not fit in memory", async () => {
     const fixture = await started({});
     const check = (): void => {
       const onChunk = snapshotSizeCheck((sizeBytes) => assertReceivable(sizeBytes, memory));
@@ -87,7 +87,7 @@ describe("A member with limited memory", () => {
     );
   });
 
-  it("reports when its store grows, so that the NOSPACE alarm can also be raised for writes made through other members", async () => {
+  it("notifies a listener when its store grows, so that the storage quota can be checked", async () => {
     const fixture = await started({});
     let reports = 0;
     fixture.node.onGrown = () => reports++;
@@ -96,7 +96,7 @@ describe("A member with limited memory", () => {
     assert.equal(reports, 1);
   });
 
-  it("has room for a write after its keys are deleted and compacted, even if the remaining tombstones exceed the quota", async () => {
+  it("has room for a write after its keys are deleted and compacted, even if the deletion markers alone exceed the storage quota", async () => {
     const fixture = await started({ quotaBytes: 10_000 });
     await putKeys(fixture, 50, "");
     await deleteAll(fixture);

@@ -55,7 +55,7 @@ function createFilled(): { readonly state: StateMachine; readonly iterations: ()
 }
 
 describe("Transactions that access very many keys", () => {
-  it("are rejected without changing the state, whether or not a client on this member waits for the result", async () => {
+  it("are rejected without changing any data, even on a member that has no client waiting for the result", async () => {
     const { state } = createFilled();
     const before = await digestOf(state);
     for (const command of [compares, ranges]) {
@@ -65,7 +65,7 @@ describe("Transactions that access very many keys", () => {
     assert.equal(await digestOf(state), before);
   });
 
-  it("skip their range reads if no client on this member waits for the result, but make the same writes", async () => {
+  it("perform their writes but skip their range reads on a member that has no client waiting for the result", async () => {
     const [waiting, following] = [createFilled(), createFilled()];
     const affordable = nested({ success: times(5, range("k", "l")) });
     await waiting.state.apply(affordable, true);

@@ -23,10 +23,10 @@ export class PingPolicy {
   }
 
   /**
-   * Records a PING and returns false if the client has sent too many.
+   * Records an HTTP/2 PING and returns false if the client has sent too many.
    *
-   * @param workFrames - A counter that increases whenever the server sends headers or data. If it has
-   *   changed, earlier PINGs are forgiven.
+   * @param workFrames - A counter that increases whenever the server sends headers or data. If the counter
+   *   has changed since the previous PING, earlier PINGs no longer count against the client.
    */
   recordPing(nowMs: number, hasOpenCalls: boolean, workFrames: number): boolean {
     if (workFrames !== this.#workFramesAtLast) this.#strikes = 0;

@@ -38,8 +38,8 @@ function addBytes(record: Record<string, string | number>, name: string, bytes: 
 }
 
 /**
- * Streams a listing record by record with backpressure, so that a large response is never buffered in full.
- * Returns early, without an error, if the client disconnects.
+ * Streams a list of keys as an HTTP response, one key at a time and with backpressure, so that a large
+ * response is never buffered in full. Returns early, without an error, if the client disconnects.
  */
 export async function sendList(
   res: ServerResponse,
@@ -65,8 +65,9 @@ export async function sendList(
 }
 
 /**
- * Resolves with true when the response drains, or false if the client disconnects. Meanwhile the buffered
- * bytes are charged to the budget for unread responses.
+ * Resolves with true when the HTTP response emits "drain", or with false if the client disconnects. During
+ * the wait, the buffered bytes count toward the server's memory limit for responses that clients have not
+ * read yet.
  */
 async function drained(res: ServerResponse): Promise<boolean> {
   if (res.destroyed) return false;

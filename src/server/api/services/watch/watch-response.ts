@@ -51,8 +51,8 @@ export class WatchResponseEncoder {
   #last: LastDelivery | undefined;
 
   /**
-   * Creates the encoder. A response with several events and at least `fragmentBytesMax` bytes is split if its
-   * watcher requested `fragment`.
+   * Creates an encoder for watch responses. If a watcher has enabled etcd's `fragment` option, a response
+   * with several events is split once its size reaches `fragmentBytesMax`.
    */
   constructor(member: HeaderSource, fragmentBytesMax: number) {
     this.#member = member;

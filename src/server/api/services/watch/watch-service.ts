@@ -1,6 +1,6 @@
 /**
- * Implements the `etcdserverpb.Watch` gRPC service by connecting each bidirectional stream to the watch hub
- * (src/server/watch).
+ * Implements the `etcdserverpb.Watch` gRPC service. It connects each bidirectional stream to the code that
+ * delivers key changes to watchers (src/server/watch).
  */
 
 import { decodeWatchRequest, type WatchCreateRequest, type WatchRequest } from "../../../../codec/index.ts";
@@ -45,7 +45,7 @@ class WatchCall implements WatchSink, PermittedCall {
   readonly #context: ServiceContext;
   readonly #permissions: WatchPermissions;
   #watchers: WatchStream | undefined;
-  /** The user that created the most recent watcher. */
+  /** The user who most recently created a watcher on this Watch stream. */
   #caller: Caller | undefined;
   /**
    * True while the permissions for creating a watcher are being checked. Later requests on the Watch stream

@@ -28,7 +28,10 @@ const ID_LISTS = ["voters", "learners", "votersOutgoing", "learnersNext"] as con
 /** Receives decoded records in the order they were written. */
 export interface RecordSink {
   hardState(state: HardState): void;
-  /** Receives one entry. `entry.data` is a view of the source buffer, not a copy. */
+  /**
+   * Receives one Raft entry decoded from the write-ahead log. The entry's data shares memory with the buffer
+   * being decoded; it is not a copy.
+   */
   entry(entry: Entry): void;
   snapshotRecord(metadata: SnapshotMetadata): void;
 }
@@ -53,7 +56,10 @@ export function snapshotRecordBytes({ confState }: SnapshotMetadata): number {
   return ID_LISTS.reduce((bytes, list) => bytes + 4 + confState[list].length * 8, SNAPSHOT_HEADER_BYTES);
 }
 
-/** Writes a hard state record at `at`, and returns the offset after it. */
+/**
+ * Encodes Raft's hard state (term, vote and commit index) as a write-ahead log record at offset `at`. Returns
+ * the offset after the record.
+ */
 export function encodeHardState(target: Buffer, at: number, state: HardState): number {
   target.writeUInt32LE(recordKind.hardState, at);
   writeUint64(target, at + 4, state.term);
@@ -63,8 +69,8 @@ export function encodeHardState(target: Buffer, at: number, state: HardState): n
 }
 
 /**
- * Writes the entries at `at` as runs with one term and consecutive indexes, and returns the offset after
- * them.
+ * Encodes Raft entries for the write-ahead log at offset `at`, and returns the offset after them. Entries
+ * with the same term and consecutive indexes share one header.
  */
 export function encodeEntries(target: Buffer, at: number, entries: readonly Entry[]): number {
   let previous: Entry | undefined;
@@ -90,7 +96,10 @@ export function encodeEntries(target: Buffer, at: number, entries: readonly Entr
   return at;
 }
 
-/** Writes a snapshot record at `at`, and returns the offset after it. */
+/**
+ * Encodes a snapshot's index, term and membership as a write-ahead log record at offset `at`. Returns the
+ * offset after the record.
+ */
 export function encodeSnapshotRecord(target: Buffer, at: number, metadata: SnapshotMetadata): number {
   const { confState } = metadata;
   target.writeUInt32LE(recordKind.snapshotRecord, at);
@@ -110,7 +119,8 @@ export function encodeSnapshotRecord(target: Buffer, at: number, metadata: Snaps
 }
 
 /**
- * Decodes the records in [start, end) and passes them to `sink`. Throws DecodeError if they are malformed.
+ * Decodes the write-ahead log records in a range of a buffer and passes each one to the callbacks in `sink`.
+ * Throws DecodeError if a record is malformed.
  */
 export function decodeRecords(source: Buffer, start: number, end: number, sink: RecordSink): void {
   let at = start;

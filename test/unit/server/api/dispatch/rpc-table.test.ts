@@ -17,8 +17,8 @@ function publishedMethods(): Map<string, MethodDefinition<object, object>> {
   return methods;
 }
 
-describe("The RPC table", () => {
-  it("has one row for each method of proto/, of the right kind, and no other", () => {
+describe("The server's table of gRPC methods", () => {
+  it("lists exactly the methods in the .proto files, each with the correct streaming type", () => {
     const methods = publishedMethods();
     assert.equal(new Set(rpcTable.map((row) => row.path)).size, rpcTable.length);
     assert.deepEqual(rpcTable.map((row) => row.path).toSorted(), [...methods.keys()].toSorted());

@@ -220,7 +220,7 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
     server.closeAllConnections();
   });
 
-  it("delays the END_STREAM of an early response until the request ends or http2ResponseHoldMsMax has passed", async () => {
+  it("keeps a response stream open while the client is still sending its request, for at most http2ResponseHoldMsMax", async () => {
     const server = createServer((_request, response) => response.end("early"));
     const peer = new FramePeer({ onHttp1: (socket) => server.emit("connection", socket) });
     peer.open();
@@ -277,7 +277,7 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
     await assertServes();
   });
 
-  it("returns connection credit for an unread request body when its stream is reset", async () => {
+  it("restores the connection's flow-control window if a stream is reset before its request body is read", async () => {
     await start(() => {});
     const peer = new FramePeer({ onHttp1: (socket) => http.emit("connection", socket) });
     peer.open();
@@ -299,7 +299,7 @@ describe("HttpStream (plain HTTP requests over HTTP/2)", () => {
     assert.ok(credit > 10_485_760 - 2_097_152, `${credit} of 10485760`);
   });
 
-  it("never has more than http2PlainRequestsMax requests in handlers when the client keeps resetting them", async () => {
+  it("runs at most http2PlainRequestsMax handlers at once if a client keeps opening and resetting streams", async () => {
     let open = 0;
     let highest = 0;
     const server = createServer((_request, response) => {

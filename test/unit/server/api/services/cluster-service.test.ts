@@ -14,7 +14,7 @@ import { FakeNode } from "../fake-node.ts";
 
 const PATH = "/etcdserverpb.Cluster/MemberList";
 
-describe("Cluster service", () => {
+describe("The Cluster gRPC service", () => {
   it("lists the members in id order, with a header that has no revision", async () => {
     const node = new FakeNode();
     const response = decodeMemberListResponse(
@@ -33,7 +33,7 @@ describe("Cluster service", () => {
     assert.equal(node.barriers, 0);
   });
 
-  it("waits for a read barrier if the list must be linearizable", async () => {
+  it("waits until the member is up to date before it serves a linearizable MemberList request", async () => {
     const node = new FakeNode();
     const api = new FakeApi(node);
     await api.call(PATH, encodeMemberListRequest({ linearizable: true }));
@@ -94,7 +94,7 @@ describe("Cluster service", () => {
     assert.deepEqual(node.changes, []);
   });
 
-  it("returns the node's error if it rejects a change", async () => {
+  it("passes the error on to the client if a membership change is rejected", async () => {
     const node = new FakeNode();
     for (const code of ["unhealthy", "memberNotEnoughStarted", "peerUrlExists", "learnerTooMany"] as const) {
       node.changeError = new RequestError(code);
@@ -102,7 +102,7 @@ describe("Cluster service", () => {
     }
   });
 
-  it("rejects changes and MemberList on a learner", async () => {
+  it("rejects membership changes and MemberList requests if the serving member is a learner", async () => {
     const node = new FakeNode();
     node.isLearner = true;
     const api = new FakeApi(node);

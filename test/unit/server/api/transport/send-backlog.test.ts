@@ -13,8 +13,8 @@ function backlog(): { backlog: SendBacklog; drains: () => number } {
   return { backlog: made, drains: () => drains };
 }
 
-describe("SendBacklog", () => {
-  it("has capacity until it holds bytesMax or messagesMax", () => {
+describe("SendBacklog (counts a stream's unsent messages)", () => {
+  it("accepts more messages until it reaches its byte limit or its message limit", () => {
     const { backlog: byBytes } = backlog();
     byBytes.add(bytesMax - 1);
     assert.equal(byBytes.hasCapacity(), true);
@@ -25,7 +25,7 @@ describe("SendBacklog", () => {
     assert.equal(byMessages.hasCapacity(), false);
   });
 
-  it("calls onDrain once when a backlog that was reported as full has shrunk to half of its byte limit", () => {
+  it("calls the drain callback once when a full backlog shrinks to half of its byte limit", () => {
     const { backlog: queue, drains } = backlog();
     queue.add(bytesMax / 2);
     queue.remove(bytesMax / 2, false);
@@ -40,7 +40,7 @@ describe("SendBacklog", () => {
     assert.deepEqual([queue.bytes, queue.messages], [bytesMax / 4, 1]);
   });
 
-  it("does not call onDrain after the stream has ended", () => {
+  it("does not call the drain callback after the stream has ended", () => {
     const { backlog: queue, drains } = backlog();
     queue.add(bytesMax);
     assert.equal(queue.hasCapacity(), false);

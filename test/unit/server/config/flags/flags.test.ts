@@ -4,8 +4,8 @@ import { serveFlags } from "../../../../../src/server/config/flags/flags.ts";
 import { isDefault, parseChoice } from "../../../../../src/server/config/parse/values.ts";
 import { load } from "../config-fixture.ts";
 
-describe("serveFlags", () => {
-  it("has no duplicate names", () => {
+describe('The flag table of "metastore serve"', () => {
+  it("defines each flag name only once", () => {
     const names = serveFlags.map(({ name }) => name);
     assert.deepEqual(
       names.filter((name, i) => names.indexOf(name) !== i),
@@ -13,7 +13,7 @@ describe("serveFlags", () => {
     );
   });
 
-  it("includes MetaStore's own flags (--id, --cluster, --port) and the flags that etcd's tests always pass", () => {
+  it("includes MetaStore's own flags, such as --port, and the flags that etcd's test suites pass to every server", () => {
     const names = new Set(serveFlags.map(({ name }) => name));
     for (const name of [
       "id",
@@ -46,7 +46,7 @@ describe("serveFlags", () => {
     }
   });
 
-  it("turns extreme numeric values into finite, non-negative settings or a UsageError (config-bounds)", () => {
+  it("never yields a negative or infinite setting if a numeric flag has an extreme value (config-bounds)", () => {
     const numbersIn = (value: unknown): unknown[] =>
       typeof value === "object" && value !== null ? Object.values(value).flatMap(numbersIn) : [value];
     for (const { name, type } of serveFlags.filter((flag) => ["integer", "duration"].includes(flag.type)))
@@ -68,7 +68,7 @@ describe("serveFlags", () => {
     assert.equal(load().concurrentStreamsMax, 65_536);
   });
 
-  it("produces no warnings when flags are set to their defaults, leaving out --grpc-addr, --initial-cluster and flags that etcd ignores or has deprecated", () => {
+  it("causes no warning if ordinary flags are explicitly set to their default values", () => {
     const flags = Object.fromEntries(
       serveFlags
         .filter(

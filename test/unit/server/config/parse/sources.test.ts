@@ -24,7 +24,7 @@ describe("resolveValues (sources of server settings)", () => {
     }
   });
 
-  it("prefers the command line to METASTORE_* to ETCD_*, and warns about shadowed values", () => {
+  it("gives command-line flags priority over METASTORE_* variables, and those priority over ETCD_* variables", () => {
     const env = { METASTORE_NAME: "b", ETCD_NAME: "c" };
     const both = load({ env });
     assert.equal(both.name, "b");
@@ -72,7 +72,7 @@ describe("resolveValues (sources of server settings)", () => {
     assert.equal(load({ flags: { nonsense: undefined } }).name, "default");
   });
 
-  it("reads etcd's flags only from the config file if there is one, and warns about ignored settings", () => {
+  it("ignores etcd's flags on the command line and in the environment, with a warning, if a config file is given", () => {
     const config = load({
       flags: { "config-file": "c.yml", name: "ignored", port: "9121" },
       env: { ETCD_DATA_DIR: "/ignored", METASTORE_STORAGE: "memory" },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { load, usageError } from "../config-fixture.ts";
 
 describe("Corruption check configuration", () => {
-  it("disables all checks by default, as etcd does, and enables them by flag and feature gate", () => {
+  it("leaves every check off, as etcd does, unless a flag or feature gate enables it", () => {
     assert.deepEqual(load().corruptionChecks, { isAtStart: false, contentMs: 0, compactionMs: 0 });
     const flags = {
       "corrupt-check-time": "1h",
@@ -15,7 +15,7 @@ describe("Corruption check configuration", () => {
     });
   });
 
-  it("rejects unknown or malformed feature gates and a zero interval, and warns about gates without effect", () => {
+  it("rejects invalid --feature-gates values and a check interval of zero, and warns if a feature gate has no effect", () => {
     const gates = (text: string) => load({ flags: { "feature-gates": text } });
     assert.throws(() => gates("Nonsense=true"), usageError(/unrecognized feature gate: Nonsense/));
     assert.throws(() => gates("CompactHashCheck"), usageError(/"CompactHashCheck" is malformed/));

@@ -3,8 +3,8 @@ import { load, usageError } from "../config-fixture.ts";
 
 const flags = { "discovery-endpoints": "http://a:1,b:2", "discovery-token": "t" };
 
-describe("Discovery configuration", () => {
-  it("reads the endpoints, credentials and TLS settings, and uses the discovery token as the cluster token", () => {
+describe("Cluster discovery settings", () => {
+  it("are read from the --discovery-* flags, with the discovery token also serving as the cluster token", () => {
     assert.equal(load().discovery, undefined);
     const { discovery, peers } = load({ flags: { ...flags, "discovery-user": "u:p" } });
     assert.deepEqual(discovery, {
@@ -25,7 +25,7 @@ describe("Discovery configuration", () => {
     });
   });
 
-  it("rejects incomplete settings and a second source of the initial members", () => {
+  it("are rejected if they are incomplete or if another flag, such as --initial-cluster, also defines the initial members", () => {
     for (const wrong of [
       { "discovery-token": "t" },
       { "discovery-endpoints": "a:1" },

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { load, usageError } from "../config-fixture.ts";
 
-describe("peerConfigOf", () => {
-  it("uses etcd's defaults", () => {
+describe("A member's peer configuration", () => {
+  it("uses etcd's defaults if no flags are set", () => {
     const { peers, warnings } = load();
     assert.deepEqual(peers, {
       self: { name: "default", peerUrls: ["http://localhost:2380"] },
@@ -20,7 +20,7 @@ describe("peerConfigOf", () => {
     assert.deepEqual(warnings, []);
   });
 
-  it("reads the election and membership change flags", () => {
+  it("takes its election and membership settings from flags such as --pre-vote and --max-learners", () => {
     const { peers, warnings } = load({
       flags: {
         "strict-reconfig-check": false,
@@ -59,7 +59,7 @@ describe("peerConfigOf", () => {
     );
   });
 
-  it("listens on --listen-peer-urls, and warns if the default advertised URL is not among them", () => {
+  it("warns if the advertised peer URL is left at its default and --listen-peer-urls does not include that URL", () => {
     const flags = { "listen-peer-urls": "http://0.0.0.0:7" };
     assert.deepEqual(load({ flags }).peers.listeners, [
       { host: "0.0.0.0", port: 7, isTls: false, url: "http://0.0.0.0:7" },
@@ -99,7 +99,7 @@ describe("peerConfigOf", () => {
     assert.equal(tls?.rules.isClientCertRequired, false);
   });
 
-  it("keeps the peer certificate, with a warning, if no peer URL uses https", () => {
+  it("warns that peer traffic is not encrypted if a peer certificate is set but no peer URL uses https", () => {
     const plain = load({ flags: { "peer-cert-file": "c.pem", "peer-key-file": "k.pem" } });
     assert.equal(plain.peers.tls?.files.pair?.cert.path, "c.pem");
     assert.match(plain.warnings.join(), /peer traffic is not encrypted/);

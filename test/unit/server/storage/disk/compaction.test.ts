@@ -17,7 +17,7 @@ function countRewrites(database: PlainDiskDatabase): () => number {
   return () => rewrites;
 }
 
-describe("DiskEngine compaction", () => {
+describe("Compaction in the disk storage engine", () => {
   it("reports no failure if a compaction finishes after close()", async () => {
     const failures: Error[] = [];
     const engine = await open(new SimDiskDatabase({ seed: 1 }), (failure) => failures.push(failure));
@@ -31,7 +31,7 @@ describe("DiskEngine compaction", () => {
     assert.deepEqual(failures, []);
   });
 
-  it("recovers the new compact revision after a crash whenever the compaction had already removed records", async () => {
+  it("still knows its compaction revision after a crash if it had already removed records", async () => {
     let removed = 0;
     for (let seed = 1; seed <= 60; seed++) {
       const database = new SimDiskDatabase({ seed });
@@ -79,7 +79,7 @@ describe("DiskEngine compaction", () => {
     await engine.close();
   });
 
-  it("rewrites the files automatically once the removed records exceed 30 % of the remaining ones", async () => {
+  it("rewrites the database files to free space once the number of removed records exceeds 30 % of the number that remain", async () => {
     const database = new PlainDiskDatabase();
     const rewrites = countRewrites(database);
     const engine = await openWithOldVersions(database, 500);
@@ -97,7 +97,7 @@ describe("DiskEngine compaction", () => {
     await engine.close();
   });
 
-  it("skips the rewrite after a compaction and rejects a defragmentation if the disk is nearly full", async () => {
+  it("does not rewrite the database files, even for a defragmentation request, if the disk is nearly full", async () => {
     const database = new PlainDiskDatabase();
     await (await openWithOldVersions(database, 500)).sync();
     const noSpace = Object.assign(new Error("no space"), { code: "ENOSPC" });

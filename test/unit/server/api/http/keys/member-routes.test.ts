@@ -97,7 +97,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.ok(fixture.node.barriers >= 3, "the check for a key of that name must be linearizable");
     });
 
-    it("deletes the key named N instead of the member if both exist, and responds with 409 if the request is repeated", async () => {
+    it("keeps member N if a key named N also exists: the first request deletes the key, and a retry gets 409", async () => {
       await fixture.call("PUT", "/2", { body: "v" });
       assert.equal((await fixture.call("DELETE", "/2")).status, 204);
       assert.equal((await fixture.call("GET", "/2")).status, 404);
@@ -124,7 +124,7 @@ describe("Membership changes over plain HTTP", () => {
       assert.equal(fixture.node.changes.length, 1);
     });
 
-    it("removes no member if the request has a conditional header or query option, or if the path is not exactly a member's number or id", async () => {
+    it("removes no member unless the request is a plain DELETE of a member's exact number or id, without If-Match or similar options", async () => {
       for (const [path, headers] of [
         ["/2", { "if-match": "*" }],
         ["/2", { "if-none-match": '"7"' }],
