@@ -106,8 +106,8 @@ export interface ConnectionFlagValues {
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Resolves a setting from the flag, then METASTORE_<name>, then ETCDCTL_<etcdctlName>. An empty variable
- * counts as unset.
+ * Returns the value of a CLI setting. The command-line flag takes precedence, then the setting's
+ * `METASTORE_*` environment variable, then its `ETCDCTL_*` variable. An empty variable counts as unset.
  */
 function setting(
   flag: string | undefined,

@@ -34,7 +34,7 @@ export function describeCalls(create: TransportFactory): void {
   const { start, rawSession } = useTransports(create);
 
   describe("gRPC transport, serving unary calls", () => {
-    it("sends the handler's result, whether it is a value, a Promise or a Pending", async () => {
+    it("sends the handler's result, whether the handler returns it synchronously or asynchronously", async () => {
       const { client } = await start({
         "/t.T/Pending": {
           kind: "unary",
@@ -53,7 +53,7 @@ export function describeCalls(create: TransportFactory): void {
       assert.equal((await call(client, "/t.T/Pending", Buffer.from("abc"))).toString(), "abc?");
     });
 
-    it("accepts a message of messageBytesMax even if that exceeds http2PartialMessageBytesMax", async () => {
+    it("accepts a message of the maximum size even if it exceeds the memory limit for partly received messages (http2PartialMessageBytesMax)", async () => {
       const messageBytesMax = limits.http2PartialMessageBytesMax + 1_048_576;
       const size: MethodHandler = { kind: "unary", handle: ({ length }) => Buffer.from(String(length)) };
       const { client } = await start({ "/t.T/Size": size }, { messageBytesMax });
@@ -84,7 +84,7 @@ export function describeCalls(create: TransportFactory): void {
       );
     });
 
-    it("converts thrown errors, rejected promises and rejected Pendings to a status code and message", async () => {
+    it("converts a handler's synchronous or asynchronous error to a gRPC status code and message", async () => {
       const { client } = await start({
         "/t.T/Abandoned": {
           kind: "unary",
@@ -226,7 +226,7 @@ export function describeCalls(create: TransportFactory): void {
       assert.ok(isNotified, "a listener added after the cancellation must be called immediately");
     });
 
-    it("gives the handler the client's address and the metadata in lower case, without binary keys", async () => {
+    it("passes the client's address and the non-binary metadata, with lower-case names, to the handler", async () => {
       let context: CallContext | undefined;
       const { client } = await start({
         "/t.T/Echo": {
@@ -368,7 +368,7 @@ export function describeCalls(create: TransportFactory): void {
       assert.equal(received, 0);
     });
 
-    it("signals backpressure, reports the queued size and calls onDrain once the client reads", async () => {
+    it("tells the handler when the send buffer is full, and again when the client has drained it", async () => {
       let stream: ServerStream | undefined;
       let drains = 0;
       const { port } = await start({
@@ -421,7 +421,7 @@ export function describeCalls(create: TransportFactory): void {
       assert.equal(reply.details, "etcdserver: requested lease not found");
     });
 
-    it("requires exactly one request for a server stream", async () => {
+    it("rejects a server-streaming call that has no request message or more than one", async () => {
       const { port } = await start({ "/t.T/Pour": { kind: "serverStream", handle: () => {} } });
       const none = await rawCall(rawSession(port), "/t.T/Pour", undefined);
       assert.equal(decodeURI(String(none["grpc-message"])), "unexpected EOF");
@@ -485,7 +485,7 @@ export function describeCalls(create: TransportFactory): void {
   });
 
   describe("The gRPC transport's call observer (for metrics)", () => {
-    it("receives the start, message sizes and status code of each call to a known method once", async () => {
+    it("is notified when a call starts, when it receives or sends a message, and when it ends", async () => {
       const lines: string[] = [];
       const { client } = await start(
         {

@@ -224,7 +224,7 @@ describe("The source code", () => {
     assert.deepEqual(named, []);
   });
 
-  it("has import rules that detect an import cycle and an import of src/server from src/lib", function () {
+  it("is checked by lint rules that reject import cycles and imports of src/server by src/lib", function () {
     this.timeout(60_000);
     // The violations go into a temporary project, because other tests read src/ concurrently.
     const project = mkdtempSync(join(tmpdir(), "metastore-layers-"));

@@ -124,7 +124,7 @@ type OperationName = keyof typeof operationFlags;
 export function parseOperation(line: string): OperationSpec {
   const [name, ...words] = splitWords(line, unquotedWord);
   if (name === undefined || !Object.hasOwn(operationFlags, name)) {
-    throw new UsageError(`not an operation: ${line}`, "start the line with get, put or del");
+    throw new UsageError(`not an operation: ${line}`, 'start the line with "get", "put" or "del"');
   }
   const { positional, flags } = splitFlags(name as OperationName, words);
   const has = (...names: string[]): boolean => names.some((flag) => flags.has(flag));
@@ -270,9 +270,9 @@ export function splitWords(line: string, literalWord?: RegExp): string[] {
 }
 
 /**
- * Returns the word that starts at `index` if it matches the pattern `literalWord`. Throws if the word
- * contains an unbalanced quote, as `a"` does in `del a" b"`, where the user probably meant to quote the
- * space.
+ * Returns the word that starts at position `index` of an input line, if the word matches the given regular
+ * expression. Throws if the word has an unbalanced quote. For example, in `del a" b"` the word `a"` is
+ * rejected, because the user probably meant to quote the space.
  */
 function wordAt(line: string, index: number, literalWord: RegExp): string | undefined {
   literalWord.lastIndex = index;

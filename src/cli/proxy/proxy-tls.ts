@@ -94,7 +94,7 @@ export function assertNoCommonName({ tls }: ConnectOptions): void {
   if (tls?.cert === undefined || !hasCommonName(tls.cert)) return;
   throw new UsageError(
     "the --cert certificate has a common name, so every client of the proxy would be authenticated as that user",
-    "give the proxy a certificate without a common name",
+    "set --cert to a certificate whose subject has no common name (CN)",
   );
 }
 

@@ -104,14 +104,14 @@ export interface PutOptions {
    */
   readonly lease?: bigint;
   /**
-   * Also returns the replaced pair, in {@link PutResult.previous}.
+   * Makes a put also return the key-value pair that it overwrote, in {@link PutResult.previous}.
    *
    * @defaultValue `false`
    */
   readonly previous?: boolean;
   /**
-   * Keeps the current value and ignores the given one, for example to change only the lease. The key must
-   * exist.
+   * Makes a put leave the key's value unchanged, for example to change only its lease. The value passed to
+   * the put is ignored. The key must exist.
    *
    * @defaultValue `false`
    */
@@ -127,7 +127,7 @@ export interface PutOptions {
 /** Options for deleting keys. */
 export interface DeleteOptions {
   /**
-   * Also returns the deleted pairs, in {@link DeleteResult.previous}.
+   * Makes a delete also return the key-value pairs that it removed, in {@link DeleteResult.previous}.
    *
    * @defaultValue `false`
    */
@@ -135,9 +135,9 @@ export interface DeleteOptions {
 }
 
 /**
- * Tables of the valid options of reads, puts and deletes, with the type of each option. They include the call
- * options `timeoutMs` and `signal`, because standalone calls are validated with the same tables as the
- * operations of a transaction.
+ * Tables that list the valid options of reads, puts and deletes, and the type of each option. The same tables
+ * validate both standalone requests and operations inside a transaction, so they also list the per-request
+ * options `timeoutMs` and `signal`.
  */
 const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
   ...callOptionKinds,

@@ -9,7 +9,10 @@ const checkIntervalMs = 500;
  * bytes on the connection.
  */
 const idleChecksMax = 3;
-/** Maximum time to wait for the response to a probe, in milliseconds. */
+/**
+ * How long the client waits for the response to a test request that checks whether the server is alive, in
+ * milliseconds.
+ */
 export const probeTimeoutMs = 2_000;
 
 /** A connection that the client monitors to detect that the server has stopped responding. */

@@ -54,7 +54,10 @@ import type { CallContext } from "./transport/transport.ts";
  */
 export type ProposalResult<T> = Pending<T> | Promise<T>;
 
-/** Transforms the eventual result of a Raft proposal with `convert`, in the manner of `Promise.then`. */
+/**
+ * Applies the function `convert` to the result of a Raft proposal once that result is available, as
+ * `Promise.then` does.
+ */
 export function mapResult<T, U>(
   result: ProposalResult<T>,
   convert: (value: T) => MaybePromise<U>,
@@ -83,7 +86,10 @@ export class Operations {
   readonly #txnOpsMax: number;
   readonly #clock: Clock;
 
-  /** Creates the operations of one member. Throws UsageError if the JWT keys are unusable. */
+  /**
+   * Creates the object that checks and executes one member's client requests. Throws UsageError if the keys
+   * configured for JWT authentication are unusable.
+   */
   constructor(node: ServerNode, options: OperationsOptions) {
     this.node = node;
     this.guard = new RequestGuard(node, options);
@@ -93,8 +99,8 @@ export class Operations {
   }
 
   /**
-   * Checks a Range request and calls `read`, which reads the local store. A linearizable request first waits
-   * for a read barrier.
+   * Validates and authorizes a Range request, then calls `read` to read the local store. A linearizable
+   * request first waits until this member has caught up with the leader's commit index (ReadIndex).
    */
   range<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     call.audit?.setRequest(request);
@@ -107,8 +113,9 @@ export class Operations {
   }
 
   /**
-   * Checks the read permission for one chunk of a RangeStream and calls `read`. A serializable request for a
-   * future revision is retried once after a read barrier.
+   * Checks that the client may read the next chunk of keys of a RangeStream call, then calls `read` to read
+   * the chunk. If a serializable request names a revision that this member has not applied yet, the member
+   * tries to catch up with the leader and retries once.
    */
   readPart<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const authorizedRead = () => this.authorizeRead(request, call, read);
@@ -181,8 +188,8 @@ export class Operations {
   /**
    * Authorizes a command, proposes it to Raft, and returns the result of applying it.
    *
-   * @param assertPossible - An extra check whose outcome reveals something about the keys, so it runs only
-   *   after authorization.
+   * @param assertPossible - A callback that throws to reject the command before it is proposed. It runs after
+   *   authorization, so that its errors reveal nothing about the keys to an unauthorized client.
    */
   propose<K extends Command["kind"]>(
     command: Extract<Command, { kind: K }>,

@@ -20,7 +20,10 @@ export interface ChunkSource {
 
 export interface SourceChunk {
   readonly state: StateChunk;
-  /** The chunk's leases and records, serialized as in a snapshot file. */
+  /**
+   * The leases and key-value records in this chunk of a backup, serialized in the format of a Raft snapshot
+   * file.
+   */
   readonly bytes: Uint8Array;
 }
 
@@ -42,8 +45,7 @@ export interface BackupEnd {
 }
 
 const corruptHint =
-  "Do not use this file. Copy it again from its source, use another backup, or create a new one with " +
-  "metastore snapshot save FILE.";
+  'Do not use this backup file. Copy it again from its source, use another backup, or create a new one with "metastore snapshot save FILE".';
 
 export function corruptBackupError(name: string, reason: string, cause?: unknown): StorageFailure {
   return new StorageFailure(`the snapshot is corrupt: ${name}: ${reason}`, corruptHint, { cause });

@@ -70,7 +70,7 @@ export class BackupReader {
     const start = Buffer.alloc(metaPageBytes);
     const read = await file.read(start, 0);
     if (!isBolt(start.subarray(0, read))) {
-      throw corruptBackupError(file.name, "it does not start with the header of an etcd database");
+      throw corruptBackupError(file.name, "the file does not start with the header of an etcd database");
     }
     return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
   }
@@ -81,11 +81,12 @@ export class BackupReader {
   }
 
   /**
-   * Validates the backup's leases and records and yields them in encoded chunks. The generator returns a
-   * summary of the backup, and can be iterated only once.
+   * Validates the backup's leases and key-value records, and yields them as serialized chunks. When iteration
+   * ends, the generator's return value is a summary of the backup. A backup can be iterated only once.
    *
    * @param onRecord - Called with each key-value record, oldest first.
-   * @param orphans - Keys whose lease is missing from the backup. They are yielded without a lease.
+   * @param orphans - Keys that refer to a lease that the backup does not contain. They are yielded without a
+   *   lease.
    * @throws StorageFailure if the backup is corrupt.
    */
   async *chunks(

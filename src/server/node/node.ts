@@ -132,9 +132,9 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * The bytes that count against the quota. Once the history is compacted up to the current revision, the
-   * remaining tombstones are excluded, because only a later write makes them removable. Counting them could
-   * block that write forever.
+   * Number of bytes that count against the storage quota. Tombstones are excluded if the history is compacted
+   * up to the current revision. Such tombstones can only be removed after another write, and counting them
+   * could make the quota reject that write forever.
    */
   get #chargedBytes(): number {
     const { store } = this.#state;
@@ -164,8 +164,9 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Publishes this member's name and client URLs through the Raft log. A learner that is due for automatic
-   * promotion then waits to become a voter, up to the request timeout. Rejects if the member fails or stops.
+   * Publishes this member's name and client URLs through the Raft log. If this member is a learner that is to
+   * be promoted automatically, also waits for the promotion, for at most the request timeout. Rejects if the
+   * member fails or stops.
    */
   async publish(clientUrls: readonly string[]): Promise<void> {
     await this.#preferFatalError(this.#startup.publish(clientUrls));
@@ -204,7 +205,10 @@ export class MemberNode implements ServerNode {
     return this.#raw.isInLease;
   }
 
-  /** Whether this member's Raft state contains only what bootstrapping wrote (see `isPristineRaftState`). */
+  /**
+   * Whether this member has no snapshot and is still in the Raft term in which it was bootstrapped. Deleting
+   * the data directory of such a member loses nothing.
+   */
   get isPristine(): boolean {
     return isPristineRaftState(this.#isRestored, this.#raw.term);
   }
@@ -409,14 +413,15 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Makes this member reject proposals and linearizable reads for the given time. Called when an unverified
-   * peer claims that this member's data directory is outdated. A restart ends the suspension.
+   * Makes this member reject proposals and linearizable reads for the given time, or until it restarts. This
+   * is a precaution for when a peer that this member cannot verify claims that this member's data directory
+   * is outdated.
    */
   #suspend(durationMs: number): void {
     if (!this.#isSuspended) {
       this.#log.error(
-        "rejecting requests while an unknown peer reports that the cluster has grown to include members that this member's log lacks. If the " +
-          "data directory was lost or rolled back, stop this member and replace it. Otherwise stop or block that peer",
+        "rejecting requests because this member's data may be outdated: an unknown peer reports that the cluster has grown, but this member's log has no record of the new members. " +
+          "If the data directory was lost or rolled back, stop this member and replace it. Otherwise stop or block that peer",
       );
     }
     this.#suspendedUntilMs = this.#clock.nowMs() + durationMs;
@@ -460,9 +465,9 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Reacts when the empty entry that starts the current term is applied. A new leader then takes over lease
-   * expiry. Every member repeats the pending proposals that it had sent to earlier leaders, if they are safe
-   * to repeat.
+   * Called when the empty entry that a new Raft leader appends at the start of its term is applied. If this
+   * member is that leader, it becomes responsible for expiring leases. In any role, the member resends its
+   * pending proposals from earlier terms if that is safe.
    */
   #emptyEntryApplied(entry: Entry): void {
     if (entry.term !== this.#raw.term) return;

@@ -6,8 +6,8 @@
 import type { VersionedRecord } from "./engine.ts";
 
 /**
- * Up to this many older records are kept in an exactly sized array. When V8 grows an array, by push or
- * spread, it reserves sixteen extra slots, which would be wasted for every key.
+ * The array of a key's older versions is allocated at its exact size up to this length. Growing it with push
+ * or spread would make V8 reserve sixteen spare slots, which wastes memory for every key.
  */
 const FEW_RECORDS = 8;
 
@@ -38,14 +38,20 @@ export class KeyHistory {
     this.#latest = record;
   }
 
-  /** Returns the newest record with modRevision <= revision, which may be a tombstone. */
+  /**
+   * Returns this key's newest version at or before the given revision. That version may be a tombstone (a
+   * deletion marker).
+   */
   newest(revision: number): VersionedRecord | undefined {
     if (this.#latest.modRevision <= revision) return this.#latest;
     if (this.#older === undefined) return undefined;
     return this.#older[countUpTo(this.#older, revision) - 1];
   }
 
-  /** Returns whether a compaction at `revision` keeps `record`, which is or once was part of this history. */
+  /**
+   * Returns whether the given version of this key survives a compaction at `revision`. It is valid to pass a
+   * version that has already been removed.
+   */
   keeps(record: VersionedRecord, revision: number): boolean {
     if (record.modRevision > revision) return true;
     return !isDroppedTombstone(record, revision) && this.newest(revision) === record;

@@ -18,8 +18,8 @@ export function costOf(record: VersionedRecord): number {
 }
 
 /**
- * Returns the total size of all keys and values. A snapshot is at least this large, unless a compaction has
- * records left to remove.
+ * Returns the total size of all stored keys and values in bytes, without the per-record overhead. While no
+ * compaction is in progress, this is a lower bound on the size of a snapshot.
  */
 export function contentBytesOf({ sizeBytes, records }: EngineStats): number {
   return sizeBytes - records * RECORD_OVERHEAD_BYTES;

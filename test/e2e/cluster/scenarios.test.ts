@@ -37,7 +37,7 @@ describe(`Cluster of real processes (${kind}, METASTORE_SEED=${seed})`, () => {
     assert.deepEqual(violations, []);
   });
 
-  it("fails the real-time order check if stale reads are injected", async function () {
+  it("is reported as violating linearizability (real-time order) if the test deliberately makes stale reads", async function () {
     this.timeout(90_000);
     const withStaleReads = {
       seconds: 10,

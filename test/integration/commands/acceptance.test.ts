@@ -91,7 +91,7 @@ describe("CLI commands against a single server", function () {
       assert.notEqual((await shell(`metastore ${command} < /`, env)).exitCode, 0, command);
   });
 
-  it("omits the lease from keys-only records", async () => {
+  it('"get --keys" omits the key\'s lease id from its JSON output', async () => {
     await client.kv.put("leased", "v", { lease: (await client.lease.grant(60)).id });
     assert.equal("lease" in JSON.parse(await text(["get", "leased", "--keys", "-o", "jsonl"])), false);
   });
@@ -387,7 +387,7 @@ describe("CLI commands against a single server", function () {
     assert.match(await text(["lease", "show", put.lease]), /TTL\(30s\)/);
   });
 
-  it("watch replays history up to --until-rev, and prints current keys with --initial", async () => {
+  it("watch prints past events up to --until-rev, and starts with the existing keys if --initial is set", async () => {
     await client.kv.put("w/a", "1");
     const last = (await client.kv.put("w/b", "2")).header.revision;
     const lines = await text([
@@ -433,7 +433,7 @@ describe("CLI commands against a single server", function () {
     assert.match((await metastore(["gett"], { env: byNpx })).stderr, /Try: +npx metastore-kv get\n/);
   });
 
-  it("prints examples right after the summary in a command's help, and has a help topic for the exit codes", async () => {
+  it("help shows a command's summary followed by examples, and documents the exit codes", async () => {
     const help = await run(["lease", "grant", "--help"]);
     assert.deepEqual(await run(["lease", "grant", "-h"]).then(({ stdout }) => stdout), help.stdout);
     assert.equal(help.exitCode, 0);

@@ -40,7 +40,7 @@ describe("A write whose client has cancelled or timed out", () => {
   });
 
   for (const isLeaderReplaced of [true, false]) {
-    it(`is not proposed again to ${isLeaderReplaced ? "the next" : "the same"} leader after it was lost`, async () => {
+    it(`is not resent to ${isLeaderReplaced ? "a new" : "the same"} leader if the network dropped the original Raft proposal`, async () => {
       const { cluster, leader, follower, call } = await setUp();
       cluster.passes = (_from, _to, { type }) => type !== messageType.prop;
       const write = timesOut(put(follower.node, call));

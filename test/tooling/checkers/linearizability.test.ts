@@ -70,7 +70,7 @@ describe("checkLinearizable", () => {
     assert.equal(verdict([write(5, Number.POSITIVE_INFINITY, 7), read(1, 2, 7)]), "violation");
   });
 
-  it("reports the longest valid order and the operations that cannot follow it", () => {
+  it("explains a violation with the longest linearizable sequence of operations and the operations that cannot come next", () => {
     const stuck = read(4, 5, 1);
     const found = checkLinearizable(register, [write(0, 1, 1), write(2, 3, 2), stuck]);
     assert.equal(found.order.length, 2);

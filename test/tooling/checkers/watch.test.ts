@@ -62,7 +62,7 @@ describe("The checker of recorded watch responses", () => {
     assert.equal(countEvents([watch(whole)]), 7);
   });
 
-  it("accepts correct progress notifications, and a watch that resumes at the revision where it was interrupted", () => {
+  it("reports no violation for a watch that receives progress notifications and resumes where it was interrupted", () => {
     const progress = (revision: number): WatchSeen => ({ kind: "progress", atMs: 1, revision });
     const resumed: WatchSeen = { kind: "resumed", atMs: 2, fromRevision: 4 };
     const seen = [created, events(at(2), at(3)), progress(3), resumed, created, events(at(4)), events(at(5))];
@@ -187,13 +187,13 @@ describe("The checker of recorded watch responses", () => {
     assert.deepEqual(eventLogOf(watch(whole)), log);
   });
 
-  it("detects a missing revision in the log of events that watches are compared with", () => {
+  it("reports a problem if the reference list of expected events skips a revision", () => {
     assert.deepEqual(new Replay(log).problems, []);
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 4)).problems, []);
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 2)).problems, []);
   });
 
-  it("accepts random correct watches, and detects a dropped response if later events arrived without a resumption", () => {
+  it("accepts randomly generated valid watch histories, and rejects them if a response with events is removed from the middle", () => {
     const size = fc.record({ seed: fc.integer(), operations: fc.integer({ min: 5, max: 60 }) });
     fc.assert(
       fc.property(size, ({ seed, operations }) => {

@@ -21,7 +21,7 @@ panic: test timed out after 5m0s
 `;
 
 describe("Results of etcd's test suites", () => {
-  it("reports each subtest, a parent that fails although its subtests pass, and a subtest that never finished", () => {
+  it("are parsed from Go test output, including subtests, failed parent tests and unfinished subtests", () => {
     assert.deepEqual(
       outcomesOf(output).map(({ name, result, seconds }) => `${name} ${result} ${seconds}`),
       [
@@ -52,7 +52,7 @@ describe("Results of etcd's test suites", () => {
     );
   });
 
-  it("matches an expected failure by test name, including the test's subtests, or by pattern", () => {
+  it("count as expected failures if the list of known failures has the test's name, its parent's name or a matching pattern", () => {
     const exceptions = [
       { name: "TestA", reason: "1" },
       { name: /auto_tls/, reason: "2" },

@@ -11,7 +11,7 @@ const CANARY_SEEDS_MAX = 20;
 describe("The simulator", function () {
   this.timeout(120_000);
 
-  it("produces the same trace for the same seed and a different one for another seed, even with latency spikes", async () => {
+  it("repeats a cluster run exactly if the random seed is the same, and runs differently with another seed", async () => {
     const harsh = { seed: SEED, members: 3, safetyMs: 3_000, isHarsh: true };
     const first = await runSimulation(harsh);
     const second = await runSimulation(harsh);

@@ -71,7 +71,7 @@ describe("A lease keep-alive with three slow members", () => {
     }
   }
 
-  it("keeps a 60 s lease if all renewals between 19 s and 47 s are dropped", async () => {
+  it("keeps a 60 s lease alive if renewals get no response from 19 s to 47 s after the start", async () => {
     const signal = keep(60, () => (nowMs > 19_000 && nowMs < 47_000 ? never : 0));
     await passUntil(120_000);
     assert.equal(signal.aborted, false);
@@ -102,7 +102,7 @@ describe("A lease keep-alive with three slow members", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("opens at most 17 keep-alive streams at a time during five minutes without any response", async () => {
+  it("limits the number of open keep-alive streams (to 17) if no member responds for five minutes", async () => {
     keep(3_600, () => never);
     let most = 0;
     while (nowMs < 300_000) {

@@ -67,7 +67,7 @@ describe("Metrics of a running server", () => {
   });
   afterEach(() => fixture.end());
 
-  it("are non-zero after a typical workload, leaving out the Node.js process metrics and those expected to stay at zero", async () => {
+  it("are non-zero after a typical workload, except for Node.js metrics and a list of known exceptions", async () => {
     const server = await fixture.start({ metrics: "extensive" });
     const client = fixture.connect(server);
     const address = server.addresses.client[0];
@@ -135,7 +135,7 @@ describe("Metrics of a running server", () => {
     assert.ok(Number(totalMs) > 140, `three pauses took only ${totalMs} ms`);
   });
 
-  it("include the prefetch time of commands with the RocksDB engine", async function () {
+  it("include the time that the RocksDB engine spends loading keys from disk before a write is applied", async function () {
     skipIf(this, rocksSkipReason);
     const server = await fixture.start({ storage: "rocksdb", metrics: "extensive" });
     await fixture.connect(server).kv.put("a", "1");

@@ -47,7 +47,7 @@ function afterKeys(
   return { state, effects };
 }
 
-describe("Dashboard key handling (press)", () => {
+describe("Keyboard input in the terminal dashboard", () => {
   it("quits on q, and on Ctrl-C even inside a dialog", () => {
     assert.deepEqual(afterKeys(["q"]).effects, [{ kind: "quit", isInterrupt: false }]);
     assert.deepEqual(afterKeys(["down", "m", "q", "ctrl-c"]).effects, [{ kind: "quit", isInterrupt: true }]);
@@ -60,7 +60,7 @@ describe("Dashboard key handling (press)", () => {
     assert.equal(selectedMember(afterKeys(["up", "k"]).state, model)?.name, "n1");
   });
 
-  it("keeps the selection when the list changes, and selects the first member if the selected one is removed", () => {
+  it("keeps the same member selected when the member list changes, or selects the first member if that one is removed", () => {
     const { state } = afterKeys(["down", "down"]);
     assert.equal(selectedMember(state, modelOf([member(0), ...healthy]))?.name, "n3");
     assert.equal(selectedMember(state, modelOf([member(1), member(2)]))?.name, "n1");
@@ -82,7 +82,7 @@ describe("Dashboard key handling (press)", () => {
     assert.equal(settle(state, "leadership transferred").dialog, undefined);
   });
 
-  it("shows an error if the wrong member name is typed to confirm a leadership transfer, accepts a correction, and cancels on Escape", () => {
+  it("lets the user correct or cancel a leadership transfer after typing the wrong member name as confirmation", () => {
     const wrong = afterKeys(["down", "m", "n", "3", "enter"]);
     assert.deepEqual(wrong.effects, []);
     assert.equal(wrong.state.dialog?.error, "type n2 to confirm");
@@ -119,7 +119,7 @@ describe("Dashboard key handling (press)", () => {
     );
   });
 
-  it("never transfers leadership without confirmation, for any key sequence and model", () => {
+  it("never transfers leadership without confirmation, for random key presses and cluster states", () => {
     const names = [
       "up",
       "down",

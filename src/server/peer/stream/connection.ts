@@ -1,4 +1,7 @@
-/** A single Raft stream connection after the HTTP upgrade. */
+/**
+ * A long-lived connection that carries Raft messages between two members. It is established with an HTTP
+ * Upgrade request.
+ */
 
 import type { Socket } from "node:net";
 import type { Clock, Timer } from "../../../lib/clock.ts";
@@ -14,10 +17,10 @@ import { type CallFrame, decodeFrame, encodeFrame } from "./frame.ts";
 import { FrameReader } from "./frame-reader.ts";
 import { StreamWriter } from "./stream-writer.ts";
 
-/** A socket on which the handshake has succeeded. */
+/** A socket to another member on which the HTTP Upgrade handshake has succeeded. */
 export interface UpgradedSocket {
   readonly socket: Socket;
-  /** Bytes that arrived together with the handshake. */
+  /** Bytes that followed the HTTP Upgrade handshake and have already been read from the socket. */
   readonly head: Buffer;
   readonly channel: Channel;
   /** The newest cluster version that the process at the other end supports. */
@@ -46,10 +49,10 @@ export interface ConnectionOptions extends UpgradedSocket {
 const forwardedTypes = new Set<number>([messageType.prop, messageType.readIndex, messageType.transferLeader]);
 
 /**
- * One connection to a peer, which carries Raft messages and calls in both directions.
+ * One connection to another member. It carries Raft messages and member-to-member RPCs in both directions.
  *
- * The end that dialled sends pings. Either end closes the connection if nothing arrives for about
- * `linkSilenceHeartbeatsMax` keepalive intervals, or at the first frame that is corrupt or forbidden.
+ * The member that opened the connection sends keepalive pings. Either member closes the connection if it
+ * receives a corrupt or forbidden frame, or nothing for about `linkSilenceHeartbeatsMax` ping intervals.
  */
 export class Connection {
   readonly calls: Calls;
@@ -195,7 +198,10 @@ export class Connection {
   }
 }
 
-/** Throws DecodeError for a message that `peer` may not send to `self` on a stream. */
+/**
+ * Validates Raft messages received from another member. Throws DecodeError if a message has the wrong sender
+ * or recipient, or is a snapshot message, which is not allowed on this connection.
+ */
 function checkMessages(messages: readonly Message[], peer: bigint, self: bigint): void {
   for (const { type, from, to } of messages) {
     if (to !== self) throw new DecodeError(`received a message addressed to another member (${hexId(to)})`);

@@ -39,20 +39,20 @@ import { isBefore, type ReadPoint } from "./scan.ts";
 import { ReadBudget, ViewReader } from "./view-reader.ts";
 
 /**
- * Once the in-memory batch that receives new records exceeds this many bytes, the next command waits until
- * the batch is written to the database (backpressure). LAYER_SHARE can lower this threshold.
+ * Size limit of the disk engine's in-memory write buffer, in bytes. Above it, the next command waits until
+ * the buffer is written to the database. A lower limit applies if little memory is available for reads (see
+ * LAYER_SHARE).
  */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
- * Once the in-memory batch that receives new records exceeds this fraction of the memory limit for one read,
- * the next command waits until the batch is written. The fraction is small because writing a batch takes
- * about ten times the batch's size in memory: each value is stored twice and copied several times on its way
- * into the database.
+ * Size limit of the disk engine's in-memory write buffer, as a fraction of the memory that one read may use.
+ * Above it, the next command waits until the buffer is written to the database. The fraction is small because
+ * writing the buffer temporarily takes about ten times its size in memory.
  */
 const LAYER_SHARE = 1 / 16;
 /**
- * Approximate limit on the data that load() or viewKeys() prefetches in one call, as a multiple of the size
- * of the parts in which large commands are written. Reading more takes several prefetches.
+ * Limits how much data one prefetch reads from disk into memory. The limit is about this number times
+ * `partBytesMax`, the size of one database write of a very large command.
  */
 const LOADED_PARTS_MAX = 4;
 /** Default size, in bytes, of the parts in which a very large command is written to the database. */
@@ -71,9 +71,12 @@ export interface RecordStoreOptions {
   /** Approximate size of the parts in which a very large command is written to the database, in bytes. */
   readonly partBytesMax: number;
   readonly yieldControl: () => Promise<void>;
-  /** Returns the state machine's current checkpoint. Called when a flush starts. */
+  /**
+   * Returns the state machine data that must be written to the database atomically with the buffered
+   * key-value records. Called when a flush starts.
+   */
   readonly checkpoint: () => Checkpoint;
-  /** The checkpoint that the database currently holds. */
+  /** The state machine data that was last written to the database together with key-value records. */
   readonly storedCheckpoint: Checkpoint;
   /**
    * Called once if the store fails, for example because a database read or write fails or data is corrupt.
@@ -83,19 +86,20 @@ export interface RecordStoreOptions {
 }
 
 /**
- * Holds the disk engine's records: those in the database, plus in-memory batches ("layers") that have not
- * been written to it yet. A restored snapshot gets a new instance. A read of keys sees the state at the time
- * of the call, even if the database changes meanwhile. A cursor over the history also sees later changes.
+ * Holds the disk engine's key-value records. They are either in the database or in in-memory write buffers,
+ * called layers. Restoring a snapshot creates a new instance.
+ *
+ * A read of keys sees the state at the time of the call. A cursor that iterates over revisions also sees
+ * later changes.
  *
  * Invariants:
- * - I1: A record stays in its layer until the write that contains it has completed, so no read can miss it.
- * - I2: Only one write is in flight at a time. Except while a snapshot is being loaded, it includes the root
- *   entry, the metadata that describes the database after that write.
- * - I3: The state machine's checkpoint is taken only between two commands, so it covers whole revisions. A
- *   command that may not fit in memory is written in parts. The root entry says so until the last part, and
- *   recovery rolls back an incomplete command.
- * - I4: Compaction waits for the reads of keys that are in flight at an older revision. It does not wait for
- *   cursors over the history.
+ * - I1: A record stays in memory until it has been written to the database, so no read can miss it.
+ * - I2: Only one database write is in flight at a time. Each write also updates the database's metadata,
+ *   except while a snapshot is being loaded.
+ * - I3: The state machine's own data is captured only between two commands, so it covers whole revisions. A
+ *   command that may not fit in memory is written in parts. The metadata marks such a command as incomplete
+ *   until its last part, so that crash recovery can roll it back.
+ * - I4: Compaction waits for running reads of keys at older revisions. It does not wait for cursors.
  */
 export class RecordStore {
   readonly #options: RecordStoreOptions;
@@ -110,15 +114,21 @@ export class RecordStore {
   readonly #reader: ViewReader;
   /** Record count and sizes, including the records that are not yet in the database. */
   #totals: StoreTotals;
-  /** Record count and sizes of the last complete state in the database. */
+  /**
+   * Number and total size of the key-value records in the database, excluding those of a command that is only
+   * partly written.
+   */
   #stored: StoreTotals;
   #storedCheckpoint: Checkpoint;
   /**
-   * Revision and sub-revision of the last record in the database, including the records of a command that is
-   * only partly written.
+   * Identifies the last key-value record written to the database, by its revision and its position within
+   * that revision. The record may belong to a command that is only partly written.
    */
   #written: RecordPosition;
-  /** Number of incremental writes in progress. #incrementalWritesEnded resolves when it drops to zero. */
+  /**
+   * Number of large commands that are currently being applied in several steps. A flush to the database waits
+   * until this is zero.
+   */
   #incrementalWrites = 0;
   #incrementalWritesEnded: Deferred<void> | undefined;
   /**
@@ -132,14 +142,15 @@ export class RecordStore {
   #exclusive: Promise<void> = Promise.resolve();
   #isFlushing = false;
   /**
-   * The key at which the next compaction batch continues in the index of removable records. All earlier index
-   * entries are deleted. Starting from the beginning would be slow, because RocksDB would scan its tombstones
-   * for those entries in every batch.
+   * The position at which compaction resumes its scan of the on-disk index that lists obsolete key versions.
+   * Compaction has already deleted all earlier index entries. Scanning from the start each time would be
+   * slow, because RocksDB would have to skip over those deleted entries.
    */
   #garbageFrom: Buffer | undefined;
   /**
-   * The highest compact revision that has been flushed to the database. Compaction flushes before it removes
-   * anything. Otherwise a crash could leave a database that lacks records but is not marked as compacted.
+   * The highest compact revision that is recorded in the database. Compaction records its revision there
+   * before it deletes any key versions. Otherwise, after a crash, versions could be missing from revisions
+   * that do not appear to be compacted.
    */
   #flushedCompactRevision = -1;
   readonly #rootWritten = createDeferred<void>();
@@ -167,8 +178,8 @@ export class RecordStore {
   }
 
   /**
-   * Resolves when the database's metadata first names this store's data as the current data. After that, the
-   * data that a snapshot replaced can be deleted.
+   * Resolves once the database's metadata points to this store's records as the member's live data. If this
+   * store was loaded from a snapshot, the member's previous records can then be deleted.
    */
   get rootWritten(): Promise<void> {
     return this.#rootWritten.promise;
@@ -268,7 +279,7 @@ export class RecordStore {
 
   #newestNow(key: ByteString): VersionedRecord | undefined {
     const loaded = this.#loadedReads();
-    assert(loaded.has(key), "the key was read without being prefetched");
+    assert(loaded.has(key), "a key must be prefetched from disk before it is read");
     for (let i = this.#layers.length - 1; i >= 0; i--) {
       const found = (this.#layers[i] as DiskLayer).newest(key, Number.MAX_SAFE_INTEGER);
       if (found !== undefined) return alive(found.record);
@@ -313,7 +324,10 @@ export class RecordStore {
   }
 
   #loadedReads(): LoadedReads {
-    assert(this.#loaded !== undefined, "the disk engine was read before anything was prefetched");
+    assert(
+      this.#loaded !== undefined,
+      "the disk engine must prefetch data from the database before serving a synchronous read",
+    );
     return this.#loaded;
   }
 
@@ -338,8 +352,8 @@ export class RecordStore {
   }
 
   /**
-   * Captures the current revision and the records still in memory, so that a read sees one point in time.
-   * Call this before the read's first await.
+   * Captures the current revision and the records not yet written to the database, so that an asynchronous
+   * read sees a consistent state. Call this before the read first awaits anything.
    */
   #readPoint(): ReadPoint {
     const { database, layout } = this.#options;
@@ -347,8 +361,8 @@ export class RecordStore {
   }
 
   /**
-   * Prefetches the keys and ranges in `readSet` from the current state. The returned `count` says how many
-   * entries of `readSet` were loaded, starting from the first.
+   * Loads the requested keys and key ranges into memory, in order. Loading may stop early at the memory
+   * limit, so the result includes a `count` of the requests that were loaded.
    */
   async #read(
     readSet: readonly PrefetchRequest[],
@@ -406,8 +420,8 @@ export class RecordStore {
   }
 
   /**
-   * Starts writing the in-memory records to the database in the background, unless that is already happening.
-   * Continues until no unwritten records are left.
+   * Starts a background flush of the buffered key-value records to the database, unless one is already
+   * running. Flushing repeats until the buffer is empty.
    */
   flushSoon(): void {
     if (this.#isFlushing || this.#isRetired || this.#failure !== undefined) return;
@@ -422,8 +436,8 @@ export class RecordStore {
   }
 
   /**
-   * Writes all appended records to the database, durably if `isSynced` is set. If a large command is being
-   * applied in time slices, waits for it to end first.
+   * Writes all buffered key-value records to the database, and syncs them to disk if `isSynced` is set. If a
+   * large command is only partly applied, first waits for that command to finish.
    */
   async flush(isSynced: boolean): Promise<void> {
     for (let isDone = false; !isDone; ) {
@@ -473,8 +487,8 @@ export class RecordStore {
   }
 
   /**
-   * Starts a new in-memory batch for appended records. Encodes the previous batch as database operations and
-   * adds them to `operations`.
+   * Replaces the in-memory write buffer with an empty one. Converts the key-value records of the old buffer
+   * into database writes, and appends those to the `operations` list.
    */
   #closeLayer(operations: DiskOperation[]): Promise<void> {
     const { layout, yieldControl } = this.#options;

@@ -129,7 +129,7 @@ describe("Revoking access during a long-running call", () => {
   });
   after(() => fixture.end());
 
-  it("has a scenario for every streaming RPC in proto/ that requires authentication", () => {
+  it("is tested for every server-streaming or bidirectional RPC that requires authentication", () => {
     const streams = [...published].filter(([, { responseStream }]) => responseStream).map(([rpc]) => rpc);
     assert.deepEqual(
       streams.filter((rpc) => !(rpc in scenarios)),
@@ -139,7 +139,7 @@ describe("Revoking access during a long-running call", () => {
 
   for (const [rpc, play] of Object.entries(scenarios))
     for (const clientName of rpc in routes ? clientNames : (["gRPC"] as const))
-      it(`stops serving ${rpc} over ${clientName} when its user loses access, for example through a revoked role or a changed password (etcd THREAT_MODEL)`, async () => {
+      it(`stops ${rpc} over ${clientName} when, for example, the user's role is revoked or password is changed (etcd THREAT_MODEL)`, async () => {
         const needsRoot = rpc === "Maintenance/Snapshot";
         for (const [lost, revocation] of Object.entries(revocations)) {
           if (needsRoot && lost === "permission") continue;
@@ -155,7 +155,7 @@ describe("Revoking access during a long-running call", () => {
         }
       });
 
-  it("allows a watch only if the grant covers its whole range, for every shape of range and grant (GHSA-xg4h-6gfc-h4m8, CVE-2026-73499)", async () => {
+  it("allows a watch only if the user has read permission for the entire watched key range (GHSA-xg4h-6gfc-h4m8, CVE-2026-73499)", async () => {
     const keys = ["v", "w", "x", "y", "z"];
     const places = keys.flatMap((key) => [key, `${key}\0`]);
     const shapes = keys.flatMap((key) => ["", "\0", ...keys].map((end): Span => [key, end]));

@@ -5,8 +5,8 @@ import { SimDiskDatabase } from "../../../simulation/environment/disk-database.t
 import { memberStateOver } from "../../../simulation/members/state-member.ts";
 import { bytes, putOf, rangeOf, yieldControl } from "../mvcc/store-fixture.ts";
 
-describe("openDurableState", () => {
-  it("finishes a compaction within a minute after the end of a long read that blocked it", async () => {
+describe("A member's on-disk state machine (openDurableState)", () => {
+  it("finishes a compaction within a minute once the long read that blocked the compaction ends", async () => {
     const clock = new SimClock();
     const readEnds = createDeferred<void>();
     let isReadBeginning = false;
@@ -46,7 +46,7 @@ describe("openDurableState", () => {
     assert.equal(isFinished, true, "the compaction finishes within a minute");
   });
 
-  it("closes without persisting a half-applied command, and reopens at the previous index", async () => {
+  it("reopens at the previous applied index if it was closed after a command failed halfway", async () => {
     const clock = new SimClock();
     const database = new SimDiskDatabase({ seed: 1 });
     const { state, durable, close } = await memberStateOver(database, clock, (error) => assert.fail(error));

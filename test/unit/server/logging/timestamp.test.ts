@@ -10,7 +10,7 @@ describe("Log timestamps", () => {
     assert.equal(formatTimestamp(epochMs, -210), "2026-08-20T10:43:15.123000-0330");
   });
 
-  it("interpolate between wall-clock milliseconds, and follow the wall clock when it jumps", () => {
+  it("take their microseconds from the monotonic clock, but follow the wall clock if it jumps", () => {
     let wallMs = 1_000_000;
     let nowMs = 10;
     const clock: Clock = Object.assign(new SystemClock(), { wallMs: () => wallMs, nowMs: () => nowMs });

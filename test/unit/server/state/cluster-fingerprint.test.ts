@@ -7,8 +7,8 @@ import {
 const id = { proposer: 7n, incarnationId: 1_000, sequence: 1 };
 const later = { proposer: 8n, incarnationId: 2_000, sequence: 1 };
 
-describe("ClusterFingerprint (tells apart clusters that have the same ids)", () => {
-  it("is derived from the first command and does not change afterwards", () => {
+describe("The value that distinguishes two clusters with the same cluster id (ClusterFingerprint)", () => {
+  it("is derived from the first command that the cluster applies, and is not changed by later commands", () => {
     const fingerprint = new ClusterFingerprint();
     assert.deepEqual([fingerprint.text, fingerprint.isUnset], ["", true]);
     fingerprint.setIfUnset(id);
@@ -17,7 +17,7 @@ describe("ClusterFingerprint (tells apart clusters that have the same ids)", () 
     assert.notEqual(clusterFingerprintOf(id), clusterFingerprintOf({ ...id, incarnationId: 1_001 }));
   });
 
-  it("is cleared by a restore from a backup, and is then derived from the next command", () => {
+  it("is derived again from the next applied command after a backup is restored", () => {
     const fingerprint = new ClusterFingerprint();
     fingerprint.setIfUnset(id);
     fingerprint.restore("");

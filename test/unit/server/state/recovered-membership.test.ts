@@ -37,8 +37,8 @@ const entries = [
   normal(5, encodeCommand({ ...id, proposer: 2n }, attributes(2n))),
 ];
 
-describe("recoverMembership", () => {
-  it("returns the members with their names, even from uncommitted entries", () => {
+describe("Recovering the cluster membership from stored state and the Raft log", () => {
+  it("finds each member's name, even if the log entry with the name is uncommitted", () => {
     const { members, clusterFingerprint } = recoverMembership(createState(), entries, 4);
     assert.deepEqual(
       members.map(({ name, peerUrls }) => [name, ...peerUrls]),
@@ -62,11 +62,11 @@ describe("recoverMembership", () => {
     assert.deepEqual([namesUpTo(5), namesUpTo(6)], [["m1", "m2"], ["m1"]]);
   });
 
-  it("does not derive the fingerprint that identifies the cluster from a first command that may be uncommitted", () => {
+  it("leaves the cluster's unique identifier (fingerprint) empty if the log entry that determines it may be uncommitted", () => {
     assert.equal(recoverMembership(createState(), entries, 3).clusterFingerprint, "");
   });
 
-  it("returns no members and no cluster-identifying fingerprint if the state and the log are empty", () => {
+  it("finds no members and no cluster identifier (fingerprint) if nothing is stored", () => {
     assert.deepEqual(recoverMembership(createState(), [], 0), { members: [], clusterFingerprint: "" });
   });
 });

@@ -12,7 +12,7 @@ function revisionsOf(
 
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
-describe("CatchUpPass (one history scan for lagging watchers)", () => {
+describe("Sending past events to watchers that are behind", () => {
   it("puts at most 1,000 revisions in one response, with the current revision in the header", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 2_100; i++) fixture.put("a");
@@ -30,7 +30,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     );
   });
 
-  it("never splits a revision to meet the limits on revisions or bytes", () => {
+  it("keeps the events of one revision in one response, even if they exceed the response size limit", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2, batchBytesMax: 8 });
     fixture.put("a", "b", "c");
     fixture.put("a");
@@ -44,7 +44,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     ]);
   });
 
-  it("counts previous values toward the size of a batch", () => {
+  it("counts the keys' previous values (prev_kv) toward the size limit of a response", () => {
     const fixture = new WatchFixture({ batchBytesMax: 100 });
     fixture.commit({ kind: "put", key: "a", value: "x".repeat(200) });
     fixture.delete("a");
@@ -56,7 +56,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     assert.deepEqual(revisionsOf(sink.take().slice(1)), [[3], [4]]);
   });
 
-  it("omits previous values beyond previousBytesMax but delivers every event", () => {
+  it("delivers events without their previous values (prev_kv) once those exceed the size limit (previousBytesMax)", () => {
     const fixture = new WatchFixture({ previousBytesMax: 10 });
     const keys = ["a", "b", "c", "d"];
     fixture.commit(...keys.map((key) => ({ kind: "put", key, value: "1234" }) as const));
@@ -75,7 +75,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     }
   });
 
-  it("cancels a watcher with a reason if its events in one revision exceed watchRevisionBytesMax", () => {
+  it("cancels a watcher and tells the client why if the events of a single revision are too large (watchRevisionBytesMax)", () => {
     const fixture = new WatchFixture();
     const value = "x".repeat(limits.watchRevisionBytesMax / 4);
     fixture.put("a");
@@ -99,7 +99,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     assert.equal(fixture.hub.metrics().watchers, 1);
   });
 
-  it("shares one list of events only among watchers that receive exactly the same events", () => {
+  it("reuses one in-memory event array for several watchers only if they need exactly the same events", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2 });
     fixture.put("a", "b");
     fixture.put("a");
@@ -138,7 +138,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     ]);
   });
 
-  it("delivers each revision once to watchers that share a list of events, even if new commits arrive between deliveries", () => {
+  it("delivers each revision exactly once to identical watchers, even if new writes are committed meanwhile", () => {
     const fixture = new WatchFixture({ timeSliceMs: 0 });
     fixture.put("a");
     fixture.put("a");
@@ -227,7 +227,7 @@ describe("CatchUpPass (one history scan for lagging watchers)", () => {
     assert.deepEqual(revisionsOf(deliveries), [[], [8, 9, 10]]);
   });
 
-  it("does not cancel a watcher if the compacted revisions have already been read for it but not yet sent", () => {
+  it("does not cancel a watcher if a compaction only removes events that are already buffered for that watcher", () => {
     const fixture = new WatchFixture({ timeSliceMs: 1, stepsPerTimeCheck: 1 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     fixture.clock.readStepMs = 1;

@@ -27,7 +27,7 @@ function deliveryOf(fields: Partial<WatchDelivery>): WatchDelivery {
   };
 }
 
-describe("HubStream: creating a watcher", () => {
+describe("Creating a watcher on a watch stream", () => {
   it("responds with the current revision and assigns the ids 0, 1, 2", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
@@ -126,7 +126,7 @@ describe("HubStream: creating a watcher", () => {
     assert.deepEqual(describeEvents(events!), ["put a@2"]);
   });
 
-  it("accepts a compacted start revision and cancels with the compact revision afterwards", () => {
+  it("confirms the creation and then cancels the watcher if its start revision has been compacted", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 4; i++) fixture.put("a");
     fixture.source.compact(3);
@@ -137,7 +137,7 @@ describe("HubStream: creating a watcher", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ revision: 0, canceled: true, compactRevision: 3 })]);
   });
 
-  it("reserves the id of a watcher cancelled by compaction until the client cancels it too", () => {
+  it("does not reuse the id of a watcher that compaction cancelled until the client also cancels that id", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 4; i++) fixture.put("a");
     fixture.source.compact(3);
@@ -205,7 +205,7 @@ describe("HubStream: creating a watcher", () => {
   });
 });
 
-describe("HubStream: cancelling a watcher and closing the stream", () => {
+describe("Cancelling a watcher or closing its watch stream", () => {
   it("confirms a cancellation and sends no further events for that id", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
@@ -223,7 +223,7 @@ describe("HubStream: cancelling a watcher and closing the stream", () => {
     assert.deepEqual(sink.take(), []);
   });
 
-  it("sends no events to a watcher that is cancelled while it waits for past revisions or for a full stream to drain", () => {
+  it("sends no events to a watcher that was cancelled while it still had undelivered events", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -263,7 +263,7 @@ describe("HubStream: cancelling a watcher and closing the stream", () => {
     });
   });
 
-  it("sends nothing more if the stream is closed from inside its send callback while a commit is being delivered", () => {
+  it("skips the remaining watchers if the stream is closed while an event is being sent to the first one", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -276,8 +276,8 @@ describe("HubStream: cancelling a watcher and closing the stream", () => {
   });
 });
 
-describe("HubStream: watch progress notifications", () => {
-  it("responds to a progress request once for the whole stream", () => {
+describe("Progress notifications on a watch stream", () => {
+  it("are sent once for the whole stream in response to a progress request", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -287,7 +287,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ watchId: -1, revision: 2 })]);
   });
 
-  it("responds to each of many progress requests but checks the watchers at most twice per event-loop iteration", () => {
+  it("are sent for every request in a burst, with at most two scans of the watchers per event-loop iteration", () => {
     let checks = 0;
     const clock = new ManualClock();
     const host = {
@@ -312,13 +312,13 @@ describe("HubStream: watch progress notifications", () => {
     assert.equal(sink.take().length, 1);
   });
 
-  it("sends no progress on a stream without watchers", () => {
+  it("are not sent if the stream has no watchers", () => {
     const { stream, sink } = new WatchFixture().open();
     stream.requestProgress();
     assert.deepEqual(sink.take(), []);
   });
 
-  it("sends no progress notification while one of the stream's watchers is still reading past revisions", () => {
+  it("are not sent while one of the stream's watchers is still reading past revisions", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();
@@ -332,7 +332,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take().map(describeEvents), [["put a@2"], []]);
   });
 
-  it("sends no progress notification while a watcher waits for a future start revision", () => {
+  it("are not sent while a watcher waits for a future start revision", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), startRevision: 2, progressNotify: true }));
@@ -345,7 +345,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.equal(sink.take().length, 1);
   });
 
-  it("sends no progress notification while the stream's send buffer is full", () => {
+  it("are not sent while the stream's send buffer is full", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     sink.capacity = 1;
@@ -356,7 +356,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take(), []);
   });
 
-  it("sends periodic progress to watchers that requested it, after the interval plus at most 10 %", () => {
+  it("are sent to watchers that set progress_notify once the notification interval has passed, at most 10 % late", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -369,7 +369,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ watchId: 1 }), deliveryOf({ watchId: 2 })]);
   });
 
-  it("skips the periodic progress notification after an interval with events", () => {
+  it("are skipped for one interval if the watcher received events during that interval", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a"), progressNotify: true }));
@@ -381,7 +381,7 @@ describe("HubStream: watch progress notifications", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ revision: 2 })]);
   });
 
-  it("sends no periodic progress notification to a watcher that has undelivered events", () => {
+  it("are not sent periodically to a watcher that has undelivered events", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();

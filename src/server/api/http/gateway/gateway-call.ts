@@ -89,11 +89,11 @@ export class GatewayCall implements CallContext {
   }
 
   /**
-   * Registers a listener that runs when the call is cancelled. Once a call has such a listener, it is also
-   * cancelled if the client half-closes the connection.
+   * Registers a listener that runs when this JSON gateway call is cancelled.
    *
-   * Ordinary requests register no listener, so a client that half-closes still gets its response. Calls that
-   * wait indefinitely, such as Watch, do register one and must end, because the client has most likely gone.
+   * Registering a listener also makes a TCP half-close by the client cancel the call. Long-running calls such
+   * as Watch need this, because such a client has most likely gone. Ordinary requests register no listener,
+   * so they still get a response after a half-close.
    */
   onCancel(fn: () => void): void {
     if (this.#socket.readableEnded) this.#cancel();

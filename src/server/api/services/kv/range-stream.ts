@@ -114,8 +114,8 @@ async function sendChunks(
 }
 
 /**
- * Reads the keys for one RangeStream message. Returns undefined if that many keys are too large to load from
- * disk at once.
+ * Reads the keys for one RangeStream message, up to the request's limit. Returns undefined if the data is too
+ * large to load from disk in one read.
  */
 function readChunk(
   request: RangeRequest,

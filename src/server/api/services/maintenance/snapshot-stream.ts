@@ -134,7 +134,7 @@ async function* blobs(
 }
 
 /**
- * Waits for the backup's client to read. Throws StatusError if that takes longer than
+ * Waits for a client that is downloading a backup to accept more data. Throws StatusError if the wait exceeds
  * `limits.backupStallMsMax`.
  */
 async function withStallTimeout(wait: Promise<void>, clock: ServiceContext["clock"]): Promise<void> {

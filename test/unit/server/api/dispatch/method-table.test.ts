@@ -3,13 +3,13 @@ import { createMethodTable, Operations, rpcTable } from "../../../../../src/serv
 import { tableOptions } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 
-describe("The method table", () => {
+describe("The table of gRPC method handlers", () => {
   const node = new FakeNode();
   const table = createMethodTable(new Operations(node, tableOptions), tableOptions);
 
   after(() => node.watchHub.close());
 
-  it("has a handler of the right kind for every row of the RPC table, and no other", () => {
+  it("has exactly one handler for each declared RPC, with the matching unary or streaming type", () => {
     assert.deepEqual([...table.keys()].sort(), rpcTable.map(({ path }) => path).sort());
     for (const { path, kind } of rpcTable) assert.equal(table.get(path)?.kind, kind, path);
   });

@@ -21,7 +21,7 @@ describe("The listener of a TLS port", () => {
   };
 
   for (const acceptsPlaintext of [false, true]) {
-    it(`closes an abandoned handshake when it stops accepting${acceptsPlaintext ? ", on a port that also serves plain text" : ""}`, async () => {
+    it(`closes a connection with an unfinished TLS handshake when the server stops listening${acceptsPlaintext ? ", on a port that also serves plain text" : ""}`, async () => {
       const listeners = new Listeners({ ...transportOptions, tls, acceptsPlaintext }, () => {});
       const client = await abandonHandshake(await listeners.listen());
       listeners.stopAccepting();
@@ -32,7 +32,7 @@ describe("The listener of a TLS port", () => {
     });
   }
 
-  it("removes the event listeners of a closed socket, so that it keeps nothing alive", async () => {
+  it("removes the event handlers from a closed socket, so that they can be garbage-collected", async () => {
     let notify: (socket: Socket) => void = () => {};
     const accepted = new Promise<Socket>((resolve) => {
       notify = resolve;

@@ -27,8 +27,8 @@ function bucketOf(name: string, pairs: Pairs, spare = 0, pageLength = 7): BoltBu
 const numbered = (count: number, valueBytes: number): Pairs =>
   Array.from({ length: count }, (_, i) => [`key ${String(i).padStart(6, "0")}`, "v".repeat(valueBytes)]);
 
-describe("encodeBolt", () => {
-  it("produces a file of exactly the announced size, even if the buckets are smaller than declared", async () => {
+describe("The writer of bbolt database files (encodeBolt)", () => {
+  it("produces exactly the file size that it predicted, even if a bucket holds less data than the caller estimated", async () => {
     for (const [count, valueBytes, spare] of [
       [0, 0, 0],
       [1, 0, 0],
@@ -98,7 +98,7 @@ describe("encodeBolt", () => {
     assert.equal(consumed, 2_000);
   });
 
-  it("fails if a bucket exceeds its declared size", async () => {
+  it("fails if a bucket holds more data than the maximum that the caller declared for it", async () => {
     const bucket = bucketOf("key", numbered(100, 1_000));
     const { pieces } = encodeBolt([{ ...bucket, sizeMax: { entries: 1, bytes: 10, keyBytes: 10 } }]);
     await assert.rejects(joined(pieces), /needs more pages than were reserved/);

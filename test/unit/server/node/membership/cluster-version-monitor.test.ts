@@ -4,7 +4,7 @@ import { ClusterVersionMonitor } from "../../../../../src/server/node/index.ts";
 import { SimClock } from "../../../../simulation/environment/clock.ts";
 
 describe("ClusterVersionMonitor", () => {
-  it("polls immediately and periodically, and records each new version in the data directory", async () => {
+  it("checks the cluster version at startup and periodically, and saves each change in the data directory", async () => {
     const clock = new SimClock();
     const node = { clusterVersion: 0, polls: 0, raiseClusterVersion: () => void node.polls++ };
     const recorded: number[] = [];

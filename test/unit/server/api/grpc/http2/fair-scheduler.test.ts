@@ -21,8 +21,8 @@ function framesOf(share: ConnectionShare, clock: SimClock, frameMs: number): num
   return Number.POSITIVE_INFINITY;
 }
 
-describe("An HTTP/2 connection's processing time per event-loop iteration (ConnectionShare)", () => {
-  it("runs out shortly after http2TimeSliceMsMax, and not before", () => {
+describe("The time budget of one HTTP/2 connection in each event-loop iteration", () => {
+  it("runs out shortly after the connection has processed frames for http2TimeSliceMsMax", () => {
     for (const frameMs of [0.002, 0.01, 0.05]) {
       const clock = new SimClock();
       const tookMs = framesOf(new ConnectionShare(createScheduler(clock)), clock, frameMs) * frameMs;
@@ -31,7 +31,7 @@ describe("An HTTP/2 connection's processing time per event-loop iteration (Conne
     }
   });
 
-  it("is available again in the next iteration", () => {
+  it("is renewed when the next iteration starts", () => {
     const clock = new SimClock();
     const share = new ConnectionShare(createScheduler(clock));
     const first = framesOf(share, clock, 0.01);
@@ -40,7 +40,7 @@ describe("An HTTP/2 connection's processing time per event-loop iteration (Conne
     assert.ok(framesOf(share, clock, 0.01) >= first - 16);
   });
 
-  it("is checked after every frame if the frames are large", () => {
+  it("is checked after every frame if the connection receives large frames", () => {
     const clock = new SimClock();
     const share = new ConnectionShare(createScheduler(clock));
     const isSpent = Array.from({ length: 3 }, () => {
@@ -63,7 +63,7 @@ describe("An HTTP/2 connection's processing time per event-loop iteration (Conne
     }
   });
 
-  it("shrinks so that all connections together stay near http2TimeSliceTotalMsMax", () => {
+  it("shrinks if many connections are busy, so that their total time stays near the limit (http2TimeSliceTotalMsMax)", () => {
     const clock = new SimClock();
     const scheduler = createScheduler(clock);
     const tookMs = Array.from(
@@ -77,7 +77,7 @@ describe("An HTTP/2 connection's processing time per event-loop iteration (Conne
 });
 
 describe("FairScheduler", () => {
-  it("resumes paused HTTP/2 connections in order, as many per event-loop iteration as fit in http2TimeSliceTotalMsMax", () => {
+  it("resumes paused HTTP/2 connections in order until the event-loop iteration's time budget (http2TimeSliceTotalMsMax) is spent", () => {
     const clock = new SimClock();
     const seen: (number | string)[] = [];
     const scheduler = new FairScheduler(clock, () => seen.push("flush"));

@@ -8,7 +8,7 @@ import {
   parseRequestTarget,
 } from "../../../../../../src/server/api/http/io/request-target.ts";
 
-describe("Request target parsing", () => {
+describe("Parsing the URL (request target) of an HTTP request", () => {
   it("splits at the first question mark", () => {
     assert.deepEqual(parseRequestTarget("/a?b?c"), { path: "/a", query: "b?c" });
     assert.deepEqual(parseRequestTarget("/a"), { path: "/a", query: "" });
@@ -39,7 +39,7 @@ describe("Request target parsing", () => {
     );
   });
 
-  it("decodes the output of encodeURIComponent", () => {
+  it("decodes any text that was percent-encoded with encodeURIComponent", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         assert.equal(decodePercent(encodeURIComponent(text)), fromBytes(Buffer.from(text, "utf8")));

@@ -20,7 +20,7 @@ describe("YieldQueue (spreads HTTP work over event-loop iterations)", () => {
     assert.match(seen.join(""), /a-+b-+c/);
   });
 
-  it("does not make work on responses wait behind a thousand queued requests", async () => {
+  it("keeps processing responses promptly while a thousand incoming requests are queued", async () => {
     const clock = new SystemClock();
     let read = 0;
     const requests = Array.from({ length: 1_000 }, () => requestYieldQueue.next(clock).then(() => read++));

@@ -5,7 +5,7 @@ import { LeaseListEncoder } from "../../../../../../src/server/api/services/leas
 import { LargeResponseQueue } from "../../../../../../src/server/api/services/shared/large-response-queue.ts";
 
 describe("LeaseListEncoder", () => {
-  it("encodes the header and all ids in order, across several batches", async () => {
+  it("encodes a LeaseLeases response with its header and 5,000 lease ids in order", async () => {
     const ids = Array.from({ length: 5_000 }, (_, i) => BigInt(i + 1));
     const header = { clusterId: 1n, memberId: 2n, revision: 3, raftTerm: 4 };
     const clock = new SystemClock();
