@@ -24,7 +24,7 @@ export function fromUtf8(text: string): ByteString {
   return Buffer.from(text, "utf8").toString("latin1") as ByteString;
 }
 
-/** Decodes as UTF-8; invalid sequences become U+FFFD. */
+/** Decodes a byte string as UTF-8 text. Invalid sequences become U+FFFD. */
 export function toUtf8(bytes: ByteString): string {
   return Buffer.from(bytes, "latin1").toString("utf8");
 }
@@ -45,8 +45,8 @@ export function sliceOf(buffer: Buffer, start: number, end: number): ByteString 
 }
 
 /**
- * Writes `bytes` at `offset`; the buffer must be large enough. It calls the untyped method behind
- * `Buffer.write` directly.
+ * Copies a byte string into a buffer at `offset`. The buffer must be large enough. This calls Node's
+ * undocumented `latin1Write` method directly instead of `Buffer.write`.
  */
 export function writeInto(buffer: Buffer, bytes: ByteString, offset: number): void {
   (buffer as Buffer & { latin1Write(text: string, offset: number, length: number): number }).latin1Write(

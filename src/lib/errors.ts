@@ -256,7 +256,7 @@ export class StorageFailure extends Error {
 export class UsageError extends Error {
   /** Always `"UsageError"`. */
   override readonly name = "UsageError";
-  /** A suggestion for correcting the value. */
+  /** Advice for the user on how to correct the invalid flag, setting or argument. */
   readonly hint: string;
 
   /**

@@ -41,7 +41,7 @@ const memberFlags = {
   }),
   "initial-cluster-token": Flags.string({
     description:
-      "Token that is combined with the snapshot's identity to derive the new cluster and member ids. Must be the same for all members.",
+      "Text from which, together with the snapshot, the new cluster id and member ids are derived. Use the same text for all members.",
     helpValue: "<text>",
   }),
   storage: Flags.string({

@@ -61,7 +61,7 @@ const noLabels: Labels = Object.freeze({});
 export class MetricsRegistry {
   readonly #registry = new Registry();
 
-  /** Value of the Content-Type header for `render`. */
+  /** The HTTP Content-Type of a response that contains the metrics in the Prometheus text format. */
   get contentType(): string {
     return this.#registry.contentType;
   }
@@ -144,7 +144,10 @@ export class MetricsRegistry {
     this.#alias("os_fd_limit", "Maximum number of open file descriptors.", "process_max_fds");
   }
 
-  /** Exposes the gauge `original` under a second name, if it exists on this platform. */
+  /**
+   * Exposes an existing Prometheus gauge under a second name. Does nothing if that gauge is not available on
+   * this platform.
+   */
   #alias(name: string, help: string, original: string): void {
     const metric = this.#registry.getSingleMetric(original);
     if (metric === undefined) return;

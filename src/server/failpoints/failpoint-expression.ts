@@ -42,8 +42,9 @@ export class FailpointExpression {
   }
 
   /**
-   * Decides what the failpoint does this time. Each step of its expression can have a repeat count or a
-   * probability, and the first step that fires supplies the effect. Returns undefined if there is no effect.
+   * Returns what the failpoint should do now that execution has reached it, or undefined for nothing. The
+   * steps of an expression such as `2*sleep(100)->5%panic` are tried in order. The first step whose repeat
+   * count and probability allow it is chosen.
    */
   evaluate(prng: Prng): Effect | undefined {
     for (const step of this.#steps) {

@@ -20,7 +20,9 @@ export interface ServerMetricsOptions {
    * value 0.
    */
   readonly methods: Iterable<ObservedMethod>;
-  /** Whether --metrics=extensive is set. */
+  /**
+   * Whether the server was started with `--metrics=extensive`, which enables additional Prometheus metrics.
+   */
   readonly isExtensive: boolean;
 }
 
@@ -100,7 +102,7 @@ export class ServerMetrics implements MetricsPage {
     );
   }
 
-  /** Registers the metrics that are read from the running node. Call once. */
+  /** Registers the Prometheus metrics whose values are read from the running member. Call this only once. */
   attach(sources: MetricsSources): void {
     registerNodeMetrics(this.#registry, sources, this.#versions);
   }

@@ -18,14 +18,16 @@ const SLICE_BYTES_MAX = 262_144;
 const BUCKET_NAME = "key";
 
 /**
- * Selects what is hashed: the history up to `revision` of a store that was compacted at `compactRevision`.
+ * Describes which part of the key-value history to hash: everything up to `revision`, given that the store
+ * was compacted at `compactRevision`.
  */
 export interface HashScope {
   readonly compactRevision: number;
   readonly revision: number;
   /**
-   * Selects which tombstones the hash treats as surviving a compaction at `revision`. HashKV uses "none". The
-   * hash that a compaction computes uses "recent", which means the tombstones written at `revision` itself.
+   * Which deletion records (tombstones) the hash assumes that a compaction at the hashed revision would keep.
+   * "none" is used for the HashKV RPC. "recent" means those written at exactly that revision, and is used for
+   * the hash computed during a compaction.
    */
   readonly keptTombstones: "none" | "recent";
 }
@@ -63,11 +65,11 @@ class RecordHash {
 }
 
 /**
- * Computes the CRC-32C of the records in `scope`, encoded as etcd stores them. Yields to the event loop after
- * every 256 records or 256 KiB.
+ * Computes the CRC-32C of the key-value history up to a revision, with each record encoded as etcd stores it.
+ * Yields to the event loop after every 256 records or 256 KiB.
  *
- * The result does not depend on the progress of the compaction at `scope.compactRevision`. The caller must
- * prevent any later compaction from starting (see Compactor.pin).
+ * A compaction at `scope.compactRevision` may still be running; it does not affect the result. The caller
+ * must prevent any later compaction from starting (see Compactor.pin).
  */
 export async function hashRecords(
   engine: Engine,
@@ -90,7 +92,10 @@ export async function hashRecords(
   return hash.digest();
 }
 
-/** Counts the records and bytes hashed since the last yield to the event loop. */
+/**
+ * Decides when hashing must yield to the event loop, by counting the records and bytes hashed since the last
+ * yield.
+ */
 class TimeSlice {
   readonly #yieldControl: () => Promise<void>;
   #records = 0;
@@ -116,15 +121,15 @@ class TimeSlice {
 interface ViewedPage {
   readonly records: RecordPage;
   /**
-   * Looks up the keys of this page's records, each at the revision that `lookupRevision` chose for the
-   * record.
+   * Gives synchronous access to the stored versions of the keys in this batch of records. Each key may be
+   * read only at the revision that was chosen for it when the batch was loaded.
    */
   readonly view: EngineView;
 }
 
 /**
- * Yields the records with revisions from `from` to `to` in pages. Each page comes with a reader that can look
- * up the records' keys synchronously.
+ * Yields the key-value history between the revisions `from` and `to` in batches of records. Each batch comes
+ * with an object for looking up the keys of those records synchronously.
  */
 async function* viewedPages(
   engine: Engine,
@@ -152,9 +157,9 @@ async function* viewedPages(
 }
 
 /**
- * Returns whether a compaction at `scope.revision` would keep any record. This matters because etcd's hash
- * skips compacted records only if at least one record is kept. The search runs backwards, because recent
- * records are the most likely to be kept.
+ * Returns whether any record would remain if the store were compacted at the revision being hashed. etcd
+ * computes its hash differently if none would, and MetaStore must match it. The search starts with the newest
+ * records, which are the most likely to remain.
  */
 async function keepsAnyRecord(engine: Engine, scope: HashScope, timeSlice: TimeSlice): Promise<boolean> {
   let to = scope.revision;
@@ -185,7 +190,10 @@ function isKept(record: VersionedRecord, view: EngineView, scope: HashScope): bo
   return !record.tombstone || (scope.keptTombstones === "recent" && record.modRevision === scope.revision);
 }
 
-/** Returns whether `record`, which must not be above `revision`, is its key's newest record at `revision`. */
+/**
+ * Returns whether `record` is the newest version of its key as of `revision`. The record must have been
+ * written at or before that revision.
+ */
 function isNewest(record: VersionedRecord, view: EngineView, revision: number): boolean {
   const newest = view.newest(record.key, revision);
   return newest?.modRevision === record.modRevision && newest.sub === record.sub;

@@ -14,8 +14,8 @@ export interface StoreHasherOptions {
   readonly engine: Engine;
   readonly compactor: Compactor;
   /**
-   * Supplies the store's current revision and compact revision. Both are read anew each time a hash
-   * computation starts.
+   * Supplies the key-value store's current revision and compact revision. They are read each time the store's
+   * history is about to be hashed.
    */
   readonly store: RevisionWindow;
   /** Returns a number that changes whenever the store is restored from a snapshot. */
@@ -27,20 +27,20 @@ export interface StoreHasherOptions {
 }
 
 /**
- * A hash computation in progress. A request for the same hash shares it, and a request for another waits for
- * it to end.
+ * A running computation of the hash of the key-value history. Requests for the same hash share its result.
+ * Requests for a different hash wait until it has ended.
  */
 interface RunningHash {
   readonly scope: HashScope;
   readonly epoch: number;
   readonly hash: Promise<number>;
-  /** Resolves when the computation has ended. Never rejects. */
+  /** Resolves when the hash computation has ended, even if it failed. Never rejects. */
   readonly ended: Promise<void>;
 }
 
 /**
- * Serves HashKV requests. If the hash from a compaction at the requested revision is still cached, that hash
- * is returned. Otherwise the hash is computed from the history.
+ * Serves HashKV requests. Each compaction computes a hash of the history, and a request for that compaction's
+ * revision reuses the hash if it is still cached. Otherwise the hash is computed on demand.
  */
 export class StoreHasher {
   readonly #engine: Engine;
@@ -50,8 +50,8 @@ export class StoreHasher {
   readonly #yieldControl: () => Promise<void>;
   readonly #observed: StoreHasherOptions["observed"];
   /**
-   * The running hash computation. Only one runs at a time, because it takes seconds on a large store and
-   * clients retry when they time out.
+   * The computation of a HashKV result that is in progress, if any. Only one runs at a time, because each
+   * takes seconds on a large store and clients that time out send more requests.
    */
   #hashing: RunningHash | undefined;
 

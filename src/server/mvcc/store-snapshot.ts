@@ -10,13 +10,16 @@ import type { Compactor } from "./compaction.ts";
 import { cursorFrom, PageReader, pagesKept, pagesOf, type RecordPage } from "./range/pagination.ts";
 import type { RevisionWindow } from "./revision.ts";
 
-/** The store's revisions, which a snapshot holds in addition to the records. */
+/**
+ * The revision numbers that a snapshot of the key-value store contains besides the keys and values, such as
+ * the current revision and the compact revision.
+ */
 export interface StoreState {
   readonly currentRevision: number;
   readonly compactRevision: number;
   /**
-   * The revision of the last compaction whose removed records are all absent from the snapshot. At most
-   * `compactRevision`.
+   * The revision up to which compaction is complete in this snapshot. It is lower than `compactRevision` if
+   * the snapshot may still contain old records that a running compaction has yet to remove.
    */
   readonly finishedCompactRevision: number;
 }
@@ -26,11 +29,15 @@ export interface StoreState {
  */
 export interface StoreSnapshot extends StoreState {
   /**
-   * The records in ascending (modRevision, sub) order. Iterate only once. Throws the RequestError
-   * leaderChanged if the store is restored from another snapshot meanwhile.
+   * The snapshot's key-value records in batches, in the order in which they were written. They can be
+   * iterated only once. Iteration throws the RequestError leaderChanged if another snapshot replaces the
+   * store's contents in the meantime.
    */
   readonly pages: MaybeAsyncIterable<RecordPage>;
-  /** Lets compaction resume. Call this exactly once, also after an error. */
+  /**
+   * Closes the snapshot, which allows compactions that were waiting for it to continue. Call this exactly
+   * once, even after an error.
+   */
   close(): void;
 }
 
@@ -41,16 +48,19 @@ export interface StoreRestore {
    * call.
    */
   append(records: RecordPage): MaybePromise<void>;
-  /** Finishes loading. Call this after the last append() and before finish(). */
+  /**
+   * Completes the loading of the snapshot's records, without replacing the store's contents yet. Call this
+   * after the last append() and before finish().
+   */
   prepare(): Promise<void>;
   /** Atomically replaces the store's contents. Call this only once. */
   finish(): void;
 }
 
 /**
- * Opens a snapshot of the records after `afterRevision`, possibly without those that are already compacted.
- * Compaction removes none of the snapshot's records until it is closed. `check` is called for each page of
- * records and may throw to abort the read.
+ * Opens a snapshot of the key-value records written after `afterRevision`. Records that a running compaction
+ * is about to remove may be left out. The included records stay readable until the snapshot is closed. The
+ * `check` callback runs for each batch of records and may throw to abort the read.
  */
 export function openStoreSnapshot(
   engine: Engine,

@@ -54,8 +54,8 @@ export interface NodeOptions {
   readonly prng: Prng;
   readonly state: StateMachine;
   /**
-   * Persists the state machine in the disk engine. Set only if that engine is in use; `state` has then been
-   * recovered from it.
+   * Saves the state machine to RocksDB. Set only if the member uses the disk storage engine, in which case
+   * the state machine has already been recovered from disk.
    */
   readonly durable?: DurableState;
   readonly watchHub: WatchHubContract;
@@ -90,8 +90,8 @@ export interface NodeOptions {
    */
   readonly appliedLogBytesMax?: number;
   /**
-   * The limits that follow from the available memory (`config/memory-budget.ts`). If omitted, only the fixed
-   * limits apply.
+   * Size limits for the store, the in-memory Raft log and proposals, derived from the available memory (see
+   * `config/memory-budget.ts`). If omitted, only the built-in limits apply.
    */
   readonly memory?: StoreCapacity & { readonly catchUpLogBytes: number; readonly proposalBytes: number };
   /** Called once after a fatal error, such as a bug or a failed disk write. The process must then exit. */

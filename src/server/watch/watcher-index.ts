@@ -12,7 +12,10 @@ import type { Watcher } from "./watcher.ts";
 export interface WatchGroup {
   readonly range: KeyInterval;
   readonly watchers: Set<Watcher>;
-  /** The matching records of the commit being dispatched. Empty at other times. */
+  /**
+   * The changes to this key range in the revision that is currently being delivered to watchers. Empty
+   * between deliveries.
+   */
   readonly matched: RecordEvents[];
 }
 
@@ -29,7 +32,7 @@ export class WatcherIndex {
     this.#ranges = new IntervalTree(prng);
   }
 
-  /** Number of watchers. */
+  /** Number of watchers in this index, across all key ranges. */
   get size(): number {
     return this.#size;
   }
@@ -58,7 +61,10 @@ export class WatcherIndex {
     else this.#ranges.remove(range);
   }
 
-  /** Appends the groups whose range contains `key` to `found`. */
+  /**
+   * Finds the watched key ranges that contain `key`, and appends each range's group of watchers to the array
+   * `found`.
+   */
   collect(key: ByteString, found: WatchGroup[]): void {
     const exact = this.#keys.get(key);
     if (exact !== undefined) found.push(exact);

@@ -25,7 +25,7 @@ describe("A voter added to a single-voter cluster", () => {
     assert.equal((await keyValues(second)).length, 2);
   });
 
-  it("does not become a voter at once, even if the request goes to a member with an outdated list of two voters", async () => {
+  it("starts as a learner even if the member that receives the add request wrongly believes that there are two voters", async () => {
     const cluster = new ScriptedCluster([1n]);
     await cluster.begin();
     const first = cluster.member(1n);

@@ -70,8 +70,8 @@ const put = (key: string, modRevision: number): EventSeen => ({
   prev: undefined,
 });
 
-describe("EventLog", () => {
-  it("groups events by revision and ignores revisions that it already has", () => {
+describe("The log of watch events that cluster tests collect", () => {
+  it("groups events by revision and ignores a revision that it has already received", () => {
     const log = new EventLog();
     log.append([put("a", 2), put("b", 2), put("c", 3)], 1);
     log.append([put("c", 3), put("d", 4)], 2);
@@ -86,7 +86,7 @@ describe("EventLog", () => {
     assert.equal(log.last, 4);
   });
 
-  it("calls a deletion listener only for the first deletion of the key", () => {
+  it("notifies a listener only the first time that a given key is deleted", () => {
     const log = new EventLog();
     const seen: number[] = [];
     log.onDeletion("a", (atMs) => seen.push(atMs));
@@ -96,7 +96,7 @@ describe("EventLog", () => {
     assert.deepEqual(seen, [5]);
   });
 
-  it("is compared with a member's history by findHistoryDifference, which names the first revision that differs", () => {
+  it("can be compared with a member's history to find the first revision that differs", () => {
     const log = [
       { revision: 2, events: [put("a", 2)] },
       { revision: 3, events: [put("b", 3)] },

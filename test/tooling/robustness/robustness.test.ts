@@ -10,7 +10,7 @@ const success: Result = {
 };
 
 describe("The runner of etcd's robustness tests", () => {
-  it("schedules 60 runs that cover every fault on both storage engines and isolate the leader at least 20 times", () => {
+  it("plans 60 runs so that every fault is injected on both storage engines and at least 20 runs isolate the leader", () => {
     for (const seed of [1, 16, 999_999]) {
       const runs = planRuns(60, seed);
       const combinations = new Set(runs.map(({ engine, fault }) => `${engine} ${fault}`));
@@ -19,13 +19,13 @@ describe("The runner of etcd's robustness tests", () => {
     }
   });
 
-  it("reproduces the settings of a run from its seed, storage engine and fault", () => {
+  it("plans the same run again if given that run's seed, storage engine and injected fault", () => {
     for (const run of planRuns(60, 5)) {
       assert.deepEqual(planRuns(1, run.seed, { engine: run.engine, fault: run.fault }), [run]);
     }
   });
 
-  it("knows exactly the faults that the Go test driver implements", () => {
+  it("lists the same injectable faults as the Go code that implements them", () => {
     const source = readFileSync(
       new URL("../../compatibility/robustness/faults_test.go", import.meta.url),
       "utf8",
@@ -34,7 +34,7 @@ describe("The runner of etcd's robustness tests", () => {
     assert.deepEqual(implemented.sort(), [...faults].sort());
   });
 
-  it("passes a run only if the Go test driver exits with 0 and all three history validators succeed", () => {
+  it("counts a run as passed only if the Go test exits with 0 and all three consistency checks succeed", () => {
     assert.ok(hasPassed({ exitCode: 0, result: success }));
     assert.ok(!hasPassed({ exitCode: 1, result: success }));
     assert.ok(!hasPassed({ exitCode: 0, result: undefined }));
@@ -47,7 +47,7 @@ describe("The runner of etcd's robustness tests", () => {
     }
   });
 
-  it("has a source patch that injects a bug for each history validator, and every patch still applies", () => {
+  it("has, for each consistency check, a patch that injects a bug and still applies to the source code", () => {
     assert.deepEqual(
       controls.map(({ validator }) => validator),
       validators,

@@ -27,7 +27,7 @@ const rejecting =
   (call) =>
     void call.emit("error", { code, details });
 
-describe("SnapshotDownload", () => {
+describe("The client's snapshot download", () => {
   const openAt = openClients();
   const open = (endpoints: string, timeoutMs = 5_000): MetaStoreClient =>
     openAt({ endpoints, timeoutMs, connectTimeoutMs: 1_000 });
@@ -50,7 +50,7 @@ describe("SnapshotDownload", () => {
     return error;
   }
 
-  it("yields the bytes and reports the endpoint, progress and version", async () => {
+  it("yields the snapshot's bytes and reports the endpoint, the progress and the version that the server sent", async () => {
     const endpoint = await start(sending("one", "two", "", "three"));
     const download = open(endpoint).maintenance.snapshot();
     assert.deepEqual(
@@ -61,7 +61,7 @@ describe("SnapshotDownload", () => {
     assert.deepEqual([download.receivedBytes, download.remainingBytes, download.version], [11, 0, "3.6.0"]);
   });
 
-  it("fails over from an unreachable endpoint unless endpointIndex selects it", async () => {
+  it("tries the next endpoint if one is unreachable, unless the caller asked for that specific endpoint", async () => {
     const endpoint = await start(sending("here"));
     const dead = `127.0.0.1:${await unusedPort()}`;
     const client = open(`${dead},${endpoint}`);
@@ -72,7 +72,7 @@ describe("SnapshotDownload", () => {
     assert.deepEqual([error.code, error.endpoint], ["UNAVAILABLE", dead]);
   });
 
-  it("fails over if an endpoint sends nothing within the timeout", async () => {
+  it("tries the next endpoint if one sends nothing within the timeout", async () => {
     const endpoints = [await start(() => undefined), await start(sending("here"))];
     const download = open(endpoints.join(","), 300).maintenance.snapshot();
     assert.equal(await read(download), "here");
@@ -118,7 +118,7 @@ describe("SnapshotDownload", () => {
     assert.deepEqual(pieces, ["a", "b"]);
   });
 
-  it("is cancelled by its signal or by leaving the loop", async () => {
+  it("is cancelled if the caller aborts its AbortSignal or breaks out of the for-await loop", async () => {
     let cancelled = 0;
     const endpoint = await start((call) => {
       call.on("cancelled", () => cancelled++);
@@ -143,7 +143,7 @@ describe("SnapshotDownload", () => {
     assert.equal(late.code, "CANCELLED");
   });
 
-  it("releases its connection after the consumer has left the loop", async function () {
+  it("releases its connection if the caller breaks out of the for-await loop early", async function () {
     this.timeout(5_000);
     const endpoint = await start((call) => {
       call.write(message("a", 2));

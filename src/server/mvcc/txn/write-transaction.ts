@@ -41,8 +41,8 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
 }
 
 /**
- * A write that runs as a generator, one time slice per step. Each step yields the keys and ranges that the
- * disk engine must prefetch for the next step.
+ * A write to the key-value store, implemented as a generator so that a long write can pause. At each pause it
+ * yields the keys and ranges that must be loaded from disk before it continues.
  */
 export type WriteSteps<T> = Steps<T, readonly PrefetchRequest[] | undefined>;
 
@@ -55,13 +55,17 @@ export class WriteTransaction {
   readonly #leases: LeaseDirectory;
   readonly #beginRevision: number;
   readonly #deletesPerSliceMax: number;
-  /** The records written so far. Undefined once they are no longer kept in memory. */
+  /**
+   * The key versions that this transaction has written so far. Undefined once a long write to the disk engine
+   * has stopped collecting them in memory.
+   */
   #records: VersionedRecord[] | undefined = [];
   #count = 0;
 
   /**
-   * Begins a write transaction on the state at `beginRevision`. Pass 0 as `deletesPerSliceMax` if all data is
-   * already prefetched. Each range is then deleted in one step instead of page by page.
+   * Begins a write transaction on the store's state at `beginRevision`. A range delete pauses after every
+   * `deletesPerSliceMax` keys. Pass 0 to delete ranges without pausing, which requires all their data to be
+   * in memory.
    */
   constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
     this.#engine = engine;
@@ -71,19 +75,22 @@ export class WriteTransaction {
   }
 
   /**
-   * The records written so far, in order. Undefined if the write loaded its data in batches, because neither
-   * its records nor the previous values are all in memory then.
+   * The key versions that this transaction has written so far, in order. Undefined if the transaction had to
+   * load its data from disk in batches, because they are then not all kept in memory.
    */
   get records(): readonly VersionedRecord[] | undefined {
     return this.#records;
   }
 
-  /** Number of records written so far. */
+  /** Number of key versions, including deletions, that this transaction has written so far. */
   get count(): number {
     return this.#count;
   }
 
-  /** The revision that the transaction sees. It increases by one with the first change. */
+  /**
+   * The revision at which this write transaction reads. It is the store's revision until the transaction
+   * changes a key, and one higher from then on.
+   */
   get revision(): number {
     return this.#count === 0 ? this.#beginRevision : this.#beginRevision + 1;
   }
@@ -92,7 +99,10 @@ export class WriteTransaction {
     return readRange(this.#engine, request, this.revision);
   }
 
-  /** Applies a put. The request must have passed assertPuttable. */
+  /**
+   * Applies a put. The caller must have checked with assertPuttable that the lease and the key exist, if the
+   * request needs them.
+   */
   put(request: PutRequest): PutResponse {
     const previous = this.#engine.latest(request.key);
     assert(
@@ -124,8 +134,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Ends the write's current time slice. The keys and ranges in `readSet` are prefetched before the write
-   * continues.
+   * Pauses a long write so that data can be loaded from disk. `readSet` lists the keys and ranges that the
+   * write needs next.
    */
   *prefetch(readSet: readonly PrefetchRequest[]): WriteSteps<void> {
     yield this.#endSlice(readSet);
@@ -165,8 +175,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Deletes those of `keys` that exist, `perSliceMax` per time slice. The keys must be ascending and
-   * distinct.
+   * Deletes the given keys in batches of `perSliceMax`, pausing before each batch. Keys that do not exist are
+   * skipped. The keys must be in ascending order, without duplicates.
    */
   *deleteKeys(keys: Iterable<ByteString>, perSliceMax: number): WriteSteps<void> {
     let batch: ByteString[] = [];
@@ -190,7 +200,10 @@ export class WriteTransaction {
     if (record !== undefined) this.#delete(record);
   }
 
-  /** Visits the live keys of the interval in order, one page per time slice. Returns the number of pages. */
+  /**
+   * Calls `take` for each existing key in a key range, in ascending order. Keys are read in batches, with a
+   * pause between batches. Returns the number of batches.
+   */
   *#visit({ start, end }: KeyInterval, take: (record: VersionedRecord) => void): WriteSteps<number> {
     let interval: KeyInterval = { start, end };
     for (let pages = 1; ; pages++) {
@@ -208,8 +221,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Prepares the write for the end of a time slice. With the disk engine, the write stops collecting its
-   * records in memory, because the next prefetch discards the data loaded so far.
+   * Called before a long write pauses to load more data. With the disk engine, the write stops keeping a list
+   * of the records it has written, because loading the next batch discards the previous batch from memory.
    */
   #endSlice(readSet: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
     if (this.#engine.loader !== undefined) this.#records = undefined;

@@ -29,8 +29,8 @@ export interface SnapshotSenderOptions {
   readonly limits: PeerLimits;
   readonly onSent: (bytes: number) => void;
   /**
-   * Reports the outcome of the snapshot transfer once, after `state` is closed. Never called synchronously
-   * from the constructor or `start()`.
+   * Called once with the outcome of the snapshot transfer, after the source of the snapshot data has been
+   * closed. Never called synchronously from the constructor or `start()`.
    */
   readonly onEnd: (outcome: SnapshotOutcome) => void;
 }
@@ -46,8 +46,9 @@ export interface SnapshotOutcome {
 class UnreachableError extends Error {}
 
 /**
- * Streams one snapshot to one peer over a dedicated connection. Chunks are produced only as fast as the peer
- * reads them. However the transfer ends, the state is closed once and the outcome is reported once.
+ * Streams one snapshot to one peer over a dedicated connection. The snapshot is read only as fast as the peer
+ * receives it. Whether the transfer succeeds or fails, the snapshot is closed once and the outcome is
+ * reported once.
  */
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -216,7 +217,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Waits until `isMet` returns true, the transfer fails or the timeout expires. Returns false on timeout.
+   * Waits until the given condition holds, the snapshot transfer fails, or the timeout expires. Returns false
+   * only on timeout.
    */
   async #until(isMet: () => boolean, timeoutMs: number): Promise<boolean> {
     let hasTimedOut = false;

@@ -26,8 +26,8 @@ export interface DiskDatabase {
    */
   clear(start: Uint8Array, end: Uint8Array): Promise<void>;
   /**
-   * Rewrites the range to reclaim the space of removed keys. Rejects with code ENOSPC if the disk is too full for that, and
-   * the database stays usable.
+   * Rewrites the database files for the keys in [start, end), to reclaim the disk space of deleted keys.
+   * Rejects with code ENOSPC if the disk is too full for that; the database then stays usable.
    */
   compact(start: Uint8Array, end: Uint8Array): Promise<void>;
   /** Returns an estimate of the database's size on disk, in bytes. */
@@ -38,7 +38,7 @@ export interface DiskDatabase {
 
 export interface DiskRange {
   readonly start: Uint8Array;
-  /** Exclusive upper bound. */
+  /** The end of the key range. This key itself is not included. */
   readonly end: Uint8Array;
   /** Iterates in descending key order. */
   readonly isReverse?: boolean;
@@ -48,8 +48,9 @@ export interface DiskRange {
 
 export interface DiskIterator {
   /**
-   * Returns the next pairs: at most `countMax`, and fewer once their size reaches about `sizeBytesMax`.
-   * Returns an empty array at the end. Calls must not overlap.
+   * Returns the iterator's next key-value pairs, or an empty array at the end. Returns at most `countMax`
+   * pairs, and stops early once their total size reaches about `sizeBytesMax`. Await each call before making
+   * the next.
    */
   next(countMax: number, sizeBytesMax?: number): Promise<DiskPair[]>;
   /** Releases the iterator. Never rejects, so the caller need not await it. */

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { RequestMetadata } from "../../../protocol/grpc-js/request-metadata.ts";
 
-describe("RequestMetadata", () => {
+describe("gRPC request metadata", () => {
   const metadata = new RequestMetadata({
     ":path": "/etcdserverpb.KV/Put",
     hasleader: "true",
@@ -10,7 +10,7 @@ describe("RequestMetadata", () => {
     missing: undefined,
   });
 
-  it("exposes only text keys, with the first value of each", () => {
+  it("omits pseudo-headers and binary headers, and returns the first value of a repeated header", () => {
     assert.equal(metadata.get("hasleader"), "true");
     assert.equal(metadata.get("client-api-version"), "3.5");
     for (const key of [":path", "trace-bin", "missing", "nowhere"]) {

@@ -39,7 +39,7 @@ function skipTime(durationMs: number): void {
   performance.now = () => now() + durationMs;
 }
 
-describe("LeaseKeepAlive", () => {
+describe("The client's lease keep-alive", () => {
   const open = openClients();
   afterEach(() => void Reflect.deleteProperty(performance, "now"));
 
@@ -106,7 +106,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal((error as MetaStoreError).code, "PERMISSION_DENIED");
   });
 
-  it('can be restarted from a "lost" listener while other keep-alives on the same call are failing too', async () => {
+  it('can be restarted from its "lost" event listener when the gRPC stream that it shares with another keep-alive fails', async () => {
     let calls = 0;
     const server = await startFakeServer({
       duplex: {
@@ -167,7 +167,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(long.signal.aborted, false);
   });
 
-  it("does not shorten a lease's TTL by the time that the grant request waited for a connection", async () => {
+  it("does not subtract the time spent connecting before the LeaseGrant request from the lease's TTL", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
@@ -198,7 +198,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(signal.aborted, true);
   });
 
-  it("treats a lease as expired if the keep-alive starts after the TTL has passed, unless a server then renews it", async () => {
+  it("considers the lease expired if started after the TTL has passed, until the server confirms a renewal", async () => {
     const server = await startFakeServer({
       unary: {
         "Lease/LeaseGrant": (request) =>
@@ -215,7 +215,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(renewedByOthers.signal.aborted, false);
   });
 
-  it("has an AbortSignal that reads as aborted once the TTL has passed, even while the event loop is blocked", async () => {
+  it("reports its AbortSignal as aborted once the lease's TTL has passed, even if the event loop is blocked", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const client = open({ endpoints: server.endpoint });
     const [asked, thrower] = [client.lease.keepAlive(7n), client.lease.keepAlive(8n)];
@@ -229,7 +229,7 @@ describe("LeaseKeepAlive", () => {
     await assert.rejects(client.kv.put("a", "1", { signal }), { outcome: "not-applied" });
   });
 
-  it("counts the TTL from when the confirmed renewal was sent, not from a later unconfirmed renewal", async () => {
+  it("measures the TTL from the time it sent the last renewal that the server confirmed", async () => {
     let asked = 0;
     const server = await startFakeServer({
       duplex: {
@@ -311,7 +311,7 @@ describe("LeaseKeepAlive", () => {
     assert.equal(keepAlive.signal.aborted, false);
   });
 
-  it("aborts its signal on revocation, and at the end of the TTL after stop() or close()", async () => {
+  it("aborts its AbortSignal at once if the lease is revoked, but only when the TTL ends if renewal is merely stopped", async () => {
     const server = await startFakeServer({
       unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
@@ -358,7 +358,7 @@ describe("LeaseKeepAlive", () => {
     assert.deepEqual([first!.signal.aborted, second!.signal.aborted], [true, true]);
   });
 
-  it("keeps renewing if a listener of another keep-alive throws", async () => {
+  it("keeps renewing its lease if an event listener on another lease's keep-alive throws", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const { lease } = open({ endpoints: server.endpoint });
     const uncaught = await uncaughtBy(async () => {

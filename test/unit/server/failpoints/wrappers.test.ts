@@ -38,8 +38,8 @@ function setUp() {
   };
 }
 
-describe("FailpointHooks", () => {
-  it("passes calls through, with WAL appends completing synchronously, while no failpoint is set", async () => {
+describe("Failpoint injection", () => {
+  it("does not delay or change WAL and snapshot operations if no failpoint is set", async () => {
     const { log, snapshots, events, parts: hooks } = setUp();
     log.append(batch, () => events.push("done"));
     assert.deepEqual(events, ["written", "done"]);
@@ -53,7 +53,7 @@ describe("FailpointHooks", () => {
     assert.deepEqual(events.slice(2), ["marked", "released", "saved", "removed"]);
   });
 
-  it("delays WAL completions and keeps their order when raftAfterSave sleeps", async () => {
+  it("completes WAL appends late but in order if the raftAfterSave failpoint is set to sleep", async () => {
     const { log, events, failpoints, clock } = setUp();
     failpoints.set("raftAfterSave", '1*sleep("30s")');
     log.append(batch, () => events.push("first"));
@@ -78,7 +78,7 @@ describe("FailpointHooks", () => {
     assert.equal(hooks.beforeReady(), undefined);
   });
 
-  it("has one failpoint that fails saving a snapshot from the leader, and another that fails saving a local snapshot", async () => {
+  it("can make saving a snapshot fail, with separate failpoints for local snapshots and those from the leader", async () => {
     const { snapshots, failpoints } = setUp();
     failpoints.set("snapDBDirSyncError", 'return("no sync")');
     await assert.rejects(snapshots.write(metadata, [], 100), /^Error: no sync$/);
@@ -88,7 +88,7 @@ describe("FailpointHooks", () => {
     await assert.rejects(snapshots.open(metadata), /^Error: gone$/);
   });
 
-  it("triggers applyAfterOpenSnapshot after opening a snapshot and before reading it", async () => {
+  it("lets a snapshot open but fails its first read if the applyAfterOpenSnapshot failpoint returns an error", async () => {
     const { snapshots, failpoints } = setUp();
     failpoints.set("applyAfterOpenSnapshot", 'return("unreadable")');
     const { chunks } = await snapshots.open(metadata);
@@ -105,7 +105,7 @@ describe("FailpointHooks", () => {
     assert.deepEqual(blocks, [1, 2, 3]);
   });
 
-  it("crashes at the apply, compaction and defragmentation failpoints", async () => {
+  it("crashes the member if a failpoint in applying entries, compaction or defragmentation is set to panic", async () => {
     const { parts: hooks, failpoints, crashes } = setUp();
     failpoints.setAll(
       "beforeApplyOneEntryNormal=panic;beforeApplyOneConfChange=panic;compactBeforeSetFinishedCompact=panic;defragBeforeCopy=panic",

@@ -1,19 +1,19 @@
 import { strict as assert } from "node:assert";
 import { toLeaseTimeMs, toMonotonicMs } from "../../../../src/server/lease/leader-clock.ts";
 
-describe("LeaderClock", () => {
+describe("The cluster-wide clock that lease deadlines are measured on", () => {
   const clock = { promotedAtMs: 1_000.5, leaseTimeAtPromoteMs: 70_000 };
 
-  it("advances the cluster-wide clock for lease deadlines from the value that it had when this member became leader", () => {
+  it("advances with the leader's local clock, starting from its value at the election", () => {
     assert.equal(toLeaseTimeMs(clock, 1_000.5), 70_000);
     assert.equal(toLeaseTimeMs(clock, 3_000.75), 72_000.25);
   });
 
-  it("never maps a local time to a lease clock value from before this member became leader", () => {
+  it("never reads earlier than it did when the current leader was elected", () => {
     assert.equal(toLeaseTimeMs(clock, 0), 70_000);
   });
 
-  it("converts a local monotonic time to the cluster-wide lease clock and back without changing it", () => {
+  it("returns the original local time if a local time is converted to this clock and back", () => {
     assert.equal(toMonotonicMs(clock, toLeaseTimeMs(clock, 5_000)), 5_000);
   });
 });

@@ -71,7 +71,7 @@ describe("MVCC Store", () => {
     assert.equal(store.currentRevision, 5);
   });
 
-  it("yields during a large delete, while readers see the previous state until it ends", async () => {
+  it("yields to the event loop during a large delete, and shows readers the old state until the delete has finished", async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `k${i + 10}`);
     for (const isTxn of [false, true]) {
       const all = rangeOf("k", { rangeEnd: "l" });
@@ -205,7 +205,7 @@ describe("MVCC Store", () => {
     assert.equal(slicesMax, 1);
   });
 
-  it("returns a short page at a past revision synchronously if the total count is not requested", () => {
+  it("serves a range read with a small limit at a past revision synchronously if the total key count is not needed", () => {
     const { store } = createStore();
     for (let i = 0; i < 12_000; i++) store.put(putOf(`k${10_000 + i}`));
     store.put(putOf("k10000", "later"));
@@ -241,7 +241,7 @@ describe("MVCC Store", () => {
     assert.equal(store.range(rangeOf("a", { revision: 4 })).kvs[0]?.value, "2");
   });
 
-  it("accepts only an increasing compact revision up to the current revision, including 0 on a new store", () => {
+  it("accepts a compaction only if its revision is above the previous compaction's and at most the current revision", () => {
     const { store } = createStore();
     const code = (revision: number): string => codeOf(() => store.compact(revision));
     assert.deepEqual([-1, 2, 0, 0, 1, 1].map(code), [
@@ -254,7 +254,7 @@ describe("MVCC Store", () => {
     ]);
   });
 
-  it("returns a key's last change, and its deletion until that is compacted", () => {
+  it("reports the revision at which a key was last written or deleted, until compaction removes the deleted key", () => {
     const { store } = createStore();
     assert.equal(store.lastChange(bytes("a")), undefined);
     store.put(putOf("a"));
@@ -362,7 +362,7 @@ describe("MVCC Store", () => {
     after.close();
   });
 
-  it("fails an open snapshot with leaderChanged if the store is restored", async () => {
+  it('fails the reading of a snapshot with a "leader changed" error if another snapshot replaces the store\'s contents', async () => {
     const { store } = createStore();
     for (let i = 0; i < 10; i++) store.put(putOf("a"));
     const snapshot = store.openSnapshot();

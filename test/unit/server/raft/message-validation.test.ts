@@ -48,7 +48,7 @@ const hostile = fc.record({
 });
 
 describe("Raft message validation", () => {
-  it("keeps a member from crashing on arbitrary peer messages, except on a heartbeat that shows that it has lost log entries", () => {
+  it("lets no random peer message crash a member, except a heartbeat which proves that the member has lost log entries", () => {
     const runs = Number(process.env["METASTORE_RAFT_RUNS"] ?? 300);
     const schedule = fc.array(
       fc.oneof({ weight: 4, arbitrary: hostile }, { weight: 1, arbitrary: fc.nat(12) }),
@@ -154,7 +154,7 @@ describe("Raft message validation", () => {
     }
   });
 
-  it("stops a member if a heartbeat commits an entry that has a different term in its log", () => {
+  it("stops a follower if a heartbeat and the follower's log disagree on the term of the committed entry", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const follower = cluster.member(leader.id === 1n ? 2 : 1);

@@ -41,7 +41,7 @@ describe("TlsReloader", () => {
   });
   afterEach(() => tls.close());
 
-  it("loads changed files within two seconds and logs it once", async () => {
+  it("loads a replaced certificate and key within two seconds, and logs the reload once", async () => {
     const now = await certificate("new");
     place(now);
     await seconds(2);

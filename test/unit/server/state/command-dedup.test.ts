@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { createPrng } from "../../../../src/lib/prng.ts";
 import { CommandDedup } from "../../../../src/server/state/command-dedup.ts";
 
-describe("CommandDedup", () => {
-  it("accepts each command once, despite reordering, duplicates and restores", () => {
+describe("Detection of duplicate commands in the Raft log", () => {
+  it("accepts each command exactly once, even if commands are reordered or repeated and the state is restored in between", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
       let dedup = new CommandDedup();
@@ -21,7 +21,7 @@ describe("CommandDedup", () => {
     }
   });
 
-  it("reports a command as outdated if its member has since proposed from a newer process, and tracks each member separately", () => {
+  it("rejects a command as outdated if the member that proposed it has since restarted and proposed another", () => {
     const dedup = new CommandDedup();
     assert.equal(dedup.record(5n, 9, 1), "first");
     assert.equal(dedup.record(6n, 9, 1), "first");
@@ -33,7 +33,7 @@ describe("CommandDedup", () => {
     assert.equal(dedup.incarnationOf(5n), 0);
   });
 
-  it("tracks a bounded number of gaps in the sequence numbers, and treats commands in older gaps as duplicates", () => {
+  it("treats a very late command as a duplicate if too many newer sequence numbers are also missing", () => {
     const dedup = new CommandDedup();
     for (let sequence = 2; sequence <= 4_000; sequence += 2) dedup.record(5n, 1, sequence);
     assert.ok((dedup.list()[0]?.missing.length ?? 0) <= 2_000);

@@ -45,7 +45,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("gives the same result for many compactions, some interrupted by later ones, as for a single one", () => {
+  it("holds the same records after many compactions, some of them interrupted, as after one compaction at the last revision", () => {
     for (let seed = 1; seed <= 50; seed++) {
       const prng = createPrng(seed);
       const [engine, whole] = [new MemoryEngine(), new MemoryEngine()];
@@ -73,7 +73,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("kept() returns the records that survive a compaction, before, during and after it", () => {
+  it("lists the same surviving records for a compaction whether that compaction has not started, is running or has finished", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const prng = createPrng(seed);
       const history = Array.from({ length: 3_000 }, (_, i) => {
@@ -127,7 +127,7 @@ describe("MemoryEngine", () => {
     assert.deepEqual(engine.range(whole, 40_000, 0), appended.range(whole, 40_000, 0));
   });
 
-  it("behaves the same after a restore as after appends, under random writes, reads and compactions", async () => {
+  it("handles random operations identically whether its initial records were restored from a snapshot or appended", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const keys = 1 + prng.below(1_000);
@@ -166,7 +166,7 @@ describe("MemoryEngine", () => {
     }
   });
 
-  it("keeps exactly the newest records through 200 compactions in small batches", () => {
+  it("keeps only the newest version of each key after 200 rounds of writes and compaction", () => {
     const engine = new MemoryEngine();
     let modRevision = 1;
     for (let round = 0; round < 200; round++) {

@@ -3,7 +3,7 @@ import { OPEN_END } from "../../../../src/lib/bytes.ts";
 import { asSeen } from "../mvcc/as-seen.ts";
 import { bytes, createRequest, describeEvents, WatchFixture } from "./watch-fixture.ts";
 
-describe("WatchHub: events", () => {
+describe("Watch event delivery", () => {
   it("delivers a put with the full key-value pair and a deletion with only the key and revision", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
@@ -47,7 +47,7 @@ describe("WatchHub: events", () => {
     );
   });
 
-  it("omits prev_kv once the previous values of one revision exceed previousBytesMax, counted over all watchers", () => {
+  it("omits prev_kv from further events once one revision's previous values, summed over all watchers, exceed previousBytesMax", () => {
     const fixture = new WatchFixture({ previousBytesMax: 10 });
     const { stream, sink } = fixture.open();
     for (const key of ["a", "b", "c"]) {
@@ -141,7 +141,7 @@ describe("WatchHub: events", () => {
     );
   });
 
-  it("matches a very large commit against the watchers in several steps, and holds back later events until that is done", () => {
+  it("processes a revision with very many changes in several steps, and delivers later revisions only afterwards", () => {
     const fixture = new WatchFixture({ dispatchRecordsMax: 2, stepsPerTimeCheck: 1 });
     const { stream, sink } = fixture.open();
     for (const key of ["a", "c", "z"]) stream.create(createRequest({ key: bytes(key) }));
@@ -240,7 +240,7 @@ describe("WatchHub: events", () => {
   });
 });
 
-describe("WatchHub: slow streams", () => {
+describe("Watch event delivery to slow clients", () => {
   it("buffers no events for a watcher whose stream is full, and delivers the missed events once the stream resumes", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
@@ -291,7 +291,7 @@ describe("WatchHub: slow streams", () => {
   });
 });
 
-describe("WatchHub: after a Raft snapshot has replaced the store", () => {
+describe("Watch event delivery when a Raft snapshot replaces the store", () => {
   it("delivers the snapshot's new revisions to an up-to-date watcher exactly once", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
@@ -308,7 +308,7 @@ describe("WatchHub: after a Raft snapshot has replaced the store", () => {
     assert.deepEqual(revisions, [2, 3, 4, 5, 6]);
   });
 
-  it("does not cancel an up-to-date watcher because revisions without events for it were compacted", () => {
+  it("does not cancel an up-to-date watcher if the compacted revisions changed only keys that it does not watch", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));
@@ -321,7 +321,7 @@ describe("WatchHub: after a Raft snapshot has replaced the store", () => {
     assert.deepEqual(sink.take().map(describeEvents), [[], ["put a@7"]]);
   });
 
-  it("delivers no duplicate events to a lagging watcher that was reading history at that moment", () => {
+  it("sends no duplicate events to a watcher that was still catching up on old revisions", () => {
     const fixture = new WatchFixture({ batchRevisionsMax: 2, stepsPerTimeCheck: 1, timeSliceMs: 1 });
     for (let i = 0; i < 9; i++) fixture.put("a");
     fixture.clock.readStepMs = 1;
@@ -366,7 +366,7 @@ describe("WatchHub", () => {
     assert.equal(fixture.hub.metrics().streams, 0);
   });
 
-  it("dispatches an event to 1,000 of 10,000 watchers in under 2 ms in the fastest tenth of 200 runs", () => {
+  it("delivers an event to the 1,000 matching watchers out of 10,000 in under 2 ms (10th percentile)", () => {
     const fixture = new WatchFixture();
     let received = 0;
     const stream = fixture.hub.openStream({

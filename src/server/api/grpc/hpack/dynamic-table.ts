@@ -22,12 +22,12 @@ export class DynamicTable {
   #bytesMax: number;
   #sizeBytes = 0;
   #count = 0;
-  /** Ring buffer slot that the next inserted entry will use. */
+  /** Position in the ring buffer at which the next entry of the HPACK dynamic table will be stored. */
   #head = 0;
 
   /**
-   * Creates an empty dynamic table that is limited to `bytesMax`. `capacityBytes` is the largest size that
-   * `resize` may be called with.
+   * Creates an empty HPACK dynamic table. `bytesMax` is its initial size limit, which can later be raised to
+   * at most `capacityBytes`.
    */
   constructor(capacityBytes: number, bytesMax: number) {
     let slots = 1;

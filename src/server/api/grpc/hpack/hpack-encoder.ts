@@ -19,7 +19,10 @@ const WITHOUT_INDEXING = 0;
 const WITHOUT_INDEXING_MASK = 0xf;
 const STRING_LENGTH_MASK = 0x7f;
 
-/** Initial size of the client's dynamic table. The encoder never uses more, even if the client offers it. */
+/**
+ * Initial size limit of the client's HPACK dynamic table, in bytes. The encoder never uses a larger table,
+ * even if the client allows one.
+ */
 const TABLE_BYTES_MAX = 4_096;
 const TABLE_SIZE_UPDATE_BYTES_MAX = 3;
 /** Maximum encoded size of an integer: the prefix byte and five continuation bytes. */
@@ -27,7 +30,7 @@ const INTEGER_BYTES_MAX = 6;
 /** Strings up to this length are copied faster by a loop than by a native call. */
 const SHORT_LENGTH_MAX = 16;
 
-/** Static table index of each `:status` value in that table. */
+/** Maps an HTTP status, such as "200", to its index in the HPACK static table. */
 const statusIndexOf: ReadonlyMap<string, number> = new Map(
   staticValues.flatMap((value, index) => (staticNames[index] === ":status" ? [[value, index] as const] : [])),
 );
@@ -58,7 +61,8 @@ const grpcMessage = new RepeatedField("grpc-message", "");
 const REPEATED_BYTES = contentType.sizeBytes + grpcStatus.sizeBytes + grpcMessage.sizeBytes;
 
 /**
- * The position in the client's dynamic table of a header field that every successful gRPC response contains.
+ * Tracks where one response header field, such as `content-type`, is stored in the client's HPACK dynamic
+ * table.
  */
 class TablePosition {
   readonly field: RepeatedField;
@@ -92,22 +96,22 @@ export class ResponseHeaderEncoder {
   readonly #grpcStatus = new TablePosition(grpcStatus);
   readonly #grpcMessage = new TablePosition(grpcMessage);
   /**
-   * Size limit of the client's HPACK dynamic table: the smallest size that the client has ever advertised,
-   * but at most 4,096 bytes. It is 0 if that size cannot hold the three header fields of a successful gRPC
-   * response.
+   * Size limit of the client's HPACK dynamic table, in bytes. It starts at 4,096 and shrinks whenever the
+   * client advertises a smaller size. It becomes 0 if the table is too small to hold `content-type`,
+   * `grpc-status` and `grpc-message` together.
    */
   #tableBytesMax = TABLE_BYTES_MAX;
   #isUpdateDue = false;
   #isIndexing = true;
 
-  /** Returns an upper bound on the bytes that `writeFields` writes for `fields`. */
+  /** Returns an upper bound on the size of a list of header fields after HPACK encoding, in bytes. */
   static boundOf(fields: readonly string[]): number {
     return TABLE_SIZE_UPDATE_BYTES_MAX + boundOf(fields);
   }
 
   /**
-   * Applies the client's new SETTINGS_HEADER_TABLE_SIZE if it reduces the size of the HPACK dynamic table. An
-   * increase is ignored.
+   * Lowers the size limit of the HPACK dynamic table when the client sends a smaller
+   * SETTINGS_HEADER_TABLE_SIZE. A larger value is ignored.
    */
   setTableBytesMax(bytes: number): void {
     if (bytes >= this.#tableBytesMax) return;
@@ -142,8 +146,8 @@ export class ResponseHeaderEncoder {
   }
 
   /**
-   * Writes an arbitrary header list, given as alternating lower-case names and latin1 values. `target` must
-   * have `boundOf(fields)` bytes free.
+   * Encodes header fields with HPACK into the buffer `target`, which must have `boundOf(fields)` bytes free.
+   * `fields` alternates between lower-case header names and their latin1 values.
    */
   writeFields(target: Buffer, offset: number, fields: readonly string[]): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
@@ -182,8 +186,8 @@ export class ResponseHeaderEncoder {
 }
 
 /**
- * Returns an upper bound on the encoded size of a header list, allowing a length prefix and one more byte for
- * each string.
+ * Returns an upper bound on the HPACK-encoded size of a header list, in bytes. Each name and value counts as
+ * its length plus the largest possible encoding overhead.
  */
 function boundOf(fields: readonly string[]): number {
   let bytes = fields.length * (INTEGER_BYTES_MAX + 1);

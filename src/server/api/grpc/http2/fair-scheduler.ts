@@ -7,9 +7,9 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Number of incoming frames that a connection processes before it reads the clock to see whether it must
- * yield to other connections. Each full KiB of a frame counts as one more frame. One or two small calls take
- * fewer frames, so they never pay for reading the clock.
+ * Number of incoming HTTP/2 frames that a connection processes between checks of whether it has run too long
+ * and must yield to other connections. Each full KiB of a frame counts as one more frame. Checking only this
+ * often saves clock reads on lightly used connections.
  */
 const FRAMES_BETWEEN_CHECKS = 16;
 
@@ -85,7 +85,10 @@ export class FairScheduler {
   };
 }
 
-/** Tracks the time that one connection uses in the current event-loop iteration. */
+/**
+ * Tracks how much time one HTTP/2 connection has spent processing incoming frames in the current event-loop
+ * iteration.
+ */
 export class ConnectionShare {
   readonly #scheduler: FairScheduler;
   #frames = 0;
@@ -98,16 +101,16 @@ export class ConnectionShare {
   }
 
   /**
-   * Restarts the count of processed frames when new data arrives on the socket, so that frames from earlier
-   * event-loop iterations do not count.
+   * Resets the count of HTTP/2 frames that the connection has processed. Called when new data arrives on the
+   * socket, so that frames from earlier event-loop iterations are not counted.
    */
   begin(): void {
     this.#frames = 0;
   }
 
   /**
-   * Counts extra work as `frames` processed frames, so that the connection checks sooner whether it must
-   * yield to other connections.
+   * Adds to the count of HTTP/2 frames that the connection has processed, to account for unusually expensive
+   * work. The connection then checks sooner whether it must yield to other connections.
    */
   add(frames: number): void {
     this.#frames += frames;

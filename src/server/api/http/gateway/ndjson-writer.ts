@@ -70,7 +70,7 @@ export class NdjsonWriter {
   readonly #output: StreamBackpressure;
   #waiting: Buffer[] = [];
   #waitingBytes = 0;
-  /** Callback to run once the queue is empty. */
+  /** Callback to run once all queued response messages have been sent. */
   #onSent: (() => void) | undefined;
 
   constructor(options: NdjsonWriterOptions) {
@@ -89,7 +89,12 @@ export class NdjsonWriter {
     return this.#output.messages + this.#waiting.length;
   }
 
-  /** Sends or queues a message. Returns false if the caller should wait for `onDrain`. Throws DecodeError. */
+  /**
+   * Sends a protobuf response message as one line of JSON, or queues it to be sent later. Returns false if
+   * the caller should stop sending until the `onDrain` callback runs.
+   *
+   * @throws DecodeError if the message is converted immediately and is not valid protobuf.
+   */
   send(message: Buffer): boolean {
     if (this.#waiting.length === 0 && message.length < LARGE_BYTES)
       return this.#output.write(lineOf(this.#options.type, message));

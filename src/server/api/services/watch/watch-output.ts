@@ -13,9 +13,9 @@ import { LARGE_BYTES } from "../shared/chunked-encoder.ts";
 import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
 
 /**
- * Encodes long watch responses incrementally, one at a time across all streams. Otherwise, deleting very many
- * watched keys would delay Raft heartbeats. No response is started while the budget for unread responses is
- * exhausted.
+ * Encodes large watch responses in small steps, one response at a time across all streams. Otherwise,
+ * deleting very many watched keys would block the event loop and delay Raft heartbeats. Encoding of the next
+ * response waits while the server holds too much response data that clients have not read.
  */
 export class LongWatchResponseQueue {
   readonly #encoder: WatchResponseEncoder;
@@ -29,8 +29,9 @@ export class LongWatchResponseQueue {
   }
 
   /**
-   * Queues a large watch response for incremental encoding. Resolves when all its messages have been passed
-   * to `send`, or earlier if `isWanted` returns false.
+   * Queues a large watch response, which is encoded in small steps and passed to the `send` callback as one
+   * or more messages. Resolves after the last message, or earlier if the `isWanted` callback reports that the
+   * response is no longer needed.
    */
   enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#tail = this.#tail.then(async () => {
@@ -119,9 +120,9 @@ export class WatchOutput {
   }
 
   /**
-   * Encodes a watch response synchronously, or returns undefined if the response must be queued. A response
-   * with several events that exceeds about 4 MiB is always queued. Any response of 64 KiB or more is queued
-   * while memory for unread responses is exhausted.
+   * Encodes a watch response synchronously, or returns undefined if it must be queued instead. A response is
+   * queued if it has several events and exceeds about 4 MiB. While the server holds too much data that
+   * clients have not read, every response of 64 KiB or more is queued.
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
     if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;

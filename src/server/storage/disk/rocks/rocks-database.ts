@@ -33,8 +33,8 @@ const lockName = "metastore.lock";
 /** Maximum number of background jobs (memtable flushes and compactions) that RocksDB runs at a time. */
 const BACKGROUND_JOBS_MAX = 2;
 /**
- * Maximum number of files that RocksDB keeps open, which leaves descriptors for sockets. At 64 MiB each, they
- * hold 16 GiB.
+ * Maximum number of files that RocksDB keeps open. The limit leaves file descriptors available for sockets.
+ * With data files of 64 MiB, it is enough for a 16 GiB database.
  */
 const OPEN_FILES_MAX = 256;
 
@@ -136,7 +136,10 @@ async function removeLogs(fs: Fs, path: string): Promise<void> {
 class RocksDatabase implements DiskDatabase {
   readonly #rocks: Rocks;
   readonly #fs: Fs;
-  /** Disk space that a rewrite must leave free for the writes that continue during it. */
+  /**
+   * Disk space, in bytes, that must stay free while RocksDB's files are rewritten to reclaim space, so that
+   * normal writes can continue meanwhile.
+   */
   readonly #reserveBytes: number;
   readonly #isMemoryLow: boolean;
   readonly #path: string;
@@ -152,9 +155,9 @@ class RocksDatabase implements DiskDatabase {
   #written: Promise<void> = Promise.resolve();
   /** Resolves when the running memtable flush has finished. */
   #flushed: Promise<void> = Promise.resolve();
-  /** The queued memtable flush, which starts when the running flush has finished. */
+  /** The next flush of RocksDB's memtable to disk, if one is waiting for the current flush to finish. */
   #nextFlush: Promise<void> | undefined;
-  /** Whether something was written since the last flush began. */
+  /** Whether anything has been written to RocksDB since the last flush of its memtable began. */
   #isUnflushed = false;
   #filesSizeBytes = 0;
   #sizeBytesSinceMeasured = 0;

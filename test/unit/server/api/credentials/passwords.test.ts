@@ -66,7 +66,7 @@ describe("Password checking", () => {
       });
     }
 
-    it("does not let a cached correct password skip the wrong guesses queued before it on its connection (etcd issue 13768)", async () => {
+    it("makes a login wait for earlier wrong guesses on the same connection, even if its password is cached as correct (etcd issue 13768)", async () => {
       await passwords.isRight("alice", "secret", hash, from("b:1"));
       const guesses = guess(30, () => from("a:1"));
       const last = passwords.isRight("alice", "secret", hash, from("a:1")).then(bcryptRuns);
@@ -81,7 +81,7 @@ describe("Password checking", () => {
       ["another connection of the same host", () => "a:2", true],
       ["many connections of the same host, for another user", (i: number) => `a:${i}`, false],
     ] as const) {
-      it(`makes a correct login wait for only one of 300 queued wrong guesses from ${source}`, async () => {
+      it(`checks a correct password after only one wrong guess, although 300 guesses are queued from ${source}`, async () => {
         const own = isSameUser ? hash : await passwords.hash("secret", from("a:1"));
         let finished = 0;
         for (const each of guess(300, (i) => from(peerOf(i)))) each.then(() => finished++).catch(() => {});
@@ -100,7 +100,7 @@ describe("Password checking", () => {
     });
   });
 
-  it("matches no password against a malformed or excessively costly hash, and keeps serving other checks", async () => {
+  it("treats the password as wrong if the stored bcrypt hash is malformed or has an excessive cost factor", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     const rest = hash.slice(7);
     const bad = [
@@ -119,7 +119,7 @@ describe("Password checking", () => {
     );
   });
 
-  it("takes less than ten times as long for an unknown user as for a known user, even if the configured bcrypt cost is low", async () => {
+  it("takes less than ten times as long for an unknown user as for an existing user when the bcrypt cost is set low", async () => {
     const hash = await passwords.hash("secret", from("a:1"));
     let guesses = 0;
     const timed = async (against: string): Promise<number> => {

@@ -113,7 +113,7 @@ describe("Simple tokens", () => {
       assert.equal(await tokensOf("new hash").verify(forged), undefined);
     });
 
-    it("are rejected if they carry an auth revision from the future", async () => {
+    it("are rejected if their auth revision is higher than the server's current one", async () => {
       const tokens = tokensOf("hash");
       assert.equal(await tokens.verify(await tokens.issue({ ...caller, checkedAt: 8 })), undefined);
     });
@@ -189,8 +189,8 @@ describe("JSON Web Tokens", () => {
   });
 });
 
-describe("TokenCache", () => {
-  it("evicts the oldest token beyond tokensCachedMax, and omits expired tokens", () => {
+describe("The cache of authentication tokens", () => {
+  it("evicts the oldest token when it holds more than tokensCachedMax, and never returns an expired token", () => {
     const known = new TokenCache();
     for (let at = 0; at <= limits.tokensCachedMax; at++) known.add(String(at), { caller, expiresAtMs: 1 });
     assert.equal(known.get("0", 0), undefined);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { timeoutMsOf } from "../../../../../src/server/api/grpc/grpc-timeout.ts";
 
-describe("timeoutMsOf (grpc-timeout header)", () => {
+describe("Parsing the grpc-timeout header", () => {
   it("parses all six units", () => {
     assert.equal(timeoutMsOf("2H"), 7_200_000);
     assert.equal(timeoutMsOf("3M"), 180_000);
@@ -20,7 +20,7 @@ describe("timeoutMsOf (grpc-timeout header)", () => {
     assert.equal(timeoutMsOf("99999999m"), 99_999_999);
   });
 
-  it("reports invalid syntax as malformed", () => {
+  it('returns "malformed" if the value is not up to eight digits followed by a valid unit', () => {
     for (const text of [
       "",
       "S",

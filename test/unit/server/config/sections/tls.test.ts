@@ -19,7 +19,7 @@ const sides = {
   },
 } as const;
 
-describe("tlsConfigOf", () => {
+describe("Parsing the TLS flags", () => {
   for (const [side, { url, names, further }] of Object.entries(sides)) {
     const pair = { ...url, [names.cert]: "c", [names.key]: "k" };
     const read = (flags: Record<string, string | boolean>) => {
@@ -28,7 +28,7 @@ describe("tlsConfigOf", () => {
       return { warnings: config.warnings.join(), ...(tls ?? assert.fail("TLS is not configured")) };
     };
 
-    it(`requires client certificates if either a trusted CA or --${further.auth} is set, as etcd does`, () => {
+    it(`requires client certificates if a trusted CA file or --${further.auth} is set, as etcd does`, () => {
       assert.equal(read(pair).rules.isClientCertRequired, false);
       assert.equal(read({ ...pair, [names.ca]: "ca" }).rules.isClientCertRequired, true);
       const withoutCa = read({ ...pair, [further.auth]: true });
@@ -36,7 +36,7 @@ describe("tlsConfigOf", () => {
       assert.match(withoutCa.warnings, new RegExp(`--${further.auth} without --${names.ca} accepts any`));
     });
 
-    it(`rejects a CRL or allowed host names if client certificates are not required (${side})`, () => {
+    it(`rejects a CRL file or a list of allowed host names if the ${side} port does not require client certificates`, () => {
       for (const idle of [further.crl, further.hosts]) {
         assert.throws(
           () => read({ ...pair, [idle]: "x" }),
@@ -46,7 +46,7 @@ describe("tlsConfigOf", () => {
       }
     });
 
-    it(`selects a self-signed certificate with --${names.auto}, and rejects certificate verification flags with it`, () => {
+    it(`uses a self-signed certificate if --${names.auto} is set, and then rejects the flags for verifying certificates`, () => {
       const { files, rules } = read({ ...url, [names.auto]: true });
       assert.deepEqual(
         [files.pair, rules.isSelfSigned, rules.isClientCertRequired],

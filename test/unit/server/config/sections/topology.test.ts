@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { clientUrlsOf } from "../../../../../src/server/config/sections/topology.ts";
 import { load, usageError } from "../config-fixture.ts";
 
-describe("topologyOf", () => {
-  it("takes the name from --id unless there is a --name", () => {
+describe("Parsing the flags for a member's name, URLs and cluster", () => {
+  it("uses the value of --id as the member's name if --name is not set", () => {
     assert.equal(load({ flags: { id: 3 } }).name, "3");
     assert.equal(load({ flags: { id: 3, name: "n" } }).name, "n");
     for (const id of ["0", "-1", "x", "65536"]) {
@@ -22,7 +22,7 @@ describe("topologyOf", () => {
     );
   });
 
-  it("advertises the listen URLs that are not wildcards, and requires --advertise-client-urls if all are wildcards", () => {
+  it("advertises the listen URLs except wildcard addresses such as 0.0.0.0, and requires --advertise-client-urls if none remain", () => {
     const listening = (url: string) => load({ flags: { "listen-client-urls": url } });
     assert.deepEqual(listening("http://127.0.0.1:5,http://[::1]:5").advertiseClientUrls, [
       "http://127.0.0.1:5",
@@ -40,7 +40,7 @@ describe("topologyOf", () => {
     assert.deepEqual(given.advertiseClientUrls, ["http://host.example:5"]);
   });
 
-  it("records whether --advertise-client-urls was set, and can derive client URLs from the bound ports", () => {
+  it("records whether --advertise-client-urls was set, and can replace port 0 in a client URL with the port actually bound", () => {
     const url = "http://127.0.0.1:0";
     assert.equal(load({ flags: { "listen-client-urls": url } }).isAdvertiseGiven, false);
     const named = { "listen-client-urls": url, "advertise-client-urls": "http://a:1" };

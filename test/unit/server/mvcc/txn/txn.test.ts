@@ -171,7 +171,7 @@ describe("Store.txn", () => {
     assert.equal(store.currentRevision, 1);
   });
 
-  it("reads the current state for a negative revision, unless that is below the compact revision", () => {
+  it('reads the latest data for a range at revision -1, but fails with "compacted" once the store has been compacted', () => {
     const fixture = createStore();
     fixture.store.put(putOf("a", "1"));
     const read = txnOf({ success: [op.range("a", { revision: -1 })] });

@@ -30,7 +30,7 @@ function setUp(memberId: bigint, options: { voters?: bigint[]; leader?: bigint }
   return { election, raw, clock, events };
 }
 
-describe("FastElection", () => {
+describe("Early election when a peer is detected as dead", () => {
   it("forgets a dead leader and campaigns immediately if this member has the lowest id", () => {
     const { election, clock, events } = setUp(1n);
     election.onPeerGone(2n);
@@ -47,7 +47,7 @@ describe("FastElection", () => {
     assert.deepEqual(events, ["forget", "campaign at 300"]);
   });
 
-  it("campaigns three times after the leader dies, then leaves further attempts to the election timeout", () => {
+  it("campaigns three times after the leader dies, then waits for the normal election timeout", () => {
     const { election, clock, events } = setUp(3n);
     election.onPeerGone(2n);
     clock.advance(10_000);
@@ -70,7 +70,7 @@ describe("FastElection", () => {
     assert.deepEqual(events, ["forget"]);
   });
 
-  it("does nothing if the dead peer is not the leader, or if this member leads", () => {
+  it("does nothing if the dead peer is a follower or if this member is the leader", () => {
     const follower = setUp(1n);
     follower.election.onPeerGone(3n);
     const leader = setUp(2n);

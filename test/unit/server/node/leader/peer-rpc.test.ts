@@ -45,7 +45,7 @@ describe("Peer RPC", () => {
     assert.deepEqual([added?.id, added?.name], [5n, "urls"]);
   });
 
-  it("calls the leader's resign handler", async () => {
+  it("delivers a request to give up leadership to the leader", async () => {
     let resigned = 0;
     await setUp({
       leaderResign: async () => {

@@ -52,7 +52,7 @@ function setUp(others: Record<string, HashResponse | undefined>) {
 const same = { hash: 7, compactRevision: 20 };
 const other = { hash: 8, compactRevision: 20 };
 
-describe("CorruptionCheck", () => {
+describe("The corruption check that compares members' data hashes", () => {
   it("raises one CORRUPT alarm for a member whose hash differs from the majority's", async () => {
     const { check, raised } = setUp({ 2: same, 3: other });
     await check.compareContent();
@@ -72,7 +72,7 @@ describe("CorruptionCheck", () => {
     assert.deepEqual(raised, []);
   });
 
-  it("raises the alarm for the leader itself if its hash is the outlier", async () => {
+  it("raises the CORRUPT alarm for the leader if the other members agree on a different hash", async () => {
     const { check, raised } = setUp({ 2: other, 3: other });
     await check.compareContent();
     assert.deepEqual(raised, [1n]);
@@ -100,7 +100,7 @@ describe("CorruptionCheck", () => {
     await setUp({ 2: undefined, 3: undefined }).check.assertMatchesPeers();
   });
 
-  it("raises no alarm if a compaction reaches the compared revision during the check", async () => {
+  it("raises no alarm if the store is compacted up to the hashed revision while the check runs", async () => {
     const { check, raised, fixture } = setUp({ 2: same, 3: other });
     const { hashOf } = fixture;
     fixture.hashOf = async (...requested) => {
@@ -111,7 +111,7 @@ describe("CorruptionCheck", () => {
     assert.deepEqual(raised, []);
   });
 
-  it("retries the startup check after a leader change, but not after a stop", async () => {
+  it("is retried at startup if the leader changes, but not if the member has been stopped", async () => {
     const { check, fixture, pass } = setUp({ 2: same, 3: same });
     let requested = 0;
     fixture.readBarrier = async () => {
@@ -124,7 +124,7 @@ describe("CorruptionCheck", () => {
     await assert.rejects(check.assertMatchesPeers(), { code: "stopped" });
   });
 
-  it("repeats the hash comparison for a compaction until every member has responded", async () => {
+  it("keeps asking for the hash of the latest compaction until every member has responded", async () => {
     const others: Record<string, HashResponse | undefined> = { 2: same, 3: undefined };
     const { check, requested, fixture, pass } = setUp(others);
     check.start({ contentMs: 0, compactionMs: 60_000 });
@@ -139,7 +139,7 @@ describe("CorruptionCheck", () => {
     check.stop();
   });
 
-  it("runs periodically on the leader only, and continues after a failed check", async () => {
+  it("runs periodically, only on the leader, and runs again after an attempt has failed", async () => {
     const { check, requested, fixture, pass } = setUp({ 2: same });
     check.start({ contentMs: 1_000, compactionMs: 0 });
     fixture.leaderId = 2n;

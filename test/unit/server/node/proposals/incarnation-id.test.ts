@@ -10,13 +10,13 @@ const entryOf = (proposer: bigint, incarnationId: number) => ({
   data: encodeCommand({ proposer, incarnationId, sequence: 7 }, { kind: "leaseRevoke", request: { id: 1n } }),
 });
 
-describe("incarnationIdAt (id of one process lifetime of a member)", () => {
-  it("returns the process's start time as the id if this member has not used that id before", () => {
+describe("Choosing the id that distinguishes a member's process from its earlier processes", () => {
+  it("uses the process's start time if the member has not used that value as an id before", () => {
     const entries = [entryOf(1n, 499), entryOf(2n, 500)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 600, entries }), 500);
   });
 
-  it("skips ids that this member's earlier processes have used, according to the applied state or the log", () => {
+  it("skips ids that the member has already used in its log or in applied commands", () => {
     const entries = [entryOf(1n, 501), entryOf(1n, 502)];
     assert.equal(incarnationIdAt(500, { memberId: 1n, applied: 500, entries }), 503);
     assert.equal(incarnationIdAt(501, { memberId: 1n, applied: 0, entries }), 503);

@@ -53,8 +53,8 @@ async function checked(chunks: readonly Uint8Array[]): Promise<Uint8Array[] | un
   }
 }
 
-describe("validateChunks", () => {
-  it("passes chunks through unchanged, and accepts only snapshots that can be restored", async () => {
+describe("Validation of a snapshot's chunks", () => {
+  it("accepts a snapshot only if it can be restored, and leaves the chunks unchanged", async () => {
     let taken = 0;
     await fc.assert(
       fc.asyncProperty(fc.array(chunk, { maxLength: 3 }), async (each) => {

@@ -43,8 +43,8 @@ class StoredCounts {
   }
 }
 
-describe("KeyCounts (live key counts in buckets of the key space)", () => {
-  it("counts the keys of any range by adding whole buckets and leaving at most two partial buckets to scan", () => {
+describe('The disk engine\'s key counts per key range ("bucket")', () => {
+  it("count the keys of any range so that at most two buckets have to be scanned", () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 9_999 }), { minLength: 1, maxLength: 40 }),
@@ -86,7 +86,7 @@ describe("KeyCounts (live key counts in buckets of the key space)", () => {
     );
   });
 
-  it("accounts for keys that are created or deleted while a bucket is split", () => {
+  it("stay correct if keys are created or deleted while a bucket is being split in two", () => {
     const counts = new KeyCounts();
     const keys = Array.from({ length: 3_000 }, (_, i) => keyOf(2 * i));
     for (const key of keys) counts.change(key, 1);
@@ -100,7 +100,7 @@ describe("KeyCounts (live key counts in buckets of the key space)", () => {
     assert.equal(counts.count("\0" as ByteString, "\0" as ByteString).count, 3_001);
   });
 
-  it("keeps the number of stored buckets proportional to the live keys, not to all keys ever created", () => {
+  it("use a number of buckets that depends on the existing keys, not on all keys ever created", () => {
     const counts = new KeyCounts();
     const stored = new StoredCounts();
     const alive = new Set<ByteString>();
@@ -122,7 +122,7 @@ describe("KeyCounts (live key counts in buckets of the key space)", () => {
     assert.equal(stored.read().total, 1_000);
   });
 
-  it("merges empty buckets over several calls instead of all at once", () => {
+  it("merge empty buckets a few at a time after many keys have been deleted", () => {
     const counts = new KeyCounts();
     const stored = new StoredCounts();
     const alive = new Set(Array.from({ length: 100_000 }, (_, i) => keyOf(i)));
@@ -139,7 +139,7 @@ describe("KeyCounts (live key counts in buckets of the key space)", () => {
     assert.equal(stored.size, 1);
   });
 
-  it("returns each changed bucket once for saving, and gives the same counts after the saved buckets are loaded", () => {
+  it("are the same after the changed buckets have been saved and loaded again", () => {
     const counts = new KeyCounts();
     const alive = new Set(Array.from({ length: 5_000 }, (_, i) => keyOf(i)));
     for (const key of alive) counts.change(key, 1);

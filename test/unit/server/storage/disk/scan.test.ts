@@ -32,8 +32,8 @@ async function listOf(point: ReadPoint, limit: number): Promise<string[]> {
   return found;
 }
 
-describe("scan (key range scan of the disk engine)", () => {
-  it("examines only about as many unflushed in-memory keys as the range's limit requires", async () => {
+describe("A key range scan in the disk engine", () => {
+  it("examines only a few of the keys buffered in memory if the request has a small limit", async () => {
     const layers = [new CountingLayer(1), new CountingLayer(5_001)];
     for (let i = 0; i < 10_000; i++)
       layers[i < 5_000 ? 0 : 1]!.append(put(`k${100_000 + i}`, i + 2, 0), undefined);
@@ -44,7 +44,7 @@ describe("scan (key range scan of the disk engine)", () => {
     assert.equal((await listOf(point, 0)).length, 10_000);
   });
 
-  it("returns the first keys of the full result for any limit, when random puts and deletes are partly on disk and partly in memory", async () => {
+  it("returns the correct keys for any limit if some writes are on disk and others are still buffered in memory", async () => {
     const layout = new DiskLayout(1);
     for (let seed = 1; seed <= 100; seed++) {
       const prng = createPrng(seed);

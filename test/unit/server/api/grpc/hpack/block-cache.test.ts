@@ -6,7 +6,7 @@ const find = (cache: BlockCache<string>, text: string) => cache.find(block(`..${
 const add = (cache: BlockCache<string>, text: string) =>
   cache.add(block(`.${text}..`), 1, 1 + text.length, `result of ${text}`);
 
-describe("HPACK BlockCache (a cache of decoded header blocks)", () => {
+describe("The cache of decoded HPACK header blocks", () => {
   it("finds a block by its content, at any offset in the buffer", () => {
     const cache = new BlockCache<string>();
     assert.equal(find(cache, "abc"), undefined);
@@ -15,7 +15,7 @@ describe("HPACK BlockCache (a cache of decoded header blocks)", () => {
     for (const text of ["a", "bbc", "abcd", "abe"]) assert.equal(find(cache, text), undefined);
   });
 
-  it("keeps the last eight blocks", () => {
+  it("keeps only the eight most recently added header blocks", () => {
     const cache = new BlockCache<string>();
     for (let i = 0; i < 21; i++) {
       add(cache, `block ${i}`);
@@ -44,7 +44,7 @@ describe("HPACK BlockCache (a cache of decoded header blocks)", () => {
     }
   });
 
-  it("forgets all cached blocks on clear()", () => {
+  it("is empty after clear()", () => {
     const cache = new BlockCache<string>();
     cache.clear();
     for (let i = 0; i < 10; i++) add(cache, `block ${i}`);

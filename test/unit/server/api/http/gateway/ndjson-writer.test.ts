@@ -19,7 +19,7 @@ const large = (bytes: number): Buffer => {
   return Buffer.concat([small, Buffer.from([0x7a]), length, Buffer.alloc(bytes)]);
 };
 
-describe("NdjsonWriter", () => {
+describe("The writer of newline-delimited JSON responses", () => {
   const open = () => {
     const res = new FakeResponse();
     const events: string[] = [];
@@ -51,7 +51,7 @@ describe("NdjsonWriter", () => {
     assert.deepEqual([lines.bytes, lines.messages, responseBudget.bytes], [0, 0, before]);
   });
 
-  it("drops queued messages when the client disconnects, and reports a message that cannot be converted", async () => {
+  it("drops queued messages if the client disconnects, and reports an error if a message is not valid protobuf", async () => {
     const before = responseBudget.bytes;
     const gone = open();
     gone.lines.send(large(100_000));

@@ -433,7 +433,7 @@ describe("The HTTP key API", () => {
       assert.equal(response.headers.connection, "close");
     });
 
-    it("count the key's length once for the write and once more for a conditional header such as If-None-Match", async () => {
+    it("count the key twice toward the request size if the write has a conditional header such as If-None-Match", async () => {
       const ifNew = { "if-none-match": "*" };
       assert.equal((await put("/k", Buffer.alloc(bytesMax), ifNew)).status, 413);
       assert.equal((await put("/k", Buffer.alloc(bytesMax - 1), ifNew)).status, 204);

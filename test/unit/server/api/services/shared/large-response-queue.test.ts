@@ -49,7 +49,7 @@ describe("Large responses", () => {
     await until(() => responded() === count);
   }
 
-  it("of unary calls are deferred while unread responses exceed unreadResponseBytesMax", async () => {
+  it("to unary calls are delayed while clients have more than unreadResponseBytesMax bytes left to read", async () => {
     const api = new FakeApi(node);
     for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
@@ -71,7 +71,7 @@ describe("Large responses", () => {
     await assertDeferred(beginDelete, () => responded, 1);
   });
 
-  it("of Watch and RangeStream are delayed while the data that clients have not read exceeds unreadResponseBytesMax", async () => {
+  it("to Watch and RangeStream calls are delayed while clients have more than unreadResponseBytesMax bytes left to read", async () => {
     const api = new FakeApi(node);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     const watch = api.open("/etcdserverpb.Watch/Watch");
@@ -87,7 +87,7 @@ describe("Large responses", () => {
     await assertDeferred(begin, () => sent(), 2);
   });
 
-  it("of a transaction are encoded with a yield to the event loop after each large range result", async () => {
+  it("to transactions are encoded over several event-loop iterations, at least one per large range result", async () => {
     const clock = new SimClock();
     const api = new FakeApi(node, { clock });
     const keys = Array.from({ length: 20 }, (_, i) => `large ${i}`);

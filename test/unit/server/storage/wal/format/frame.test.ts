@@ -148,7 +148,7 @@ describe("WAL frame", () => {
     );
   });
 
-  it("has at least two 1 bits in every disk sector that it fills, so that one bit flip cannot look like an unwritten sector", () => {
+  it("sets at least two bits in every disk sector that it fills, so that a single bit flip cannot make the sector all zeros", () => {
     fc.assert(
       fc.property(run, fc.nat(20), (from, markers) => {
         const builder = new FrameBuilder(undefined);
@@ -193,7 +193,7 @@ describe("WAL frame", () => {
     );
   });
 
-  it("has a header that is valid only with the checksum seed of its own segment", () => {
+  it("fails its header checksum if it is read as part of a different WAL segment file", () => {
     const bytes = encodeMarker(frameType.marker, 7, 1234);
     assert.equal(decodeFrameHeader(bytes, 0, 1234)?.sequence, 7);
     assert.equal(decodeFrameHeader(bytes, 0, 1235), undefined);
