@@ -16,7 +16,7 @@ const member = { id: 2n ** 64n - 1n, name: "m", peerUrls: ["http://p"], clientUr
 function setUp(work: Partial<PeerRpcHandlers>) {
   const network = {
     ...noPeers,
-    call: (_peer: bigint, method: string, body: Uint8Array) =>
+    callPeer: (_peer: bigint, method: string, body: Uint8Array) =>
       handlePeerCall(work as PeerRpcHandlers, method, body),
   };
   return new RemoteLeader(network, 1_000);
@@ -63,7 +63,7 @@ describe("Peer RPC", () => {
   it("returns a peer's HashKV result", async () => {
     const network = {
       ...noPeers,
-      call: (_peer: bigint, method: string, body: Uint8Array) =>
+      callPeer: (_peer: bigint, method: string, body: Uint8Array) =>
         handlePeerCall(
           {
             hashKv: async (hashRevision: number) => ({
