@@ -97,8 +97,8 @@ describe("The gRPC server's memory limits across all connections", () => {
     );
     const [small, large, wellBehaved] = [await session(), await session(), await session()];
     const sendRequest = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
-    for (let i = 0; i < 3; i++) sendRequest(small);
-    for (let i = 0; i < 2; i++) sendRequest(large);
+    for (let i = 0; i < 2; i++) sendRequest(small);
+    for (let i = 0; i < 3; i++) sendRequest(large);
     await until(() => responseBudget.bytes > 4.9 * response.length);
     assert.ok(!large.destroyed && !responseBudget.isFull);
     for (let i = 0; i < 2; i++) sendRequest(large);
