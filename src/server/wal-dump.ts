@@ -63,8 +63,8 @@ export interface WalDump {
   readonly memberId: string;
   readonly commitIndex: number;
   /**
-   * Whether the WAL still has every entry from index 1. If not, `metastore wal dump` may fail to mark an
-   * entry as a duplicate of an earlier command, because the earlier entry is gone.
+   * Whether the WAL still has every entry from index 1. If it does not, `metastore wal dump` cannot recognize
+   * every duplicate command, because the first copy may be gone.
    */
   readonly complete: boolean;
   readonly snapshots: readonly LogPosition[];
@@ -190,8 +190,8 @@ function describeCommand(command: Command): Fields | undefined {
 }
 
 /**
- * Describes an auth change using only the fields that are safe to print, so that password hashes, signing
- * keys and any future secret stay out of the dump.
+ * Describes a change to users, roles or authentication settings for `metastore wal dump`. Only fields that
+ * are known to be safe are included, so that password hashes and signing keys are never printed.
  */
 function describeAuthChange({ kind, name, role, permission }: AuthChange): Fields {
   return {

@@ -65,8 +65,8 @@ const replacements: readonly (readonly [RegExp, string])[] = [
 ];
 
 /**
- * A regular expression and its replacement text, which reword oclif's error for an invalid integer flag. They
- * need the flag's name from the error's "Parsing --flag" prefix, so apply them before that prefix is removed.
+ * A search-and-replace rule that rewords oclif's error for an invalid integer flag. The rule takes the flag's
+ * name from the "Parsing --flag" prefix of the message, so it must run before that prefix is removed.
  */
 const integerWording = [
   /^Parsing (--\S+)\s+Expected an integer (.*) but received: (.*)/,

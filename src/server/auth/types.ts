@@ -16,8 +16,9 @@ export interface User {
   readonly roles: readonly string[];
   readonly hasNoPassword: boolean;
   /**
-   * The auth revision at which the user was created, its password last changed, or authentication was last
-   * disabled. Credentials verified before this revision are invalid.
+   * The oldest auth revision at which a login of this user is still valid. The auth revision counts changes
+   * to users and roles. This field is updated when the user is created, the password changes, or
+   * authentication is disabled.
    */
   readonly since: number;
 }
@@ -39,7 +40,7 @@ export interface Caller {
 }
 
 /**
- * The identity under which a member issues its own commands, rather than a client's. The user name is empty,
- * which no real user's can be.
+ * The caller identity for commands that a member issues on its own behalf. Its user name is empty, so it
+ * cannot be mistaken for a real user.
  */
 export const memberItself: Caller = { user: "", checkedAt: 0 };

@@ -1,4 +1,7 @@
-/** Reads a backup, which is an etcd database file, as a stream of state chunks. */
+/**
+ * Reads a backup, which is an etcd database file, and yields its metadata, leases and key-value records in
+ * chunks.
+ */
 
 import { StorageFailure } from "../../lib/errors.ts";
 import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";

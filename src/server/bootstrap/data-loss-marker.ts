@@ -7,10 +7,12 @@ import { supersededError } from "../node/index.ts";
 import type { MemberPaths } from "../storage/index.ts";
 
 /**
- * Writes a marker file which records that this member has lost its data. A member that started as a
- * single-member cluster writes it before exiting, when a peer reveals the loss (see
- * peer/admission/admission.ts). The marker blocks later starts, except with --force-new-cluster. Otherwise a
- * restart while the peers are down would serve an empty store.
+ * Writes a marker file to record that this member has lost its data. While the file exists, the member
+ * refuses to start without --force-new-cluster.
+ *
+ * This protects a member that started as a single-member cluster and then learned of the loss from a peer
+ * (see peer/admission/admission.ts). Without the file, it could restart while its peers are down and serve an
+ * empty store.
  */
 export async function writeDataLossMarker(fs: Fs, { member, dataLossMarker }: MemberPaths): Promise<void> {
   await (await fs.open(dataLossMarker, { access: "create" })).close();

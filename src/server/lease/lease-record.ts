@@ -1,4 +1,7 @@
-/** The data types of a lease: the replicated record, and the lessor's in-memory state around it. */
+/**
+ * The data types of a lease: the fields that are replicated through Raft, and the fields that a member keeps
+ * only in memory.
+ */
 
 import type { ByteString } from "../../lib/bytes.ts";
 import type { HeapNode } from "./expiry-heap.ts";
@@ -49,15 +52,15 @@ export interface Lease {
    */
   readonly serial: number;
   /**
-   * Identifies the period as leader in which this member last started to track the lease's expiry: 1 for the
-   * first time it was leader, 2 for the second, and so on. 0 if it has never tracked the lease.
+   * The number of times this member had become leader when it last started to track this lease's expiry, or 0
+   * if it has never tracked the lease.
    */
   epoch: number;
   /** The lease's entry in the leader's priority queue of expiry times. */
   readonly expiry: HeapNode;
   /**
-   * The lease's expiry time as reported to clients. A renewal counts only once a quorum has confirmed that
-   * this member is still the leader.
+   * The lease's expiry time as reported to clients. After a renewal, this time advances only once a quorum
+   * has confirmed that this member is still the leader.
    */
   confirmedDueMs: number;
   /**

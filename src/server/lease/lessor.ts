@@ -59,8 +59,8 @@ export interface TimeToLive {
 }
 
 /**
- * Placeholder for the time of a lease grant that a follower proposes. Only the leader knows the current time
- * on the replicated clock for lease deadlines.
+ * The timestamp in a lease grant that a follower proposes. It means "unknown", because only the leader can
+ * read the cluster-wide clock against which lease deadlines are measured.
  */
 export const LEASE_TIME_UNKNOWN = -1;
 /** Memory that a key attached to a lease takes in addition to the key itself, in bytes. */
@@ -150,8 +150,9 @@ export class Lessor implements LeaseDirectory {
   }
 
   /**
-   * Advances the replicated lease clock, and stores the lease deadlines that the command lists. Skips leases
-   * that an earlier log entry has revoked.
+   * Applies the leader's periodic lease command. This advances the cluster-wide millisecond counter against
+   * which lease deadlines are measured. It also stores the deadlines listed in the command, except those of
+   * leases that no longer exist.
    */
   tick(tick: LeaseTick): void {
     this.#advance(tick.leaseTimeMs);

@@ -11,18 +11,21 @@ import type { WatchEvent } from "./types.ts";
 
 /** The part of the key-value store that the watch subsystem uses. Tests supply a fake implementation. */
 export interface WatchSource {
-  /** The newest revision whose records are visible. */
+  /** The current revision of the key-value store. Watchers can read changes up to this revision. */
   readonly currentRevision: number;
   /** The compact revision, or -1 if the store was never compacted. */
   readonly compactRevision: number;
   /** Returns a cursor over the stored key changes between two revisions. */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * Returns the record of `key` at `revision`. If the data is on disk, this works only for keys changed by
-   * the write that is currently being sent to watchers.
+   * Returns the version that `key` had at `revision`. With the RocksDB engine, the key must be one of those
+   * changed by the write that watchers are currently being notified of.
    */
   at(key: ByteString, revision: number): VersionedRecord | undefined;
-  /** Prefetches records from disk. Undefined for the memory engine. */
+  /**
+   * Loads key-value records from RocksDB into memory before they are read. Undefined if the store keeps all
+   * data in memory.
+   */
   readonly loader?: EngineLoader | undefined;
   /** Keeps later compactions from removing any records until the returned function is called. */
   pin(): () => void;

@@ -12,14 +12,14 @@ import type { NodeHost, NodeParts } from "./node-parts.ts";
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
 /**
- * Number of Raft ticks that remain of a starting member's first election timeout after the rest has been
- * skipped. This short wait gives an existing leader time to contact the member.
+ * A starting member shortens its first election timeout to this many Raft ticks. The short wait still gives
+ * an existing leader time to contact the member.
  */
 const TICKS_LEFT_AT_START = 2;
 
 /**
- * Returns whether a member's Raft state contains only what bootstrapping wrote: it has no snapshot and has never been in
- * the term of a candidate or leader. Deleting such a member's data directory loses nothing.
+ * Returns whether a member has no snapshot and is still in the initial Raft term, before any election.
+ * Deleting such a member's data directory loses nothing.
  */
 export function isPristineRaftState(hasSnapshot: boolean, term: number): boolean {
   return !hasSnapshot && term <= BOOTSTRAP_TERM;
@@ -70,9 +70,9 @@ export class Startup {
   }
 
   /**
-   * Proposes an empty transaction and waits for it, if the cluster has not applied any command yet. Members
-   * tell clusters apart by a value that is derived from the first command. A member must have that value on
-   * disk before it announces its name to the cluster.
+   * Makes sure that the cluster has applied at least one command, by proposing an empty transaction if
+   * necessary. The first command gives the cluster a fingerprint that tells it apart from other clusters. A
+   * member must have the fingerprint on disk before it publishes its own name.
    */
   async #ensureFirstCommand(): Promise<void> {
     if (!this.#options.state.isBeforeFirstCommand) return;

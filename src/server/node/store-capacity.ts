@@ -29,9 +29,9 @@ export interface StoreCapacity {
  */
 const RECEIVED_SNAPSHOT_FACTOR = 1.5;
 /**
- * Applying log entries waits for a running compaction when the store's size exceeds its memory budget by this
- * factor. Normal operation stays below the factor: even deleting every key, which adds a tombstone per key,
- * at most doubles the size.
+ * If the store grows beyond this multiple of its memory budget, the member stops applying log entries until
+ * any running compaction finishes. Normal use stays below this limit, because even deleting every key (one
+ * tombstone each) at most doubles the store's size.
  */
 const COMPACTION_WAIT_FACTOR = 2;
 
@@ -72,11 +72,10 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
 }
 
 /**
- * Waits for a running compaction to finish if the in-memory store is far over its memory budget. In that
- * state, throws UsageError if the data that is still in use does not fit in memory.
+ * Keeps a member from running out of memory while it replays its log, when writes can outpace compaction.
  *
- * When a member replays its log, writes use up memory much faster than compactions free it. Without this
- * wait, the replay could run out of memory.
+ * Does nothing unless the in-memory store is far over its memory budget. If it is, waits for any running
+ * compaction to finish, or throws UsageError if the data would not fit even after that compaction.
  */
 export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;

@@ -63,19 +63,19 @@ export const peerLimits = {
   /** Maximum number of URLs from a peer's handshake that are dialled. */
   announcedUrlsMax: 4,
   /**
-   * This member stops if a peer keeps reporting, for this long, that another process uses the same member id.
-   * The timer restarts if the reports pause for more than `duplicateReportGapMsMax`.
+   * This member shuts down if a peer reports continuously for this long that a second process is using this
+   * member's id. The timer restarts after a long gap between reports (`duplicateReportGapMsMax`).
    */
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
   /**
-   * How long a member rejects writes and linearizable reads after a peer claims that the member's data
-   * directory is outdated. This applies if the claim cannot be verified.
+   * How long a member rejects writes and linearizable reads after a peer makes an unverifiable claim that the
+   * member is running on outdated data.
    */
   suspensionMs: 5_000,
   /**
-   * How long a member remembers that a peer belongs to a different cluster that uses the same ids. The member
-   * stops if a majority of the voters, and at least two, are remembered this way at the same time.
+   * How long a member remembers that a peer turned out to belong to another cluster with the same cluster id.
+   * The member shuts down if it remembers this about a majority of the voters (at least two) at once.
    */
   foreignReportMsMax: 30_000,
   /**

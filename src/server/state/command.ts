@@ -27,9 +27,8 @@ export type Command =
   | { readonly kind: "leaseGrant"; readonly id: bigint; readonly ttl: number; readonly leaseTimeMs: number }
   | { readonly kind: "leaseRevoke"; readonly request: LeaseRevokeRequest }
   /**
-   * A command that advances the replicated counter of elapsed milliseconds against which leases expire. It
-   * also stores lease deadlines in the replicated state; `fixed` lists the id and deadline of each such
-   * lease.
+   * A command that advances the cluster-wide millisecond counter against which lease deadlines are measured.
+   * It also makes all members store the lease deadlines that are listed in its `fixed` field.
    */
   | {
       readonly kind: "leaseTick";

@@ -11,8 +11,8 @@ export interface AuditSink {
 }
 
 /**
- * The audit record of one request. The code that executes the request fills it in, so the log shows the request that was
- * executed and the user that was authorized, not a second interpretation of the client's bytes.
+ * The audit log record of one client request. The code that executes the request fills in the record, so that
+ * the log shows exactly what was executed and for which user.
  */
 export class AuditEntry {
   /** Name of the user for whom permissions were checked. Empty if the request was not authenticated. */
@@ -40,8 +40,8 @@ export class AuditEntry {
   }
 
   /**
-   * Records the decoded request, which must not contain a password. Later requests of the same call are
-   * ignored, such as the transactions that a Lock call executes internally.
+   * Stores the decoded client request in the audit record. The request must not contain a password. Only the
+   * first request is kept, so the transactions that a Lock RPC runs internally do not overwrite it.
    */
   setRequest(request: object): void {
     if (this.#request !== undefined) return;

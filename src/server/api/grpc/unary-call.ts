@@ -46,7 +46,7 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
     this.host.abandonedCalls++;
   }
 
-  /** Receives the handler's encoded response and sends it. */
+  /** Sends the encoded response that the RPC handler produced to the gRPC client. */
   onValue(message: MaybePromise<Buffer>): void {
     if (message instanceof Promise) {
       this.#respondWhenResolved(message);
@@ -61,7 +61,9 @@ export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<
     this.fail(error);
   }
 
-  /** Marks the handler as finished before the status is sent. */
+  /**
+   * Ends the gRPC call with an error status, after recording that its request handler is no longer running.
+   */
   override fail(error: unknown): void {
     this.#markHandlerDone();
     super.fail(error);

@@ -12,8 +12,9 @@ import { DecodeError } from "../../../lib/errors.ts";
 
 export const pageKind = { branch: 1, leaf: 2, meta: 4 } as const;
 /**
- * Flag of a leaf element whose value is a bucket header: root page u64, sequence u64. If the root is 0, the
- * bucket's page follows inline.
+ * The bbolt flag that marks an entry in a leaf page as a bucket. The entry's value starts with two 64-bit
+ * numbers: the bucket's root page id and its sequence number. If the page id is 0, the bucket's contents
+ * follow in the same value.
  */
 export const bucketElement = 1;
 
@@ -24,7 +25,10 @@ export const elementBytes = 16;
 export const bucketHeaderBytes = 16;
 export const metaPageBytes = pageHeaderBytes + 64;
 
-/** The magic number and format version that follow the header of each meta page. */
+/**
+ * The magic number that identifies a bbolt database file. It is stored in each meta page, before the format
+ * version.
+ */
 const MAGIC = 0xed0c_daed;
 const VERSION = 2;
 const CHECKSUM_AT = 56;
@@ -101,7 +105,7 @@ export function isBolt(start: Buffer): boolean {
   return start.length >= metaPageBytes && start.readUInt32LE(pageHeaderBytes) === MAGIC;
 }
 
-/** Decodes and validates the start of a meta page. Throws DecodeError. */
+/** Decodes and validates a meta page of a bbolt database file. Throws DecodeError if the page is invalid. */
 export function decodeMetaPage(page: Buffer): BoltMeta {
   if (!isBolt(page)) throw new DecodeError("the file does not start with a bbolt meta page");
   const meta = page.subarray(pageHeaderBytes);

@@ -18,9 +18,9 @@ const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
 /**
- * Errors which guarantee that the leader's periodic proposal of the lease time and deadlines will never take
- * effect. With `leaderChanged`, the entry may still reach the log, but the state machine skips it (see
- * `Proposer.beginIncarnation`).
+ * The leader periodically proposes a command that stores lease deadlines. If the proposal fails with one of
+ * these errors, the command is certain never to take effect. After `leaderChanged` it may still reach the
+ * Raft log, but the state machine skips it (see `Proposer.beginIncarnation`).
  */
 const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
@@ -44,8 +44,8 @@ const LEASE_IN_COMMAND_BYTES = 25;
 const TAKEOVER_BATCH_SIZE = 2_000;
 
 /**
- * A batch of leases whose deadlines one command will remove from the replicated state. Their renewals wait
- * until that command is applied.
+ * A batch of leases that clients want to renew, but whose old deadlines are stored in the Raft log. One
+ * command clears all of those deadlines, and the renewals wait until it is applied.
  */
 interface FloatBatch {
   readonly ids: Set<bigint>;
@@ -101,7 +101,9 @@ export class LeaseManager {
    * the proposals are applied.
    */
   readonly #floating = new Set<Deferred<void>>();
-  /** Renewals of leases that have already expired, by lease id. They wait for the revocation. */
+  /**
+   * Keep-alive requests for expired leases, by lease id. Each request waits until its lease has been revoked.
+   */
   readonly #expiring = new Map<bigint, Deferred<void>>();
   /**
    * Settles when the most recent request to list all leases is complete. The next such request waits for it.
@@ -120,8 +122,8 @@ export class LeaseManager {
     /** Proposes a command to Raft only if this member is the leader. Otherwise rejects with `notLeader`. */
     readonly proposeAsLeader: ServerNode["propose"];
     /**
-     * Waits for a ReadIndex round (see `ServerNode.readBarrier`). When it resolves, a quorum has confirmed
-     * the current leader.
+     * Resolves when a quorum has confirmed the current leader through Raft's ReadIndex protocol (see
+     * `ServerNode.readBarrier`).
      */
     readonly readBarrier: () => Promise<void>;
     /** Failpoint that delays the renewal of an existing lease (see `NodeOptions.beforeRenewal`). */
@@ -263,9 +265,9 @@ export class LeaseManager {
   }
 
   /**
-   * Renews a lease a second time, just before the keep-alive response is sent. The client counts the TTL from
-   * that response, and the leadership check after the first renewal may have been slow. Also clears any old
-   * deadline that was stored in the Raft log meanwhile.
+   * Renews a lease again just before the keep-alive response is sent, because the client counts the TTL from
+   * that response. Time may have passed since the first renewal, while a quorum confirmed this member's
+   * leadership. If an outdated deadline was written to the Raft log in that time, it is cleared.
    * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
   async #renewAgain(id: bigint): Promise<boolean> {

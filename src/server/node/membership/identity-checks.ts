@@ -38,8 +38,9 @@ export class IdentityChecks implements IdentityInfo {
   readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
   /**
-   * The value that distinguishes this cluster from others with the same cluster and member ids, as found in
-   * the committed log at startup. It is used until the state machine has applied its first command.
+   * The cluster's fingerprint, as found in the committed log at startup. A fingerprint is derived from a
+   * cluster's first command, and tells apart clusters that have the same ids. This copy is used until the
+   * state machine has applied that command.
    */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;
@@ -79,9 +80,9 @@ export class IdentityChecks implements IdentityInfo {
   }
 
   /**
-   * Returns whether `peer` has run as a member of this cluster before, which reveals a peer that restarts
-   * without its data. Uncommitted log entries received since startup count as evidence too, because that peer
-   * may be the leader that sent them.
+   * Returns whether `peer` has run as a member of this cluster before. If so, and the peer now has no data,
+   * it must have lost its data. Uncommitted log entries received since startup are also searched, because the
+   * peer may have sent them as leader.
    */
   hasStarted(peer: bigint): boolean {
     const { state, log } = this.#options;

@@ -40,24 +40,27 @@ export interface ProposerOptions {
     | "status"
   >;
   readonly proposals: PendingProposals;
-  /** The ids of this member and of its current process, which are put into every command that it proposes. */
+  /**
+   * The member id and an id for the current run of this member's process. Every command that the member
+   * proposes carries both.
+   */
   readonly incarnation: Omit<CommandId, "sequence">;
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
   /**
-   * Returns the sequence number of the newest applied command that the given run of a member's process has
-   * proposed, or 0 if there is none.
+   * Returns the sequence number of the last applied command from one process, or 0 if there is none. The
+   * argument identifies the process by its member id and an id that changes at every restart.
    */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
   readonly isAuthenticated: () => boolean;
-  /** Schedules a cycle of the Raft loop (`RaftLoop.wake`). */
+  /** Wakes the loop that drives Raft (`RaftLoop.wake`), so that it persists and sends new proposals. */
   readonly wake: () => void;
   /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
   /**
-   * Returns whether this member must hold back proposals because a peer has claimed that its data directory
-   * is outdated. See "Superseded members" in `peer/DESIGN.md`.
+   * Returns whether this member must hold back proposals because a peer has claimed that this member's data
+   * is an outdated copy. See "Superseded members" in `peer/DESIGN.md`.
    */
   readonly isSuspended: () => boolean;
 }
@@ -175,8 +178,8 @@ export class Proposer {
   }
 
   /**
-   * Switches to a new incarnation id, which identifies this process in the commands that it proposes.
-   * Proposals that are pending under the previous id fail, because they will not be applied.
+   * Changes the id with which this process tags the commands that it proposes. All pending proposals are
+   * rejected, because commands with the old id will not be applied.
    */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
@@ -184,9 +187,9 @@ export class Proposer {
   }
 
   /**
-   * Returns the sequence number for this process's next command. It is higher than any that the process has
-   * used in an applied log entry. Without that check, a virtual machine reverted to a snapshot could reuse
-   * numbers, and its commands would be dropped as duplicates.
+   * Returns the sequence number for the next command that this process proposes. The number is higher than
+   * that of every applied command from this process. This matters if a virtual machine is rolled back: the
+   * process could otherwise reuse numbers, and its commands would be dropped as duplicates.
    */
   #nextSequence(): number {
     const { proposals, lastAppliedSequence } = this.#options;
@@ -204,10 +207,11 @@ export class Proposer {
 }
 
 /**
- * Returns the bytes to propose again if a proposal is lost, or undefined if the command must not be repeated.
+ * Returns the encoded command to propose again if the first proposal is lost, or undefined if it must not be
+ * retried.
  *
- * Commands that only the leader may propose are not repeated, except lease grants. A repeated grant omits the
- * old leader's timestamp, because that would distort the new leader's clock for lease deadlines.
+ * Of the commands that only the leader may propose, only lease grants are retried. The retry omits the
+ * grant's timestamp, because the old leader's time could distort the new leader's lease deadlines.
  */
 function retryDataOf(
   { command, ...proposed }: ProposedCommand,

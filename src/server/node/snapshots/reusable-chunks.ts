@@ -1,6 +1,6 @@
 /**
- * An optimization for taking local snapshots (snapshotter.ts). Key versions that are already in the previous
- * snapshot file do not have to be serialized again.
+ * Speeds up writing a Raft snapshot (snapshotter.ts) by copying key-value data from the previous snapshot
+ * file instead of serializing it again.
  */
 
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";

@@ -11,12 +11,12 @@ import { broadcastAppend } from "./replication.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
 
 /**
- * The kind of campaign. A `transfer` campaign is requested by the current leader, so voters disregard the
- * leader lease.
+ * The kind of Raft election campaign. A `transfer` campaign is requested by the current leader, so members
+ * may vote in it even if they have recently heard from that leader.
  */
 export type CampaignKind = "preElection" | "election" | "transfer";
 
-/** Context that identifies the vote requests of a leadership transfer. */
+/** The value of a vote request's `context` field if the election is part of a leadership transfer. */
 const TRANSFER_CONTEXT = new TextEncoder().encode("CampaignTransfer");
 
 export function isTransferVote(message: Message): boolean {

@@ -29,8 +29,8 @@ interface LayerKey {
 }
 
 /**
- * Result of looking up a key in an in-memory batch of records. It is undefined if the batch knows nothing
- * about the key. Its `record` is undefined if the batch knows that the key did not exist.
+ * The result of looking up a key in the in-memory write buffer. Undefined means that the buffer has no
+ * information about the key. `{ record: undefined }` means that the key is known not to have existed.
  */
 export type LayerLookup = { readonly record: VersionedRecord | undefined } | undefined;
 

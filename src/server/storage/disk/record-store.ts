@@ -45,17 +45,20 @@ import { ReadBudget, ViewReader } from "./view-reader.ts";
  */
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
- * Size limit of the disk engine's in-memory write buffer, as a fraction of the memory that one read may use.
- * Above it, the next command waits until the buffer is written to the database. The fraction is small because
- * writing the buffer temporarily takes about ten times its size in memory.
+ * Size limit of the disk engine's in-memory write buffer, as a fraction of the memory limit for a single
+ * read. When the buffer is full, the next command waits until it is flushed. The fraction is small because a
+ * flush temporarily needs about ten times the buffer's size in memory.
  */
 const LAYER_SHARE = 1 / 16;
 /**
- * Limits how much data one prefetch reads from disk into memory. The limit is about this number times
- * `partBytesMax`, the size of one database write of a very large command.
+ * Approximate limit on the data that one prefetch loads from disk into memory, as a multiple of the
+ * `partBytesMax` option (4 MiB by default).
  */
 const LOADED_PARTS_MAX = 4;
-/** Default size, in bytes, of the parts in which a very large command is written to the database. */
+/**
+ * A command that changes a lot of data is stored in several database writes. This is the default size of each
+ * write, in bytes.
+ */
 export const PART_BYTES_MAX = 4 * 1_048_576;
 
 export interface RecordStoreOptions {
@@ -64,8 +67,8 @@ export interface RecordStoreOptions {
   readonly totals: StoreTotals;
   readonly cacheSizeBytes: number;
   /**
-   * Approximate limit on the memory that one read may use for the records it loads, in bytes. It also limits
-   * the size of the in-memory batches of unwritten records.
+   * Approximate limit, in bytes, on the memory that one read may use for the records it loads. The size limit
+   * of the in-memory write buffer also depends on this value.
    */
   readonly readBytesMax: number;
   /** Approximate size of the parts in which a very large command is written to the database, in bytes. */
@@ -76,7 +79,7 @@ export interface RecordStoreOptions {
    * key-value records. Called when a flush starts.
    */
   readonly checkpoint: () => Checkpoint;
-  /** The state machine data that was last written to the database together with key-value records. */
+  /** The state machine's metadata, such as the applied log index, as of the last flush to the database. */
   readonly storedCheckpoint: Checkpoint;
   /**
    * Called once if the store fails, for example because a database read or write fails or data is corrupt.
@@ -106,23 +109,23 @@ export class RecordStore {
   readonly #cache: RecordCache;
   readonly counts = new KeyCounts();
   /**
-   * The layers (in-memory batches of records not yet in the database), oldest first. Appends go to the last
-   * one.
+   * The in-memory write buffers that hold records not yet in the database, oldest first. New records go into
+   * the last buffer.
    */
   #layers: DiskLayer[];
   #loaded: LoadedReads | undefined;
   readonly #reader: ViewReader;
-  /** Record count and sizes, including the records that are not yet in the database. */
+  /** Number and total size of all key-value records, including those not yet written to the database. */
   #totals: StoreTotals;
   /**
-   * Number and total size of the key-value records in the database, excluding those of a command that is only
-   * partly written.
+   * Number and total size of the key-value records in the database. If a large command is stored in several
+   * writes, its records count only after the last write.
    */
   #stored: StoreTotals;
   #storedCheckpoint: Checkpoint;
   /**
-   * Identifies the last key-value record written to the database, by its revision and its position within
-   * that revision. The record may belong to a command that is only partly written.
+   * The revision and sub-revision of the last key-value record written to the database. The command that
+   * created this record may have further records that are not written yet.
    */
   #written: RecordPosition;
   /**
@@ -132,8 +135,8 @@ export class RecordStore {
   #incrementalWrites = 0;
   #incrementalWritesEnded: Deferred<void> | undefined;
   /**
-   * Number of append() calls. A read compares it before and after a lookup to detect that its result may be
-   * stale.
+   * Number of records appended to the store so far. If this number changes during a database lookup, the
+   * result of the lookup may be stale.
    */
   #appends = 0;
   readonly #reads = new Set<{ readonly revision: number }>();
@@ -178,8 +181,8 @@ export class RecordStore {
   }
 
   /**
-   * Resolves once the database's metadata points to this store's records as the member's live data. If this
-   * store was loaded from a snapshot, the member's previous records can then be deleted.
+   * Resolves once the database marks this set of key-value records as the member's current data. If the
+   * records came from a snapshot, the data that they replace can then be deleted.
    */
   get rootWritten(): Promise<void> {
     return this.#rootWritten.promise;
@@ -361,8 +364,8 @@ export class RecordStore {
   }
 
   /**
-   * Loads the requested keys and key ranges into memory, in order. Loading may stop early at the memory
-   * limit, so the result includes a `count` of the requests that were loaded.
+   * Loads a list of keys and key ranges from disk into memory, in order. Stops early if the memory limit is
+   * reached. The returned `count` says how many items of the list were loaded.
    */
   async #read(
     readSet: readonly PrefetchRequest[],

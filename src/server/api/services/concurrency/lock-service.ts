@@ -14,8 +14,8 @@ import type { ServiceContext } from "../shared/service-context.ts";
 import { WaitQueue } from "./wait-queue.ts";
 
 /**
- * Creates the handlers of etcd's `v3lockpb.Lock` gRPC service, which offers distributed locks to clients
- * without a lock library. The oldest entry of a wait queue (wait-queue.ts) holds the lock.
+ * Creates the handlers of etcd's `v3lockpb.Lock` gRPC service, which provides distributed locks. Clients get
+ * a lock in the order in which they joined its queue (see wait-queue.ts).
  */
 export function createLockService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, operations } = context;

@@ -12,7 +12,10 @@ import { limits } from "../../../../lib/limits.ts";
 import { responseBudget } from "../../transport/response-budget.ts";
 import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
-/** Number of keys that a range read may load from disk before their sizes are known. */
+/**
+ * Number of key-value pairs that a range read may load from disk before it can check how much memory they
+ * take.
+ */
 const LIST_KEYS_UNSEEN = 16;
 
 /**

@@ -75,7 +75,8 @@ export function encodeMarker(type: 2 | 3, sequence: number, seed: number): Buffe
 }
 
 /**
- * Decodes the frame header at `at`. Returns undefined if the bytes are not a valid header for this segment.
+ * Decodes the header of the write-ahead log frame at offset `at`. Returns undefined if the header is invalid,
+ * for example because its checksum is wrong.
  */
 export function decodeFrameHeader(source: Buffer, at: number, seed: number): FrameHeader | undefined {
   if (at + frameHeaderBytes > source.length) return undefined;
