@@ -3,7 +3,10 @@
 /** A member's response to Maintenance.Status, with ids in hexadecimal. */
 export interface MemberStatus {
   readonly version: string;
-  /** The cluster version as this member knows it, or "" for etcd before 3.6, which does not report it. */
+  /**
+   * The cluster version that this member reports in its status. It is "" if the member runs an etcd release
+   * older than 3.6.
+   */
   readonly clusterVersion: string;
   /** The leader's id in hexadecimal, or undefined if the member knows no leader. */
   readonly leaderId: string | undefined;
@@ -60,8 +63,8 @@ export interface MemberSample {
   /** The reason why the member's status could not be fetched, or undefined if it was fetched. */
   readonly failure: string | undefined;
   /**
-   * True if the status request to this member timed out, but the member does not count as unreachable yet. It
-   * counts as unreachable only after a longer silence.
+   * True if the status request to this member timed out, but the member has not yet been silent long enough
+   * to count as unreachable.
    */
   readonly isLate: boolean;
   /** Response time of the status request, in milliseconds. */

@@ -6,8 +6,8 @@ import { Readable } from "node:stream";
 import { UsageError } from "../../lib/errors.ts";
 
 /**
- * What this process reads from stdin: the commands of `batch`, or a file given as "-". Undefined while stdin
- * is unused.
+ * What this process reads from stdin: the commands for `metastore batch`, or the contents of a file argument
+ * given as "-". Undefined while stdin is unused.
  */
 let use: "commands" | "file" | undefined;
 
@@ -21,8 +21,8 @@ export function linesOfStdin(): AsyncIterable<string> {
 }
 
 /**
- * Returns stdin if it has been reserved for `batch` or for a file argument of "-". Otherwise returns
- * undefined without accessing `process.stdin`, which would open it.
+ * Returns stdin if this process already uses it for input, and undefined otherwise. Callers avoid accessing
+ * `process.stdin` directly, because that would open it.
  */
 export function openedStdin(): Readable | undefined {
   return use === undefined ? undefined : process.stdin;

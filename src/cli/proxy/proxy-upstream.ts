@@ -75,8 +75,8 @@ export class ProxyUpstream {
   readonly #avoidedMs = new Map<Endpoint, number>();
 
   /**
-   * Creates the connector without opening a connection. `tls` applies to all endpoints that do not start with
-   * http:// or unix://.
+   * Stores the member endpoints that the gRPC proxy can connect to. No connection is opened yet. The `tls`
+   * settings apply to all endpoints that do not start with http:// or unix://.
    */
   constructor(endpoints: readonly Endpoint[], tls: TlsOptions | undefined) {
     this.#endpoints = endpoints;

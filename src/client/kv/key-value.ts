@@ -1,4 +1,4 @@
-/** The key-value pair and the response header that calls return. */
+/** The types in which the client library returns key-value pairs and response headers. */
 
 import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";

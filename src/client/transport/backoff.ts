@@ -1,4 +1,4 @@
-/** Retry delays and random endpoint order. */
+/** Helpers with which the client computes its retry delays and shuffles its list of endpoints. */
 
 const firstDelayMs = 50;
 /**
@@ -8,8 +8,8 @@ const firstDelayMs = 50;
 const longestDelayMs = 500;
 
 /**
- * Returns the retry delay in milliseconds after `round` failed rounds over all endpoints (at least 1). The
- * delay doubles with each round up to a limit, with jitter so that clients do not all retry together.
+ * Returns the delay before the next retry, in milliseconds. `round` is the number of times that all endpoints
+ * have been tried and failed, starting at 1. The delay grows exponentially up to a limit, with random jitter.
  */
 export function backoffMs(round: number): number {
   const ceilingMs = Math.min(longestDelayMs, firstDelayMs * 2 ** Math.min(round - 1, 10));

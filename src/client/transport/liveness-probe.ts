@@ -39,8 +39,8 @@ export class LivenessProbe {
   #isOn = false;
   #bytesSeen = 0;
   /**
-   * Number of consecutive periodic checks that found no new bytes from the server. It is not reset between
-   * calls, because calls with short timeouts may end before a dead server is detected.
+   * Number of consecutive periodic checks that found no new bytes from the server. The count carries over
+   * from one RPC to the next, so that a dead server is detected even if every RPC has a short timeout.
    */
   #idleChecks = 0;
 

@@ -42,8 +42,8 @@ export const decodeHealthCheckResponse = decoder(readHealthCheckResponse);
 type HealthEntry = readonly [service: string, response: HealthCheckResponse];
 
 /**
- * Writes one entry of the status map. Protobuf encodes a map as repeated messages with `key = 1` and `value =
- * 2`.
+ * Encodes one service's name and health status as a protobuf map entry. The name is field 1 and the status is
+ * field 2.
  */
 function writeHealthEntry(writer: Writer, [service, response]: HealthEntry): void {
   writer.message(0x12, response, writeHealthCheckResponse);

@@ -44,8 +44,8 @@ Running members reload their certificates automatically. To renew certificates, 
   };
 
   /**
-   * Delays the command's exit, even after Ctrl-C, until all files are written, so that no private key is left
-   * without its certificate.
+   * Delays the command's exit, even after Ctrl-C, until all certificate and key files are written. Otherwise
+   * a private key could be left without its certificate.
    */
   protected override async dispose(): Promise<void> {
     await this.work?.catch(() => undefined);

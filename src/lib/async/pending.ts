@@ -25,10 +25,11 @@ export class Pending<T> implements PromiseLike<T> {
   #isSettled = false;
 
   /**
-   * Transforms the future result with the function `convert`, like `Promise.then` but without allocating a
-   * new object. If `convert` throws, the operation fails with that error.
+   * Transforms the eventual result of this operation with `convert`. Unlike `Promise.then`, it returns this
+   * same object, typed for the new result. If `convert` throws, the operation fails with that error.
    *
-   * Call this at most once, before registering a listener. Afterwards, use only the returned reference.
+   * Call this at most once, before registering a listener. Afterwards, use the object only through its new
+   * type.
    */
   map<U>(convert: (value: T) => U): Pending<U> {
     const mapped = this as unknown as Pending<U>;

@@ -9,8 +9,8 @@ const zeros = Buffer.alloc(ZERO_CHUNK_BYTES);
 /** Number of bytes that are truncated at a time when a large file is deleted gradually. */
 const FREED_BYTES_MAX = 4 * 1024 * 1024;
 /**
- * When a large file is deleted gradually, each truncation is followed by a pause of this many times the
- * truncation's duration.
+ * Sets the length of the pauses when a large file is deleted by truncating it in steps. Each pause lasts as
+ * long as the preceding step, multiplied by this factor.
  */
 const FREE_PAUSE_FACTOR = 4;
 
@@ -93,11 +93,11 @@ export async function retire(fs: Fs, path: string): Promise<string> {
 }
 
 /**
- * Deletes an obsolete file by truncating it a few MiB at a time. With a `throttle`, it pauses between the
- * steps.
+ * Deletes an obsolete file by truncating it a few MiB at a time. If `throttle` is given, it pauses between
+ * the steps.
  *
- * A file system mounted with "discard" blocks other syncs while it frees blocks. Freeing 100 MiB in one call
- * stalled the WAL for 160 ms, and doing so in steps without pauses let almost no writes through for 300 ms.
+ * Freeing a large file at once can stall WAL writes, because a file system mounted with "discard" blocks
+ * syncs while it frees blocks.
  *
  * A file that has another hard link is only unlinked, because truncating it would destroy the other copy.
  */

@@ -32,15 +32,15 @@ export interface Fs {
   unlink(path: string): Promise<void>;
   /** Removes a file, or a directory with its contents. Succeeds if `path` does not exist. */
   removeTree(path: string): Promise<void>;
-  /** Removes all permissions of the group and of other users. */
+  /** Changes a file's mode so that only its owner has access. */
   restrictMode(path: string): Promise<void>;
   /** Returns the bytes available to this user on the file system that contains `path`. */
   freeBytes(path: string): Promise<number>;
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): Promise<void>;
   /**
-   * Locks a directory by creating a lock entry in it. `path` is the directory followed by the prefix of the
-   * entry's name.
+   * Locks a directory against use by other processes, by creating a lock file in it. The lock file's path
+   * starts with `path`.
    *
    * Rejects with DirectoryLocked if a live process holds the lock. A lock that is stale, or was copied from
    * another directory, is removed.
@@ -55,11 +55,14 @@ export interface Fs {
 
 export interface OpenOptions {
   /**
-   * With "create", the file must not exist and is created with mode 0600. With "read" and "write", it must
-   * exist.
+   * How to open the file. "read" and "write" open an existing file. "create" creates a new file with mode
+   * 0600, and fails if the file exists.
    */
   readonly access: "read" | "write" | "create";
-  /** Each write is durable when it completes: by O_DSYNC, or by a sync after the write if that flag is not sufficient. */
+  /**
+   * If true, each write to the file is durable by the time it completes. This uses O_DSYNC, or a sync after
+   * each write on platforms where O_DSYNC is not sufficient.
+   */
   readonly durable?: boolean;
 }
 
@@ -70,8 +73,8 @@ export interface FsFile {
    */
   write(buffers: readonly Uint8Array[], position: number, done: (error: Error | undefined) => void): void;
   /**
-   * Fills `target` from `position` and returns the number of bytes read, which is smaller only at the end of
-   * the file.
+   * Reads from the file at offset `position` into the buffer `target`, and returns the number of bytes read.
+   * The buffer is filled completely unless the file ends first.
    */
   read(target: Uint8Array, position: number): Promise<number>;
   size(): Promise<number>;
@@ -149,8 +152,8 @@ export class NodeFs implements Fs {
   }
 
   /**
-   * Creates one level at a time. Node's recursive `mkdir` loops forever on a file system such as /proc, which
-   * rejects new directories with ENOENT.
+   * Creates a directory and its missing parents, one at a time. Node's recursive `mkdir` is avoided because
+   * it loops forever on file systems such as /proc.
    */
   async createDirectory(path: string): Promise<void> {
     const isDirectory = async (directory: string): Promise<boolean> =>
@@ -244,8 +247,8 @@ class NodeFile implements FsFile {
   }
 
   /**
-   * Writes a list of buffers to the file, retrying after partial writes. Writing starts in the buffer with
-   * index `first`, after its first `skip` bytes.
+   * Writes a list of buffers to the file, continuing after partial writes. `first` is the index of the buffer
+   * to start with, and `skip` is the number of its bytes that are already written.
    */
   #writeFrom(
     buffers: readonly Uint8Array[],

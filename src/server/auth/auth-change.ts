@@ -42,7 +42,8 @@ export interface AuthChange {
   readonly hasNoPassword: boolean;
   readonly permission: Permission | undefined;
   /**
-   * The key for signing simple tokens. Only an "enable" change uses it, and only if the store has no key yet.
+   * The secret key for signing simple (non-JWT) auth tokens. It is read only from the command that enables
+   * authentication, and only if the cluster has no such key yet.
    */
   readonly tokenKey: ByteString;
 }

@@ -297,9 +297,9 @@ export class AuthStore {
   }
 
   /**
-   * Grants a permission to a role, whose permissions are sorted by start key. As in etcd, it looks only at
-   * the first permission whose start key is at or after the new start key. If that permission covers the same
-   * range, it is replaced. Otherwise the new permission is added.
+   * Grants a permission to a role, and keeps the role's permissions sorted by start key. An existing
+   * permission for the same key range is replaced. As in etcd, if several permissions have that start key,
+   * only the first is considered for replacement.
    */
   #grantPermission(name: string, permission: Permission | undefined): void {
     if (permission === undefined) throw new RequestError("permissionNotGiven");

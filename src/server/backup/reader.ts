@@ -17,8 +17,8 @@ import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 /** Summary of a backup that has been fully validated. */
 export interface BackupReport extends BackupEnd {
   /**
-   * CRC-32C of the backup's key-value records. It is equal for backups from members of one cluster that have
-   * the same revision and compaction revision, unless a compaction was running.
+   * CRC-32C of the backup's key-value records. Two backups of one cluster have the same checksum if their
+   * revisions and compact revisions match, unless one was taken during a compaction.
    */
   readonly hash: number;
   readonly revision: number;
@@ -75,18 +75,21 @@ export class BackupReader {
     return new BackupReader(file.name, await openEtcdSource(file, skipsHashCheck));
   }
 
-  /** Opens the database in a directory restored by etcdutl. Unlike a backup, it has no trailing hash. */
+  /**
+   * Opens the database file in a data directory that etcdutl has restored. Unlike an etcd backup, this file
+   * does not end with a checksum.
+   */
   static async ofDatabase(file: BackupFile): Promise<BackupReader> {
     return new BackupReader(file.name, await openEtcdDatabase(file));
   }
 
   /**
-   * Validates the backup's leases and key-value records, and yields them as serialized chunks. When iteration
-   * ends, the generator's return value is a summary of the backup. A backup can be iterated only once.
+   * Validates the backup's leases and key-value records, and yields them as serialized chunks. The generator
+   * returns a summary of the backup when it ends. A backup can be iterated only once.
    *
    * @param onRecord - Called with each key-value record, oldest first.
-   * @param orphans - Keys that refer to a lease that the backup does not contain. They are yielded without a
-   *   lease.
+   * @param orphans - Keys whose lease is missing from the backup. These keys are yielded with no lease
+   *   attached.
    * @throws StorageFailure if the backup is corrupt.
    */
   async *chunks(

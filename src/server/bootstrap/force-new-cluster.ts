@@ -34,8 +34,8 @@ export async function forceNewCluster(options: {
   readonly storage: Pick<MemberStorage, "identity" | "opened" | "state" | "durable">;
   readonly fetchMembers: FetchMembers;
   /**
-   * A promise that resolves with the error if the disk fails. Without it, startup would wait forever for a
-   * WAL write that cannot complete.
+   * Resolves with the error if the disk fails. Startup uses this promise to stop waiting for a WAL write that
+   * will never complete.
    */
   readonly failure: Promise<Error>;
   readonly clock: Clock;

@@ -17,9 +17,8 @@ const PROCESS_RESERVE_BYTES = 144 * MIB;
 /** JavaScript heap that a member needs even with an empty store, in bytes. */
 const HEAP_RESERVE_BYTES = 32 * MIB;
 /**
- * Bytes of JavaScript heap needed per byte of stored data. The factor allows for a second copy of the data
- * while a snapshot is installed, for heap fragmentation, and for the tombstones that deletes add until the
- * next compaction.
+ * Bytes of JavaScript heap needed per byte of stored data. The factor allows for heap fragmentation,
+ * tombstones, and a second copy of the data during the installation of a Raft snapshot.
  */
 const HEAP_PER_STORED_BYTE = 3.5;
 /**
@@ -47,7 +46,7 @@ export interface AvailableMemory {
    * less.
    */
   readonly totalBytes: number;
-  /** V8's limit for long-lived objects (`node --max-old-space-size`). */
+  /** Maximum size of the V8 heap for long-lived objects, in bytes (`node --max-old-space-size`). */
   readonly heapBytes: number;
 }
 
@@ -67,8 +66,8 @@ export interface MemoryBudget extends AvailableMemory {
    */
   readonly loadableBytes: number;
   /**
-   * Size in bytes above which applied log entries are dropped from memory, unless a follower needs them after
-   * a snapshot.
+   * Maximum total size of the applied Raft log entries that are kept in memory, in bytes. More may be kept
+   * for a follower that is catching up from a snapshot.
    */
   readonly appliedLogBytes: number;
   /**
@@ -77,8 +76,9 @@ export interface MemoryBudget extends AvailableMemory {
    */
   readonly catchUpLogBytes: number;
   /**
-   * Maximum total size, in bytes, of this member's proposals that are not applied yet. A larger proposal is
-   * accepted if no other is pending. Pending proposals can take the store over its quota.
+   * Maximum total size of this member's pending (not yet applied) Raft proposals, in bytes. A single proposal
+   * may exceed this limit if no other is pending. Applying the pending proposals can take the store over its
+   * storage quota.
    */
   readonly proposalBytes: number;
   readonly adviceFor: typeof memoryAdvice;
@@ -109,8 +109,8 @@ export function oldGenerationBytes(heapLimitBytes: number, nodeOptions: string):
 }
 
 /**
- * Derives the size limits of the store, the log and pending proposals from the available memory. DESIGN.md
- * explains the shares.
+ * Divides the available memory into size limits for the stored data, the Raft log and pending proposals.
+ * DESIGN.md explains the proportions.
  */
 export function memoryBudgetOf(memory: AvailableMemory): MemoryBudget {
   const spareBytes = memory.totalBytes - PROCESS_RESERVE_BYTES;

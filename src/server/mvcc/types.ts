@@ -25,8 +25,8 @@ export interface ContentHash {
 }
 
 /**
- * What the store needs to know about leases. The lessor implements this, so that mvcc does not depend on the
- * lease layer.
+ * The lease operations that the key-value store needs. The lease manager implements this interface, so that
+ * the store does not have to import the lease code.
  */
 export interface LeaseDirectory {
   has(id: bigint): boolean;
@@ -48,8 +48,8 @@ export interface LastChange {
 }
 
 /**
- * The read side of the store, used by the API services. Each read of keys sees the state at the time of the
- * call, even if it returns a promise. Methods throw or reject with RequestError.
+ * The read operations of the key-value store, used by the API services. A read sees the keys as they were
+ * when it was called, even if it completes asynchronously. Methods throw or reject with RequestError.
  */
 export interface KvReader {
   /** The current revision, which is 1 for an empty store. */
@@ -92,11 +92,11 @@ export interface KvReader {
 }
 
 /**
- * The write side of the store. The state machine calls it in log order. Writes are deterministic: every
- * member makes the same changes and rejects the same requests.
+ * The write operations of the key-value store. The state machine calls them in Raft log order. Writes are
+ * deterministic: every member makes the same changes and rejects the same requests.
  *
- * A very large write runs in time slices and returns a promise. Until that resolves, readers see the previous
- * state and no other write may start.
+ * A very large write returns a promise and is spread over several event-loop iterations. Until it finishes,
+ * readers see the previous state and no other write may start.
  */
 export interface KvWriter {
   put(request: PutRequest): PutResponse;
@@ -108,11 +108,11 @@ export interface KvWriter {
   /**
    * Executes a transaction.
    *
-   * @param isAwaited - False if no client is waiting. The response then omits the results of Range
-   *   operations.
-   * @param isLoaded - False if the transaction's data was too large to load from disk in advance. Each
-   *   operation then loads its own data. In that case, an oversized response causes a RequestError, but only
-   *   after the transaction has been applied.
+   * @param isAwaited - Whether a client is waiting for the response. If false, the response omits the results
+   *   of Range operations.
+   * @param isLoaded - Whether the data that the transaction reads was prefetched from disk. If false, each
+   *   operation loads its own data, and a response that is too large causes a RequestError after the writes
+   *   have been applied.
    */
   txn(request: TxnRequest, isAwaited?: boolean, isLoaded?: boolean): MaybePromise<TxnResponse>;
   /**
@@ -121,9 +121,8 @@ export interface KvWriter {
    */
   isAffordable(request: TxnRequest): boolean;
   /**
-   * Deletes the existing keys in ascending order and in one revision, as a lease revocation does. Returns
-   * true if any key was deleted. `onCommit` runs in the same time slice in which the deletion becomes
-   * visible.
+   * Deletes those of the given keys that exist, in ascending order and in a single revision. Returns true if
+   * any key was deleted. `onCommit` is called synchronously when the deletion becomes visible to readers.
    */
   deleteKeys(keys: Iterable<ByteString>, onCommit?: () => void): MaybePromise<boolean>;
   /** Sets the compact revision immediately. The records are removed in the background. */
@@ -136,14 +135,14 @@ export interface KvWriter {
  */
 export interface WatchSink {
   /**
-   * Sends one watch response. Its watchId is -1 for a rejected create request and for a progress notification
-   * that covers the whole stream. The sink fills in the header's cluster id, member id and term.
+   * Sends one watch response to the client, adding the cluster id, member id and term to its header. The
+   * watch id is -1 if the response rejects a new watcher or reports the progress of the whole stream.
    */
   send(delivery: WatchDelivery): boolean;
   /**
-   * True if this stream is the server's own watch for a Lock or Election call. Such a watch is accepted even
-   * if the memory limit for watchers is reached, because the limit on gRPC streams already bounds their
-   * number.
+   * True if the server opened this watch stream itself, to serve a Lock or Election call. Such streams are
+   * exempt from the memory limit for watchers, because the limit on concurrent gRPC calls already bounds
+   * their number.
    */
   readonly isInternal?: boolean;
 }
@@ -175,18 +174,21 @@ export interface WatchEvent {
 }
 
 /**
- * The watchers of one gRPC watch stream. All responses, including created, canceled and progress, go to the
- * sink in order.
+ * Manages the watchers of one gRPC watch stream. All of the stream's responses are sent in order, including
+ * acknowledgements and progress notifications.
  */
 export interface WatchStream {
   /** Creates a watcher on this stream. Success or failure is reported to the client in a watch response. */
   create(request: WatchCreateRequest): void;
   cancel(watchId: WatchId): void;
-  /** Handles a client's progress request. */
+  /** Handles a client's request for a progress notification on this watch stream. */
   requestProgress(): void;
-  /** Cancels, with the given reason, the watchers whose range `isAllowed` rejects. */
+  /**
+   * Cancels every watcher on this stream for whose key range `isAllowed` returns false. `reason` supplies the
+   * cancellation message.
+   */
   retain(isAllowed: (key: ByteString, rangeEnd: ByteString) => boolean, reason: () => string): void;
-  /** Signals that the sink can accept responses again after `send` returned false. */
+  /** Resumes sending watch responses once the client's stream no longer applies backpressure. */
   resume(): void;
   close(): void;
 }

@@ -28,9 +28,9 @@ const noopSink: ApplierSink = {
 };
 
 /**
- * Applies the entries that `state` has not applied yet, without a running member. Results are discarded, and
- * no Raft instance is notified of membership changes. The caller must ensure that the entries will stay in
- * the log.
+ * Applies Raft log entries to the state machine while the member is not running. Entries that were already
+ * applied are skipped, and results are discarded. The caller must ensure that the given entries will never be
+ * overwritten in the log.
  */
 export async function replayLog(options: {
   readonly state: StateMachine;

@@ -50,9 +50,9 @@ export function createPeerHandler(
 }
 
 /**
- * Returns whether this member is the leader or is connected to the leader. If so, it has not been removed
- * from the cluster, because a leader disconnects removed members. A peer may still wrongly report this member
- * as removed, for example if that peer was restarted with `--force-new-cluster` during a partition.
+ * Returns whether this member is the leader or is connected to the leader. A leader disconnects removed
+ * members, so a true result shows that this member is still in the cluster, even if another peer claims
+ * otherwise.
  */
 function isConnectedToLeader({ raw, network }: NodeParts): boolean {
   const { leader, isLeader } = raw;

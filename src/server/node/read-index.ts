@@ -39,9 +39,9 @@ const RETRY_MS = 500;
 /**
  * Implements linearizable reads with ReadIndex (Raft dissertation, section 6.4).
  *
- * All waiting reads share one round. A read that arrives during a round waits for the next, because the
- * current round's index may predate it. Every attempt uses a new context, so a late response can never
- * complete a newer round.
+ * Waiting reads are batched and share one ReadIndex request. A read that arrives while a batch is in progress
+ * joins the next batch, because the current batch's index could be too old for it. Every request has a unique
+ * id, so a late response is never mistaken for a newer one.
  */
 export class ReadIndexQueue {
   readonly #clock: Clock;
@@ -63,8 +63,8 @@ export class ReadIndexQueue {
     readonly requestReadIndex: RequestReadIndex;
     readonly appliedIndex: () => number;
     /**
-     * Schedules an iteration of the member's Raft loop, which starts the ReadIndex request for the waiting
-     * reads by calling `startNextRound`.
+     * Tells the member that linearizable reads are waiting. The member must then call `startNextRound` soon,
+     * to send their ReadIndex request.
      */
     readonly wake: () => void;
     readonly timeoutMs: number;

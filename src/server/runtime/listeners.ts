@@ -1,4 +1,7 @@
-/** Opens the client and metrics listeners and connects them to the node through the API layer. */
+/**
+ * Opens the ports on which a member serves client requests and metrics, and attaches the API handlers to
+ * them.
+ */
 
 import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
@@ -50,8 +53,8 @@ export interface Listeners {
   /** The ports that the client listeners are bound to, in the order of Config.clientListeners. */
   readonly clientPorts: readonly number[];
   /**
-   * Stops accepting requests, and waits up to `graceMs` for running requests to finish. Pending writes can
-   * get longer: until the `waitForPendingWrites` callback resolves.
+   * Stops accepting requests, and waits up to `graceMs` for running requests to finish. If
+   * `waitForPendingWrites` is given, write requests may keep running until its promise resolves.
    */
   close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }
@@ -228,7 +231,7 @@ function addressesOf(
   return { ...first, alsoListen };
 }
 
-/** Returns the HTTP listeners that have their own ports. */
+/** Returns the configured addresses that serve only HTTP and not gRPC, such as the metrics addresses. */
 function separateHttpListeners(
   config: Config,
 ): { readonly at: ListenAddress; readonly surface: HttpSurface }[] {

@@ -26,9 +26,9 @@ import type { Command } from "./command.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
- * Uniquely identifies a command, so that the proposer can find the waiting caller and every member can detect
- * duplicates. It consists of the proposing member, its incarnation (one process lifetime) and a sequence
- * number within that incarnation. Both numbers are non-negative safe integers.
+ * Uniquely identifies a command in the Raft log. It is used to find the waiting caller and to detect
+ * duplicates. It consists of the proposing member's id, a number that changes whenever that member restarts,
+ * and a sequence number. The last two are non-negative safe integers.
  */
 export interface CommandId {
   readonly proposer: bigint;
@@ -70,8 +70,9 @@ export function encodeCommand(id: CommandId, command: Command): Buffer {
 }
 
 /**
- * Returns a function that checks whether a log entry was proposed by the given process of a member, without
- * fully decoding the entry. The function returns the command's sequence number if so, and 0 otherwise.
+ * Returns a function that reads a command's sequence number from a Raft log entry without fully decoding it.
+ * That function returns 0 unless the entry was proposed by the given member during the given run of its
+ * process.
  */
 export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
   const prefix = encodeIncarnationPrefix(incarnation).subarray(0, -1);
@@ -91,8 +92,8 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
 }
 
 /**
- * Encodes the bytes that start every command proposed by one process of a member: the member id and the id of
- * that process. They are followed by a placeholder sequence number of 0.
+ * Encodes the prefix shared by all commands that a member proposes between two restarts. The result holds the
+ * member id, the id of the current run, and a placeholder sequence number of 0.
  */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {
@@ -159,9 +160,9 @@ function writeCommand(writer: Writer, command: Command): void {
 }
 
 /**
- * Decodes the data of a log entry. Long: a case for each field.
- * @throws DecodeError if the data is malformed, or has an unknown field outside an embedded etcd request.
- *   Skipping the field would make this member diverge from members that understand it.
+ * Decodes the command in a Raft log entry. Long: the function has one `case` for each protobuf field.
+ * @throws DecodeError if the data is malformed or has an unknown field. Ignoring such a field could make this
+ *   member diverge from newer members. Unknown fields inside an embedded etcd request are allowed.
  */
 export function decodeCommand(bytes: Uint8Array): ProposedCommand {
   const reader = new Reader(bytes);

@@ -1,6 +1,6 @@
 /**
- * The error with which the decoders of log entries distinguish an entry that may come from a newer version of
- * MetaStore from a malformed entry.
+ * Defines the error for a Raft log entry that has an unknown field. Such an entry is not necessarily corrupt:
+ * a newer version of MetaStore may have written it.
  */
 
 import { DecodeError } from "../../lib/errors.ts";

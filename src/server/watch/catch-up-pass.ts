@@ -1,6 +1,6 @@
 /**
- * One pass over the store's history on behalf of a set of unsynced watchers. catch-up.ts schedules the
- * passes; DESIGN.md has the overview.
+ * Reads past revisions from the store and sends them to watchers that have fallen behind. catch-up.ts decides
+ * when this runs; DESIGN.md has the overview.
  */
 
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
@@ -40,7 +40,7 @@ export interface PassOutcome {
    * buffer is full.
    */
   behind(watcher: Watcher): void;
-  /** Revisions that the watcher has not received have been compacted. */
+  /** Called for a watcher that cannot catch up, because revisions that it still needs have been compacted. */
   compacted(watcher: Watcher): void;
   /**
    * Called for a watcher whose events in a single revision exceed the memory limit for a watch response. The
@@ -53,8 +53,8 @@ export interface PassLimits {
   /** Maximum number of distinct revisions in one watch response. */
   readonly batchRevisionsMax: number;
   /**
-   * Target size of a watch response, in bytes. Once its keys and values reach this size, the response takes
-   * the remaining events of the same revision and is then sent.
+   * Target size of the keys and values in one watch response, in bytes. A response can exceed it, because it
+   * always includes all events of its last revision.
    */
   readonly batchBytesMax: number;
   /**
@@ -62,7 +62,7 @@ export interface PassLimits {
    * whose response would exceed it is cancelled.
    */
   readonly revisionBytesMax: number;
-  /** Maximum total size of the previous key-value pairs (`prev_kv`) of one revision, in bytes. */
+  /** Maximum total size of the previous values (`prev_kv`) in the watch events of one revision, in bytes. */
   readonly previousBytesMax: number;
   /**
    * Number of records after which one scan of the history for lagging watchers ends. The scan still finishes
@@ -82,12 +82,12 @@ export interface PassLimits {
  * One scan of the store's history that sends several lagging watchers the events that they have missed.
  * Watchers with the same key range and options can share one batch of events.
  *
- * The scan pauses to yield to the event loop and to load history from disk. Commits and compactions can
- * happen during these pauses.
+ * The scan pauses to yield to the event loop and to load history from disk. Writes and compactions can happen
+ * during these pauses.
  *
  * Invariants:
- * - P1: For every revision before the one being read, all matching events have been sent or added to a batch.
- * - P2: A watcher's `nextRevision` only advances past events that were sent to it or did not match.
+ * - P1: Once the scan has passed a revision, all watched events of that revision have been sent or queued.
+ * - P2: A watcher never skips an event that matches its key range and filters.
  */
 export class CatchUpPass {
   readonly #source: WatchSource;
@@ -96,23 +96,20 @@ export class CatchUpPass {
   readonly #watchers: Set<Watcher>;
   readonly #index: WatcherIndex;
   /**
-   * Watchers that must be sent their collected events before the history scan moves on to the next revision.
-   * Either their batch of events is full, or they share it with a watcher that has already received it.
+   * Lagging watchers whose queued events must be sent before the next revision is read from the store's
+   * history.
    */
   readonly #overdue: Watcher[] = [];
   readonly #found: WatchGroup[] = [];
   /**
-   * The batches of watch events that begin with the history record being processed. Watchers of the same key
-   * range share a batch if they have the same `prev_kv` option and filters.
+   * The batches of watch events that were just created for the key change being processed. Watchers with the
+   * same key range, `prev_kv` option and filters reuse one of these batches instead of creating their own.
    */
   readonly #newBatches: (WatchBatch<Watcher> | undefined)[] = [];
   #reader: PageReader;
-  /** True once the history reader has returned all records up to `#revisionMax`. */
+  /** True once all requested revisions have been read from the store's history. */
   #isReaderDone = false;
-  /**
-   * The history records that are currently being matched against the watchers' key ranges. The field
-   * `#matched` counts how many of them have been processed.
-   */
+  /** The page of past key changes that is currently being matched against the watchers' key ranges. */
   #page: RecordPage = [];
   #matched = 0;
   /**
@@ -121,19 +118,19 @@ export class CatchUpPass {
    */
   #rest: RecordPage = [];
   /**
-   * Ready-made watch events for the history records being processed. Set only if the events were already
-   * built when the records were committed.
+   * The watch events for the key changes being processed, if those events were already built at the time of
+   * the write. Otherwise undefined.
    */
   #events: readonly RecordEvents[] | undefined = undefined;
-  /** Prefetched data that holds the previous values (`prev_kv`) for the current page of history records. */
+  /** The previous values (`prev_kv`) of the key changes being processed, prefetched from disk. */
   #view: EngineView | undefined = undefined;
   readonly #previous: PreviousValues;
   readonly #isPreviousWanted: boolean;
   #arrival: Promise<void> | undefined = undefined;
   #isOver = false;
   /**
-   * Watched records that were committed while lagging watchers were reading older history. Undefined if such
-   * records are not being buffered or the buffer overflowed.
+   * Buffer of the changes to watched keys that were made while lagging watchers were still catching up.
+   * Undefined if buffering is off or the buffer overflowed.
    */
   #tail: RecordEvents[] | undefined = undefined;
   #tailBytes = 0;
@@ -149,8 +146,8 @@ export class CatchUpPass {
   #compactRevision: number;
 
   /**
-   * Prepares one read of the history for lagging `watchers`. There must be at least one, and the history that
-   * they need must still be available.
+   * Prepares a scan of the store's history for watchers that have fallen behind. `watchers` must not be
+   * empty, and the revisions that they need must still be in the store.
    */
   constructor(
     source: WatchSource,
@@ -190,7 +187,7 @@ export class CatchUpPass {
     return count;
   }
 
-  /** True if no watcher is left that needs this read of the history. */
+  /** True if no watchers are left in this scan of the store's history. */
   get isEmpty(): boolean {
     return this.#watchers.size === 0;
   }
@@ -222,8 +219,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Buffers the records of a new commit that the lagging watchers need. With the disk engine, commits can
-   * arrive as fast as history is read, so without this buffer the watchers might never catch up.
+   * Keeps the changes of a new write in memory for the watchers that are still catching up. If those changes
+   * had to be read back from disk, the watchers might never catch up with a busy store.
    */
   committed(records: readonly VersionedRecord[] | undefined): void {
     if (records === undefined || records.length > this.#limits.scanRecordsMax) {
@@ -277,8 +274,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Reads history for the lagging watchers, up to the current revision or the maximum number of records.
-   * Returns false if it had to pause before that.
+   * Scans the store's history for events that lagging watchers have missed. Stops at the current revision, or
+   * at the limit on records per scan. Returns false if the scan paused early and must be resumed.
    */
   #scan(isTimeUp: () => boolean): boolean {
     while (!this.#isScanFinished && this.#watchers.size > 0) {
@@ -360,8 +357,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Extends this read of the history to the revisions that were committed in the meantime. Returns false if
-   * there are none.
+   * Extends the scan of the store's history to the revisions that were written while it was running. Returns
+   * false if there are no such revisions.
    */
   #extend(): boolean {
     const { currentRevision } = this.#source;
@@ -444,8 +441,9 @@ export class CatchUpPass {
   }
 
   /**
-   * Sends watchers the batches of events that are ready. Call this only after a revision has been read
-   * completely. Returns false if it had to pause before all were sent.
+   * Sends lagging watchers the batches of events that are ready. Returns false if it had to yield to the
+   * event loop before all were sent. Call this only between revisions, so that a revision's events are not
+   * split.
    */
   #sendOverdue(isTimeUp: () => boolean): boolean {
     for (;;) {
@@ -483,8 +481,9 @@ export class CatchUpPass {
   }
 
   /**
-   * Ends a read of the history: sends each watcher its remaining events and reports whether that watcher has
-   * caught up. Returns false if time ran out before all watchers were handled.
+   * Finishes a scan of the store's history. Sends each watcher its remaining events and reports whether that
+   * watcher has caught up. Returns false if it had to yield to the event loop before all watchers were
+   * handled.
    */
   #settle(isTimeUp: () => boolean): boolean {
     for (const watcher of this.#watchers) {

@@ -64,15 +64,14 @@ export interface Watcher {
   readonly progressNotify: boolean;
   state: WatcherState;
   /**
-   * The lowest revision that the watcher has not received; earlier revisions are never sent to it. The value
-   * is exact while the watcher lags behind the store. While the watcher is up to date, the value may be too
-   * low, because it is not advanced on every write.
+   * The revision from which the watcher still needs events. It is exact while the watcher is catching up. For
+   * an up-to-date watcher it may be too low, because it is not updated on every write.
    */
   nextRevision: number;
   /**
-   * Keeps compaction from removing the past revisions that the watcher still needs. It is set only when the
-   * server itself makes an up-to-date watcher fall behind, by having it read a write's events from the store
-   * instead of delivering them directly.
+   * Prevents compaction from removing the revisions that this watcher still needs. It is set only if the
+   * watcher was up to date and the server chose to deliver a write's events later, by reading them back from
+   * the store.
    */
   pin: HistoryPin | undefined;
   /**
@@ -94,7 +93,10 @@ export function isHistoryCompacted(
   return pin === undefined && nextRevision < source.compactRevision;
 }
 
-/** Returns the event for a record, with or without the previous value as `options` specify. */
+/**
+ * Returns the watch event for a change to a key. The event includes the key's previous value if the watcher
+ * asked for `prev_kv`.
+ */
 export function viewEvent(events: RecordEvents, options: WatchOptions, source: PreviousSource): WatchEvent {
   return options.prevKv ? events.withPrevious(source) : events.plain();
 }

@@ -71,15 +71,15 @@ interface QueuedTask {
 }
 
 /**
- * Creates and compares bcrypt hashes, one at a time in a worker thread. Each takes about 100 ms at the
- * default cost.
+ * Hashes and verifies passwords with bcrypt, one at a time in a worker thread. Each task takes about 100 ms
+ * at the default cost.
  *
- * Waiting tasks are served round-robin by host, then by user, then by connection. The queue needs no limit of
- * its own, because each task belongs to an open request and those are limited.
+ * Waiting tasks are served round-robin by client host, then by user, then by connection. The limit on open
+ * requests bounds the length of the queue.
  *
- * The results of password comparisons are cached, but the cache is only read when a comparison reaches the
- * front of the queue. After a cache miss, bcrypt runs even if the caller cancels. Otherwise an attacker could
- * send thousands of guesses and see which one returns first.
+ * Verification results are cached. An attacker must not be able to send thousands of guesses and spot a
+ * cached password by its faster response. Cache hits therefore wait in the queue too, and a cache miss runs
+ * bcrypt even if the caller has cancelled.
  */
 export class Passwords {
   readonly #cost: number;
@@ -139,7 +139,7 @@ export class Passwords {
 
   /**
    * Starts the next queued bcrypt task if the worker thread is idle. A password comparison whose result is
-   * cached is answered at once and does not use up its client's turn.
+   * cached completes without the worker, and the next task is taken instead.
    */
   #runNext(): void {
     while (this.#running === undefined) {

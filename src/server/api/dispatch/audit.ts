@@ -24,7 +24,10 @@ export function audited(path: string, handler: MethodHandler, sink: AuditSink, c
   });
 }
 
-/** Records a decoded request in the call's audit entry, if there is one, and returns the request. */
+/**
+ * Adds a decoded request to the audit log entry of its gRPC call, if the call is audited. Returns the request
+ * unchanged.
+ */
 export function recorded<T extends object>(request: T, call: CallContext): T {
   call.audit?.setRequest(request);
   return request;

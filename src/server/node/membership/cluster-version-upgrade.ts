@@ -1,6 +1,6 @@
 /**
- * Completes a rolling upgrade. The cluster version determines the features and formats that members may use,
- * so it must not rise until all members can handle them.
+ * Raises the cluster version at the end of a rolling upgrade. The cluster version determines which features
+ * and formats members may use, so it is raised only when all members support the new version.
  */
 
 import type { RawNode } from "../../raft/index.ts";
@@ -12,15 +12,19 @@ export interface ClusterVersionUpgradeOptions {
   readonly state: Pick<StateMachine, "clusterVersion" | "membership">;
   /** Returns the newest cluster version that a connected member supports (see `PeerNetwork.versionKnown`). */
   readonly versionKnown: (member: bigint) => number | undefined;
-  /** Proposes a new cluster version as the leader. The proposal is never forwarded. */
+  /**
+   * Proposes a new cluster version to Raft. This works only on the leader, because a follower does not
+   * forward the proposal.
+   */
   readonly propose: (version: number) => Promise<void>;
 }
 
 /**
- * Raises the cluster version on the leader once every member, including learners, supports a newer one.
+ * Runs on the leader and raises the cluster version once every member, including learners, supports a newer
+ * one.
  *
- * A disconnected member blocks the change unless it has never started. A new cluster therefore reaches the current version
- * as soon as it has a leader, even if one of its initial members is missing.
+ * A disconnected member blocks the upgrade. Members that have never started are ignored, so that a missing
+ * initial member does not keep a new cluster at an old version.
  */
 export class ClusterVersionUpgrade {
   readonly #options: ClusterVersionUpgradeOptions;

@@ -1,6 +1,6 @@
 /**
- * Chooses the incarnation id, which distinguishes the commands of one process lifetime of a member from those
- * of its other lifetimes.
+ * Chooses a new id each time a member's process starts (the incarnation id). The member's Raft proposals
+ * carry this id, so that proposals from before and after a restart can be told apart.
  */
 
 import type { Entry } from "../../raft/index.ts";
@@ -9,8 +9,8 @@ import { sequenceReader } from "../../state/index.ts";
 export interface EarlierIncarnations {
   readonly memberId: bigint;
   /**
-   * The highest incarnation id among this member's applied commands. An incarnation id identifies one run of
-   * the member's process.
+   * A member's commands carry an id that changes at each restart. This is the highest such id among this
+   * member's applied commands.
    */
   readonly applied: number;
   /** The log entries recovered at startup. */
@@ -18,10 +18,10 @@ export interface EarlierIncarnations {
 }
 
 /**
- * Returns an id that distinguishes this run of the member from its earlier runs in the Raft log.
+ * Returns the id that marks the Raft proposals of this member until its next restart.
  *
- * The id is the process's start time, incremented past any value that an earlier run is known to have used.
- * Start times can repeat on a host whose clock resets at boot.
+ * The id is the process's start time in milliseconds. It is incremented if an earlier process is known to
+ * have used the same value, as can happen on a host whose clock resets at boot.
  */
 export function incarnationIdAt(
   startMs: number,

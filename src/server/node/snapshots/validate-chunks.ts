@@ -23,8 +23,8 @@ export async function* validateChunks(
   let last: RecordPosition | undefined;
   const leases = new Set<bigint>();
   /**
-   * Keys whose latest record so far refers to a lease that is missing from the snapshot. This is an error
-   * only if no newer record of the key follows.
+   * Keys that are attached to a lease that the snapshot does not contain. A key is taken off this list when a
+   * newer version of it no longer has such a lease. The snapshot is invalid if any key remains at the end.
    */
   const unleased = new Map<ByteString, bigint>();
   for await (const bytes of chunks) {

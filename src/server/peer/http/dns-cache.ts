@@ -2,10 +2,9 @@
  * Resolves peer host names so that a slow or unreachable DNS server does not stall connections to other
  * peers.
  *
- * The system resolver runs on libuv's thread pool, which also writes the WAL, and a lookup can block a thread
- * for many seconds. libuv gives lookups at most half of the pool, so disk I/O is safe. This module keeps
- * hanging lookups from starving the others. It limits concurrency, merges requests for the same name, and
- * falls back to the last known addresses.
+ * A DNS lookup can block a thread of libuv's small thread pool for many seconds, and so hold up other
+ * lookups. This module therefore limits concurrent lookups, merges lookups of the same name, and falls back
+ * to the last known addresses.
  */
 
 import { type LookupAddress, type LookupOptions, lookup } from "node:dns";
@@ -111,8 +110,9 @@ export class DnsCache {
   }
 
   /**
-   * Completes one caller's DNS lookup. After a resolver failure or timeout it uses the cached addresses,
-   * since the host has probably not moved. ENOTFOUND is a definite result and is passed on.
+   * Passes the result of a DNS lookup to one waiting caller. If the lookup failed or timed out, the caller
+   * gets the cached addresses, if any. An ENOTFOUND error is always passed on, because it means that the name
+   * does not exist.
    */
   #complete(
     hostname: string,

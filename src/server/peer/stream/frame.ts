@@ -1,6 +1,6 @@
 /**
- * The framing of peer streams. Each frame is an 8-byte header followed by a protobuf payload
- * (proto/metastore.proto).
+ * The wire format of the long-lived connections between members. Data is sent in frames, each an 8-byte
+ * header followed by a protobuf payload (proto/metastore.proto).
  */
 
 import { Reader, Writer } from "../../../codec/index.ts";
@@ -12,7 +12,10 @@ import { MessageReader, writeMessage } from "./message-codec.ts";
 /** Size of a frame header: the payload's length and CRC-32, 4 bytes each, little-endian. */
 export const FRAME_HEADER_BYTES = 8;
 
-/** The payload of a stream frame (metastorepb.PeerFrame). */
+/**
+ * The contents of one frame sent between members: Raft messages, a ping or pong, or an RPC message
+ * (metastorepb.PeerFrame).
+ */
 export interface Frame {
   readonly messages: readonly Message[];
   /** Sequence number that the receiver echoes in `pong`, or 0 if the frame is not a ping. */

@@ -18,7 +18,10 @@ export interface StreamDialerOptions {
   readonly urls: () => readonly string[];
   readonly dialer: Dialer;
   readonly headers: () => OutgoingHttpHeaders;
-  /** Evaluates the handshake in the peer's response. Returns the reason if the peer is rejected. */
+  /**
+   * Checks the handshake headers with which another member responded to a connection attempt. Returns the
+   * reason for rejecting that member, or undefined if it is accepted.
+   */
   readonly checkResponse: (url: string, handshake: Handshake, status: number) => string | undefined;
   readonly clock: Clock;
   readonly prng: Prng;

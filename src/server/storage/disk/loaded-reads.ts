@@ -1,6 +1,6 @@
 /**
- * Bridges the disk (RocksDB) engine's asynchronous reads and the key-value store's synchronous execution of
- * requests. The data that a request needs is loaded first and then read from here.
+ * Holds data that was prefetched from RocksDB. The key-value store executes requests synchronously, but
+ * RocksDB reads are asynchronous, so the data for a request is loaded in advance.
  */
 
 import { assert } from "../../../lib/assert.ts";
@@ -18,8 +18,8 @@ import {
 } from "../engine.ts";
 
 /**
- * The records appended for a key since the last prefetch from disk, oldest first, and whether the key existed
- * at the time of that prefetch.
+ * The writes to one key since data was last prefetched from disk, oldest first. Also records whether the key
+ * existed before those writes.
  */
 interface Change {
   readonly wasAlive: boolean;
@@ -27,28 +27,28 @@ interface Change {
 }
 
 /**
- * Data that the disk engine has prefetched at one revision, so that it can be read synchronously. Records
- * that commands append after the prefetch are merged into range results and counts. Reading anything that was
- * not prefetched is a programming error.
+ * Data that was prefetched from disk so that requests can read it synchronously. Range reads and key counts
+ * also reflect the writes made after the prefetch. Reading anything that was not prefetched is a programming
+ * error.
  */
 export class LoadedReads implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
   /** The store's newest revision when this data was prefetched. */
   readonly revision: number;
   /**
-   * The newest record of each key that was prefetched from disk. A record can be a tombstone (deletion
-   * marker) if the read asked for a specific revision.
+   * Maps each key that was prefetched from disk to its newest version. That version can be a tombstone
+   * (deletion marker).
    */
   readonly #newest = new Map<ByteString, VersionedRecord | undefined>();
-  /** Prefetched records at past revisions, indexed by a string made of the revision and the key. */
+  /** Old versions of keys that were prefetched from disk, indexed by the requested revision and the key. */
   readonly #historical = new Map<string, VersionedRecord | undefined>();
   readonly #ranges = new Map<string, RangeRead>();
   readonly #keyRanges = new Map<string, RangeRead>();
   readonly #counts = new Map<string, number>();
   readonly #pages = new Map<string, KeyPage>();
   /**
-   * The records appended since the data was prefetched from disk. They are tracked only if ranges or counts
-   * were prefetched, because reads of single keys do not need them.
+   * The writes made since the data was prefetched from disk. They are needed only to keep prefetched key
+   * ranges and key counts up to date, so this is undefined if there are none of those.
    */
   #changes: SortedMap<Change> | undefined;
 
@@ -56,13 +56,19 @@ export class LoadedReads implements EngineView {
     this.revision = revision;
   }
 
-  /** Adds the prefetched record of `key` at `revision`. An undefined `revision` means the current state. */
+  /**
+   * Stores the result of prefetching one key from disk. `revision` is the revision at which the key was read,
+   * or undefined for the latest.
+   */
   addKey(key: ByteString, revision: number | undefined, record: VersionedRecord | undefined): void {
     if (revision === undefined || revision >= this.revision) this.#newest.set(key, record);
     else this.#historical.set(keyName(key, revision), record);
   }
 
-  /** Marks a range as too large to load. Reading it throws a RequestError. */
+  /**
+   * Records that a key range was too large to prefetch from disk. A later read of that range throws a
+   * RequestError.
+   */
   markRangeTooLarge(interval: KeyInterval, revision: number | undefined): void {
     this.#ranges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), tooLarge);
   }
@@ -151,8 +157,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Returns the prefetched page of keys for `interval`. The caller must not have changed any key in
-   * `interval` since the prefetch.
+   * Returns the page of keys that was prefetched from disk for the key range `interval`. No key in that range
+   * may have changed since the prefetch.
    */
   page(interval: KeyInterval): KeyPage {
     const page = this.#pages.get(rangeName(interval, undefined));
@@ -182,7 +188,10 @@ export class LoadedReads implements EngineView {
     return change;
   }
 
-  /** Merges a prefetched range with the records that were appended after the prefetch, up to `revision`. */
+  /**
+   * Updates the result of a range read that was prefetched from disk with the writes made since then. Writes
+   * newer than `revision` are ignored.
+   */
   #mergeChanges(
     interval: KeyInterval,
     revision: number,
@@ -220,8 +229,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Calls `visit` for each key in the range that was written after the data was prefetched from disk, up to
-   * `revision`. The callback receives the key's newest record as of `revision`.
+   * Calls `visit` with the latest write to each key in the range that has changed since the prefetch from
+   * disk. Writes newer than `revision` are ignored.
    */
   #visitChanges(
     interval: KeyInterval,
@@ -238,7 +247,7 @@ export class LoadedReads implements EngineView {
   }
 }
 
-/** Placeholder for a range that was not loaded because the read exceeded its memory limit. */
+/** Placeholder for a key range that was too large to prefetch from disk into memory. */
 const tooLarge: RangeRead = { records: [], count: -1 };
 
 function hasUpTo(read: RangeRead | undefined, limit: number): read is RangeRead {
@@ -254,7 +263,10 @@ function keyName(key: ByteString, revision: number): string {
   return `${revision} ${key}`;
 }
 
-/** Returns a map key for a range at a revision. The length of `start` makes the concatenation unambiguous. */
+/**
+ * Returns a string that identifies a key range and a revision, for use as a Map key. It includes the length
+ * of the start key, so that different ranges never produce the same string.
+ */
 function rangeName({ start, end }: KeyInterval, revision: number | undefined): string {
   return `${revision ?? "now"} ${start.length} ${start}${end}`;
 }

@@ -68,7 +68,7 @@ const rows = [
   "www-authenticate",
 ];
 
-/** Number of static entries. The next index refers to the newest entry of the dynamic table. */
+/** Number of entries in the HPACK static table. Higher indexes refer to the dynamic table. */
 export const STATIC_COUNT = rows.length;
 /**
  * Overhead in bytes that is added to the name and value of each HTTP/2 header field when computing the size

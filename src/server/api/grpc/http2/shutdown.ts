@@ -101,9 +101,9 @@ export class Shutdown {
    * Cancels the unfinished gRPC calls of a connection that is shutting down. A call whose whole response is
    * queued for sending is not cancelled.
    *
-   * Returns true if the socket must stay open. That is the case if responses are still unsent, or if the
-   * client has sent data since the GOAWAY frame. If such a client sent more data to a closed socket, the
-   * kernel would reset the connection and discard buffered responses.
+   * Returns true if the socket must stay open, because responses are unsent or the client has kept sending
+   * after GOAWAY. Data that arrives at a closed socket triggers a TCP reset, and the client could then lose
+   * responses.
    */
   cancelUnfinishedCalls(): boolean {
     for (const stream of this.#streams.values()) {

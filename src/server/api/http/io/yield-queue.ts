@@ -23,8 +23,8 @@ export class YieldQueue {
 }
 
 /**
- * Process-wide queue for parsing the request messages of streaming JSON gateway calls. It is separate from
- * the response queue so that responses do not wait behind a flood of requests.
+ * Process-wide queue in which streaming calls to the JSON gateway wait to parse their requests. Responses
+ * have their own queue, so that a flood of requests does not delay them.
  */
 export const requestYieldQueue = new YieldQueue();
 /** Process-wide queue for converting large responses to JSON. */

@@ -1,14 +1,17 @@
 /**
  * Membership changes over plain HTTP, modelled on etcd's contrib/raftexample.
  *
- *     POST /4            adds member 4; the body is its peer URLs, separated by commas
- *     POST /4?learner    adds member 4 as a learner
- *     DELETE /4          removes the member with that name or id
+ * - `POST /4` adds member 4. The body is its peer URLs, separated by commas.
+ * - `POST /4?learner` adds member 4 as a learner.
+ * - `DELETE /4` removes the member with that name or id.
  *
- * These paths are also valid keys. A DELETE removes a member only if it cannot refer to a key: the request
- * has no query option or conditional header, exactly one member has that name or id, and no key of that name
- * exists in the retained history. A retried DELETE of a key therefore never removes a member. /v1/keys/4
- * always refers to the key.
+ * The same HTTP API also serves keys, so `DELETE /4` could mean the key "4". A retried key deletion must
+ * never remove a member. A member is therefore removed only if all of these hold:
+ * - The request has no query string or conditional header.
+ * - Exactly one member has that name or id.
+ * - No key of that name exists in the store's uncompacted history.
+ *
+ * The path `/v1/keys/4` always means the key.
  */
 
 import type { Request, Response } from "express";
@@ -76,8 +79,8 @@ export async function tryAddMember(
 }
 
 /**
- * Handles a DELETE that refers to a member. Returns false, without responding, if the request refers to a
- * key.
+ * Handles an HTTP request such as `DELETE /4` that removes a cluster member. Returns false, without
+ * responding, if the path should be treated as a key instead.
  */
 export async function tryRemoveMember(
   operations: KeyOperations,

@@ -23,11 +23,11 @@ import { RangeEncoder } from "./range-encoder.ts";
 import { createRangeStream } from "./range-stream.ts";
 
 /**
- * Creates the handlers of the `etcdserverpb.KV` gRPC service. The handlers decode requests and encode
- * responses, and leave most checks to operations.ts. Large responses are encoded incrementally.
+ * Creates the handlers of the `etcdserverpb.KV` gRPC service. They decode requests and encode responses; most
+ * validation is in operations.ts.
  *
- * Compact with `physical` set waits until this member has removed the compacted revisions, even if proposing
- * or applying the compaction fails.
+ * A Compact request with `physical` set does not return until this member has removed the compacted
+ * revisions. It waits for that removal even if the request itself fails.
  */
 export function createKvService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations, txnOpsMax } = context;

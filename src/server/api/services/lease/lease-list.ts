@@ -12,9 +12,9 @@ import type { Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 const IDS_PER_BATCH = 2_000;
 
 /**
- * Encodes LeaseLeases responses without blocking the event loop. Calls that return the same array of lease
- * ids share one encoding of that array. Each call prepends its own header, which is valid because
- * concatenated protobuf messages merge.
+ * Encodes the list of all leases (the LeaseLeases response) without blocking the event loop. Requests that
+ * get the same array of lease ids share its encoded bytes, and only the response header is encoded per
+ * request.
  */
 export class LeaseListEncoder {
   readonly #clock: Clock;
@@ -50,9 +50,9 @@ export class LeaseListEncoder {
 }
 
 /**
- * A generator that pauses once and then returns `parts`, the buffers of an encoded LeaseLeases response.
- * Hundreds of concurrent requests may each copy a large response. The pause spreads that copying over several
- * event-loop iterations.
+ * A generator that yields once and then returns the given buffers unchanged. When many clients request a
+ * large list of leases at once, the yield spreads the copying of their responses over several event-loop
+ * iterations.
  */
 function* afterYield(parts: Buffer[]): ResponseParts {
   yield;

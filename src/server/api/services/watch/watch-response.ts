@@ -39,11 +39,10 @@ interface LastDelivery {
 }
 
 /**
- * Encodes watch responses, and splits large ones into fragments. Watchers that receive the same event object
- * share its encoding.
+ * Encodes watch responses, and splits large ones into fragments. An event object that goes to several
+ * watchers is encoded only once.
  *
- * Consecutive watchers often receive the same events under the same watch id. The whole encoded message is
- * then reused.
+ * If a response is identical to the previous one, including its watch id, the previous encoding is reused.
  */
 export class WatchResponseEncoder {
   readonly #member: HeaderSource;
