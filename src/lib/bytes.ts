@@ -34,8 +34,8 @@ export function fromBytes(bytes: Uint8Array): ByteString {
 }
 
 /**
- * Copies bytes [start, end) of a buffer. It calls the untyped method behind `Buffer.toString("latin1")`
- * directly.
+ * Returns bytes [start, end) of a buffer as a string with one character per byte. The result equals that of
+ * `buffer.toString("latin1", start, end)`.
  */
 export function sliceOf(buffer: Buffer, start: number, end: number): ByteString {
   return (buffer as Buffer & { latin1Slice(start: number, end: number): string }).latin1Slice(

@@ -48,14 +48,13 @@ export const limits = {
   /** Maximum TTL of a lease, in seconds. */
   leaseTtlSecondsMax: 9_000_000_000,
   /**
-   * Minimum remaining time of a lease after a restart or a leader change, in seconds, which gives clients
-   * time to reconnect. A lease with a shorter TTL gets its TTL.
+   * After a restart or a leader change, each lease has at least this many seconds left, so that its client
+   * can reconnect. The time left is never raised above the lease's TTL.
    */
   leaseRemainingSecondsMin: 5,
   /**
-   * Maximum number of leases in one Raft command that switches how their expiry times are tracked. An expiry
-   * time is either replicated to all members or kept only by the leader. The command lists fewer leases if it
-   * would exceed --max-request-bytes.
+   * Maximum number of leases that one Raft command can switch between two modes: expiry time replicated to
+   * all members, and expiry time known only to the leader.
    */
   leasesPerCommandMax: 5_000,
   /** Maximum number of expired leases that the leader revokes each time it checks for them. */
@@ -72,7 +71,10 @@ export const limits = {
   tokensCachedMax: 100_000,
   /** Maximum size of one line of the audit log, in bytes. */
   auditLineBytesMax: 16_384,
-  /** Maximum size of the audit lines that wait for an output that accepts no data, in bytes. Further lines are dropped. */
+  /**
+   * Maximum size of the audit log lines that are buffered while the log's destination is blocked, in bytes.
+   * Further lines are dropped.
+   */
   auditBufferBytesMax: 4_194_304,
   /** Default storage quota in bytes, used if it fits in memory (--quota-backend-bytes). */
   quotaBytes: 2_147_483_648,
@@ -94,16 +96,13 @@ export const limits = {
    */
   proposalBytesInFlightMax: 268_435_456,
   /**
-   * Size of the in-memory Raft log above which applied entries are dropped from memory, in bytes. Entries are
-   * kept if a follower needs them to catch up after receiving a snapshot.
-   *
-   * Log growth of this size also lifts the minimum number of entries between two snapshots. The value is
-   * lower on a member with little memory.
+   * When the Raft log in memory exceeds this many bytes, applied entries are dropped from memory, unless a
+   * follower needs them after receiving a snapshot. The limit is lower on a member with little memory.
    */
   appliedLogBytesMax: 134_217_728,
   /**
-   * Maximum number of responses queued on one watch stream. Beyond it, the stream's watchers fall back to
-   * reading history.
+   * Maximum number of responses queued on one watch stream. Beyond it, the stream's watchers stop receiving
+   * live events and later catch up from the stored key history.
    */
   watchQueueResponsesMax: 128,
   /**
@@ -146,8 +145,8 @@ export const limits = {
   /** A backup is aborted if its client reads nothing for this long, in milliseconds. */
   backupStallMsMax: 60_000,
   /**
-   * Highest revision that a restored cluster may start at (2^52). It leaves as many safe integers for later
-   * revisions.
+   * Highest revision at which a cluster restored from a backup may start (2^52). The limit leaves room for
+   * later revisions within JavaScript's safe integer range.
    */
   restoredRevisionMax: 4_503_599_627_370_496,
   /** Maximum size of the headers (metadata) of one gRPC or HTTP request, in bytes. */
@@ -228,9 +227,9 @@ export const limits = {
    */
   decompressedRequestBytesMax: 33_554_432,
   /**
-   * Memory budget for data that the KV service is loading from disk, across all clients, in bytes. Further
-   * reads wait. Single-key reads and range reads each have such a budget. Reads with very large results run
-   * one at a time, outside the budget.
+   * Maximum size of the data that clients' reads may load from disk at the same time, in bytes. Further reads
+   * wait. The limit applies separately to single-key reads and to range reads. Very large reads are exempt,
+   * but run one at a time.
    */
   loadedResponseBytesMax: 134_217_728,
   /**

@@ -183,7 +183,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Returns a list with the host:port of a member's advertised URL. The list is empty if the URL is invalid.
+   * Extracts the host:port from a member's client URL and returns it in an array. Returns an empty array if
+   * the URL is invalid.
    */
   #namesOf(url: string): string[] {
     try {

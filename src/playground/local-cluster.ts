@@ -8,10 +8,16 @@ import { type ExitStatus, MemberProcess, type Program } from "./member-process.t
 
 export interface LocalClusterOptions {
   readonly members: number;
-  /** Client port of the first member, if that port and the next one are free. */
+  /**
+   * Preferred client port for the first member of the local test cluster. It is used only if both it and the
+   * next higher port are free.
+   */
   readonly firstPort: number;
   readonly program: Program;
-  /** Called when a member's process exits. `isExpected` is true if the playground stopped or killed it. */
+  /**
+   * Called when a member process of the local test cluster exits. `isExpected` is true if the process was
+   * stopped or killed on purpose.
+   */
   readonly onExit: (name: string, status: ExitStatus, isExpected: boolean) => void;
 }
 

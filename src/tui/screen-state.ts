@@ -47,7 +47,10 @@ export type ScreenEffect =
   | { readonly kind: "moveLeader"; readonly targetId: string }
   | { readonly kind: "injectFault"; readonly action: FaultAction; readonly member: string };
 
-/** A fault that the user can inject into a playground member, or undo. */
+/**
+ * A dashboard action that simulates or ends a member failure in the local test cluster started by `metastore
+ * playground`.
+ */
 export type FaultAction = "killOrStart" | "pauseOrContinue";
 
 export interface KeyOutcome {
@@ -70,7 +73,10 @@ export function selectedMember(state: ScreenState, model: ClusterModel | undefin
   return members.find(({ id }) => id === state.selectedId) ?? members[0];
 }
 
-/** Returns the state after a key press, and any side effect to perform. The function is pure. */
+/**
+ * Computes the dashboard's next state for a key press. Any action that the key triggers, such as quitting, is
+ * returned for the caller to perform.
+ */
 export function press(
   state: ScreenState,
   key: KeyPress,

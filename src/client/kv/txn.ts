@@ -78,7 +78,10 @@ function checked<T>(operand: T, kind: Kind): T {
  * ```
  */
 export const compare = {
-  /** Compares the number of writes since the key was created, which is 0 if the key does not exist. */
+  /**
+   * Creates a transaction condition on a key's version: the number of writes since the key was created. A key
+   * that does not exist has version 0.
+   */
   version: (keys: KeyTarget): Comparison<number> =>
     comparison(compareTarget.version, keys, (value) => ({
       case: "version",
@@ -96,7 +99,7 @@ export const compare = {
       case: "modRevision",
       value: checked(value, kinds.integer),
     })),
-  /** Compares the value in byte order. */
+  /** Creates a transaction condition on a key's value. Values are compared byte by byte. */
   value: (keys: KeyTarget): Comparison<Bytes> =>
     comparison(compareTarget.value, keys, (value) => ({ case: "value", value: toByteString(value) })),
   /** Compares the id of the key's lease, which is `0n` if there is none. */

@@ -16,8 +16,11 @@ export interface Throttle {
 }
 
 /**
- * Pauses background work in proportion to how long it has just run, unless the work is urgent. The pause is
- * `factor` times the time since `fromMs` (a `Clock.nowMs()` value), and at most `pauseMsMax`.
+ * Pauses background work in proportion to how long it has just run. Urgent work is not paused.
+ *
+ * @param fromMs - The time at which the work started, from `Clock.nowMs()`.
+ * @param factor - The ratio of the pause to the duration of the work.
+ * @param pauseMsMax - The maximum length of the pause.
  */
 export async function pauseAfterWork(
   { clock, isUrgent }: Throttle,

@@ -21,12 +21,10 @@ const FREE = 0;
  * A hash map with positive integer keys, for entries that are added and removed with every request or
  * connection.
  *
- * A built-in Map is unsuitable for this. It allocates a new table every few changes and links the previous
- * table to it. Once one table has reached V8's old generation, all later tables and their former entries stay
- * alive until the next full garbage collection.
+ * Under such use, V8's built-in Map keeps reallocating its hash table. The discarded tables and their entries
+ * can stay in memory until the next full garbage collection.
  *
- * This map uses open addressing with linear probing, and deletes without tombstones (Knuth, TAOCP section
- * 6.4, algorithm R).
+ * This class uses open addressing with linear probing instead (Knuth, TAOCP section 6.4).
  */
 export class IntMap<Value> {
   #keys: number[] = [];

@@ -12,7 +12,7 @@ export type ClusterHealth = "healthy" | "degraded" | "noLeader" | "noQuorum" | "
 /** A named time series. */
 export interface Series {
   readonly name: string;
-  /** The latest value, or undefined if it is unknown. */
+  /** The latest value of the time series, or undefined if it is unknown. */
   readonly current: number | undefined;
   /** The recent values of the time series, one per poll of the cluster, oldest first. */
   readonly history: readonly (number | undefined)[];

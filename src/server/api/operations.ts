@@ -49,8 +49,8 @@ import { type GuardOptions, RequestGuard } from "./request-guard.ts";
 import type { CallContext } from "./transport/transport.ts";
 
 /**
- * The eventual result of a command proposed to Raft. It is normally a `Pending`, a cheaper alternative to a
- * promise. It is a Promise if the request must also wait for something else, such as authorization.
+ * The future result of a command proposed to Raft. It is either a Promise or a `Pending`, a promise-like
+ * object that is cheaper to create.
  */
 export type ProposalResult<T> = Pending<T> | Promise<T>;
 
@@ -113,9 +113,9 @@ export class Operations {
   }
 
   /**
-   * Checks that the client may read the next chunk of keys of a RangeStream call, then calls `read` to read
-   * the chunk. If a serializable request names a revision that this member has not applied yet, the member
-   * tries to catch up with the leader and retries once.
+   * Checks the client's read permission, then reads the next batch of keys for a streaming range read
+   * (RangeStream). If a serializable read asks for a revision that this member has not applied yet, the
+   * member tries to catch up and retries once.
    */
   readPart<T>(request: RangeRequest, call: CallContext, read: () => MaybePromise<T>): MaybePromise<T> {
     const authorizedRead = () => this.authorizeRead(request, call, read);
@@ -274,7 +274,10 @@ export class Operations {
     return ids;
   }
 
-  /** Runs a potentially long permission check in time slices, yielding to the event loop between them. */
+  /**
+   * Runs a potentially long permission check. The check yields to the event loop periodically, so that it
+   * does not block other requests.
+   */
   async #authorizeInSlices(
     call: CallContext,
     check: (caller: Caller | undefined) => Steps<void>,
@@ -346,8 +349,8 @@ export class Operations {
   /**
    * Runs a serializable read, which needs no quorum.
    *
-   * The client may request a revision that this member has not applied yet. In that case the member first
-   * tries to catch up through a read barrier, and then repeats the read once, even if the barrier failed.
+   * If the requested revision has not been applied here yet, this member tries to catch up with the leader.
+   * It then retries the read once, whether or not it has caught up.
    */
   #readSerializable<T>(read: () => MaybePromise<T>): MaybePromise<T> {
     try {

@@ -28,14 +28,15 @@ export interface SourceChunk {
 }
 
 /**
- * Information about a backup, such as its size and hash, that the reader returns once it has read the whole
- * file.
+ * Information about a backup file that is available once the whole file has been read, such as its size and
+ * hash.
  */
 export interface BackupEnd {
   readonly sizeBytes: number;
   /**
-   * The SHA-256 of the database, which a backup normally stores in its last 32 bytes. If the hash check is
-   * skipped, it is computed instead. Empty when reading a data directory restored by etcdutl.
+   * The SHA-256 hash of the database in the backup. It is read from the end of the backup file, or computed
+   * if hash verification is turned off. It is empty if the source is an etcd data directory instead of a
+   * backup file.
    */
   readonly sha256: Buffer;
   /** etcd's storage version of the data. Empty if the backup does not record one. */

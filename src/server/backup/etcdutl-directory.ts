@@ -13,7 +13,10 @@ import { BackupFile } from "./backup-file.ts";
 
 const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";
 const SPARE_SEGMENT = "0.tmp";
-/** Maximum number of WAL bytes to decode. A restore writes a few hundred bytes per member. */
+/**
+ * Maximum number of bytes to read from the write-ahead log when importing an etcd data directory. The log
+ * that `etcdutl snapshot restore` writes is far smaller.
+ */
 const LOG_BYTES_MAX = 1 << 20;
 
 /**

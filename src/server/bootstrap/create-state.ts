@@ -31,9 +31,9 @@ const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
 /** Minimum pause between compaction batches, in milliseconds. Timers cannot wait for less. */
 const PAUSE_MS_MIN = 1;
 /**
- * Maximum pause between compaction batches, in milliseconds, unless --compaction-sleep-interval is longer.
- * The pause is proportional to the duration of the previous batch, which can be hours if that batch had to
- * wait for a long-running read.
+ * Maximum pause between two batches of a compaction, in milliseconds. Pauses grow with the duration of the
+ * previous batch, so without a maximum they could last hours. A longer --compaction-sleep-interval takes
+ * precedence.
  */
 const PAUSE_MS_MAX = 5_000;
 /**
@@ -74,8 +74,8 @@ export interface MemberStateOptions {
 }
 
 /**
- * Throws UsageError if the engine is not installed. Call this before creating a data directory for the
- * engine.
+ * Throws UsageError if the chosen storage engine is RocksDB and its npm package is not installed. Call this
+ * before creating the data directory.
  */
 export async function assertEngineAvailable(kind: EngineKind): Promise<void> {
   if (kind === "rocksdb") await assertRocksModule();

@@ -5,7 +5,7 @@
 
 import { createHash } from "node:crypto";
 
-/** Returns the id of a founding member. */
+/** Computes the id of one of a new cluster's initial members from its peer URLs and the cluster token. */
 export function memberIdOf(peerUrls: readonly string[], clusterToken: string): bigint {
   return digest([...peerUrls].sort().join("") + clusterToken);
 }

@@ -270,7 +270,10 @@ function startDefragOf(settings: Settings): number | undefined {
   return mebibytes === 0 ? undefined : mebibytes * 1_048_576;
 }
 
-/** Returns the storage engine and the limits that the settings select. */
+/**
+ * Returns the storage part of the server's configuration: the storage engine, memory budget, cache size and
+ * quota.
+ */
 export function storageOf(
   settings: Settings,
   memory: MemoryBudget,

@@ -60,8 +60,8 @@ import { type WatchSource, watchSourceOf } from "./watch-events.ts";
 const DELETES_PER_SLICE_MAX = 1_000;
 
 /**
- * Is told how long the store's compactions and hash computations take, so that the durations can be exported
- * as metrics.
+ * Callbacks that receive the durations of the store's compactions and hash computations, for export as
+ * metrics.
  */
 export interface StoreObserver extends CompactionObserver {
   /**
@@ -79,8 +79,7 @@ export interface StoreOptions {
   readonly yieldControl: () => Promise<void>;
   /**
    * Number of keys to delete before yielding to the event loop, when a large range is deleted or a lease with
-   * many keys is revoked. The default of 1,000 takes a few milliseconds. Transactions whose data was all
-   * prefetched from disk ignore this limit.
+   * many keys is revoked. Default: 1,000. Some transactions on the disk engine ignore this limit.
    */
   readonly deletesPerSliceMax?: number;
   /**
@@ -96,8 +95,8 @@ export interface StoreOptions {
   /** Maximum number of records per compaction batch. It can only lower the default. */
   readonly compactionBatchRecordsMax?: number | undefined;
   /**
-   * A clock that times compactions and hash computations, and an observer that receives the durations. The
-   * durations also determine how long a compaction pauses between batches.
+   * The clock used to time compactions and hash computations, and the callbacks that receive the measured
+   * durations.
    */
   readonly observed?: { readonly clock: Pick<Clock, "nowMs">; readonly observer: StoreObserver };
 }
@@ -282,8 +281,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Returns true if deleting `count` keys is a large enough job that deleteKeys() loads the keys from disk
-   * itself, in batches. The caller then need not prefetch them.
+   * Returns whether `deleteKeys()` will itself load the keys from disk when asked to delete this many. It
+   * does so only for large deletions; for small ones, the caller must load the keys beforehand.
    */
   loadsKeys(count: number): boolean {
     return this.loader !== undefined && count > this.#keysPerSlice;
@@ -336,8 +335,11 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Starts replacing the store's contents with a snapshot, and returns an object for the remaining steps. The
-   * caller must append() all records, await prepare(), restore the leases, and then call finish().
+   * Starts replacing the key-value store's contents with a snapshot. The caller completes the replacement
+   * through the returned object, in this order:
+   * 1. Pass all of the snapshot's records to `append()`.
+   * 2. Await `prepare()`.
+   * 3. Restore the leases, then call `finish()`.
    */
   restore(state: StoreState): StoreRestore {
     assert(
@@ -519,8 +521,8 @@ export class Store implements KvReader, KvWriter {
   }
 
   /**
-   * Runs a write that may yield to the event loop between its steps. The write is marked as finished
-   * synchronously after the last step, so other code never sees a completed write as still running.
+   * Runs a write that may span several event-loop iterations. The store's "write in progress" flag is cleared
+   * synchronously when the write ends, so other code never sees a stale flag.
    */
   *#runToEnd<T>(steps: WriteSteps<T>, writeOf: () => IncrementalWrite | undefined): WriteSteps<T> {
     try {
@@ -552,8 +554,7 @@ export class Store implements KvReader, KvWriter {
 }
 
 /**
- * Sorts the keys in ascending order and removes duplicates. Pauses after every `perSliceMax` keys so that
- * other work can run.
+ * Sorts the keys in ascending order and removes duplicates. Pauses periodically so that other work can run.
  */
 function* ascending(keys: readonly ByteString[], perSliceMax: number): WriteSteps<Iterable<ByteString>> {
   const sorted = new SortedMap<true>();

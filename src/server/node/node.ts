@@ -132,9 +132,10 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Number of bytes that count against the storage quota. Tombstones are excluded if the history is compacted
-   * up to the current revision. Such tombstones can only be removed after another write, and counting them
-   * could make the quota reject that write forever.
+   * Number of bytes that count against the storage quota.
+   *
+   * After a compaction at the current revision, the remaining tombstones (deletion markers) are not counted.
+   * They cannot be removed until another write succeeds, so counting them could block writes forever.
    */
   get #chargedBytes(): number {
     const { store } = this.#state;
@@ -413,9 +414,8 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Makes this member reject proposals and linearizable reads for the given time, or until it restarts. This
-   * is a precaution for when a peer that this member cannot verify claims that this member's data directory
-   * is outdated.
+   * Makes this member reject proposals and linearizable reads for the given time, or until it restarts. It is
+   * called as a precaution when an unknown peer reports that this member's data is outdated.
    */
   #suspend(durationMs: number): void {
     if (!this.#isSuspended) {

@@ -208,7 +208,10 @@ class Network implements SocketPeerNetwork {
     this.#links.clear();
   }
 
-  /** Returns the link to the peer, and creates it if necessary. */
+  /**
+   * Returns the object that manages this member's connections to the given peer. Creates the object if it
+   * does not exist yet.
+   */
   #linkTo(peer: bigint): PeerLink {
     const { clock, prng, log, observer, identity } = this.#options;
     const link =
@@ -281,8 +284,8 @@ class Network implements SocketPeerNetwork {
   }
 
   /**
-   * Reports that a message was addressed to an unknown peer. The report is deferred because the handler may
-   * call `send` again.
+   * Reports that a Raft message could not be sent because its recipient is not a known peer. Raft is notified
+   * asynchronously, because it may react by sending another message.
    */
   #reportUnknownPeer(peer: bigint): void {
     if (this.#closing !== undefined) return;

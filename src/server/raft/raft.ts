@@ -33,9 +33,9 @@ import {
 const NO_DATA = new Uint8Array(0);
 
 /**
- * The Raft state machine, driven by messages and ticks. It applies the rules for terms (Raft paper, section
- * 5.1) and then dispatches each message by role. Output accumulates in `state` until RawNode collects it into
- * a Ready.
+ * The Raft algorithm for one member, driven by incoming messages and clock ticks. It checks each message's
+ * term (Raft paper, section 5.1), then handles the message according to the member's role. Outgoing messages
+ * and new log entries are buffered until the caller collects them.
  */
 export class Raft {
   readonly state: RaftState;
@@ -131,7 +131,7 @@ export class Raft {
     return true;
   }
 
-  /** Processes one message. Returns false only if the message is a proposal that was dropped. */
+  /** Processes one Raft message. Returns false only if the message is a proposal and Raft dropped it. */
   step(message: Message): boolean {
     const { state } = this;
     if (message.term > state.term) {

@@ -6,8 +6,8 @@
 import type { VersionedRecord } from "./engine.ts";
 
 /**
- * The array of a key's older versions is allocated at its exact size up to this length. Growing it with push
- * or spread would make V8 reserve sixteen spare slots, which wastes memory for every key.
+ * Up to this length, the array of a key's older versions is reallocated at its exact size for each new
+ * version. Using `push` would waste memory on every key, because V8 reserves spare array slots.
  */
 const FEW_RECORDS = 8;
 
@@ -49,8 +49,8 @@ export class KeyHistory {
   }
 
   /**
-   * Returns whether the given version of this key survives a compaction at `revision`. It is valid to pass a
-   * version that has already been removed.
+   * Returns whether a compaction at `revision` would keep the given version of this key. The version need not
+   * be in the key's history any more.
    */
   keeps(record: VersionedRecord, revision: number): boolean {
     if (record.modRevision > revision) return true;

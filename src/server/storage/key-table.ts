@@ -29,7 +29,8 @@ export class KeyTable {
   }
 
   /**
-   * Picks a shard from the key's length and last four bytes, because similar keys usually differ at the end.
+   * Returns the Map that holds `key`, out of the many small Maps that make up this table. Only the key's
+   * length and last four bytes are hashed, because similar keys usually differ at the end.
    */
   #shardOf(key: ByteString): Map<ByteString, KeyHistory> {
     const last = key.length - 1;

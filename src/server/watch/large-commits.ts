@@ -10,7 +10,7 @@ import type { HistoryPin } from "./history-pin.ts";
 import { isDropped, type Watcher } from "./watcher.ts";
 import type { WatcherIndex, WatchGroup } from "./watcher-index.ts";
 
-/** A large commit whose records are still being matched against the watchers. */
+/** A write that changed very many keys. The search for the watchers of those keys is still in progress. */
 interface LargeCommit {
   readonly revision: number;
   readonly records: readonly VersionedRecord[];
@@ -35,29 +35,27 @@ export interface LargeCommitsOptions {
 }
 
 /**
- * Finds the watchers affected by a write that changes very many keys, without blocking the event loop. Each
- * affected watcher then reads the write's events from the MVCC history.
+ * Finds the watchers affected by a write that changes very many keys, without blocking the event loop.
  *
- * To keep events in order, the events of later writes are held back until the search is complete. Watchers
- * read those from the history too.
+ * To keep events in order, events of later writes are held back until the search is complete. The watchers
+ * then read all of these events from the stored key history.
  */
 export class LargeCommits {
   readonly #options: LargeCommitsOptions;
   /**
-   * The writes of very many keys whose affected watchers have not all been found yet, oldest first.
-   * `#matchedCount` counts the keys of the oldest write that have been checked.
+   * Queue of writes that changed very many keys and whose watchers have not all been found yet, oldest first.
    */
   #commits: LargeCommit[] = [];
   #matchedCount = 0;
   /**
-   * The groups of watchers (one group per key range) already known to be affected by a put in the current
-   * large write. `#doneDeletes` is the equivalent for deletes.
+   * While the watchers of a large write are being searched for, this set holds the watched key ranges in
+   * which a put has already been found.
    */
   readonly #donePuts = new Set<WatchGroup>();
   readonly #doneDeletes = new Set<WatchGroup>();
   /**
-   * Number of changed keys and watchers processed since the clock was last read. The clock is read
-   * periodically to decide when to yield to the event loop.
+   * Number of keys and watchers processed since the last check of whether it is time to yield to the event
+   * loop.
    */
   #steps = 0;
   /**
@@ -77,8 +75,8 @@ export class LargeCommits {
   }
 
   /**
-   * A handle that keeps compaction from removing the events of large writes that watchers may not have
-   * received yet. Undefined if there are no such writes.
+   * A handle that stops compaction from discarding events that watchers may still need. It is set only while
+   * the server is searching for the watchers affected by a write of very many keys.
    */
   get pin(): HistoryPin | undefined {
     return this.#commits[0]?.pin;
@@ -90,9 +88,8 @@ export class LargeCommits {
   }
 
   /**
-   * Returns true if a watcher's events at `revision` must be held back to keep them in order. This is the
-   * case while an earlier large write that may affect the watcher is being processed. Also records that the
-   * events were held back.
+   * Returns whether a watcher's new events must wait because an earlier write of very many keys may still
+   * produce events for that watcher. If so, remembers the first revision that had to wait.
    */
   defers(watcher: Watcher, revision: number): boolean {
     const last = this.#commits[this.#commits.length - 1];
@@ -104,15 +101,16 @@ export class LargeCommits {
   }
 
   /**
-   * Forgets which events were held back for a watcher. Called when the watcher stops receiving live events.
+   * Stops tracking the events that are waiting to be delivered to a watcher. Called when the watcher is no
+   * longer notified of new writes.
    */
   remove(watcher: Watcher): void {
     this.#deferred.delete(watcher);
   }
 
   /**
-   * Returns the first revision whose events the watcher may not have received because a large write is still
-   * being processed. Returns undefined if there is none.
+   * Returns the oldest revision whose events may still be owed to the watcher, or undefined if there is none.
+   * Events are delayed while the server searches for the watchers affected by a write of very many keys.
    */
   firstMissed(watcher: Watcher): number | undefined {
     const pending = this.#commits.find(({ revision }) => revision >= watcher.nextRevision)?.revision;
@@ -123,8 +121,8 @@ export class LargeCommits {
   }
 
   /**
-   * Drops all large commits that are still being matched against the watchers. Called when a snapshot
-   * replaces the history, and at shutdown.
+   * Abandons all unfinished searches for the watchers affected by writes of very many keys. Called when the
+   * store is restored from a snapshot, and at shutdown.
    */
   clear(): void {
     this.#timer?.cancel();

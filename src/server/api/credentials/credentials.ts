@@ -46,11 +46,10 @@ interface CredentialsOptions {
 }
 
 /**
- * Authenticates the caller of a request by token or client certificate, and runs permission checks for that
- * caller.
+ * Authenticates the caller of a request by token or client certificate, and checks the caller's permissions.
  *
- * Users, roles and permissions are replicated state (`node.authorizer`). This member's copy can lag, so the
- * member tries to catch up through a read barrier and checks again before it rejects a request.
+ * This member's copy of the users and roles may be out of date. Before rejecting a request, the member
+ * therefore tries to catch up with the leader and checks again.
  */
 export class Credentials {
   readonly #options: CredentialsOptions;
@@ -60,7 +59,8 @@ export class Credentials {
   }
 
   /**
-   * Creates the credentials for the configured token type. Throws UsageError if the JWT keys are unusable.
+   * Creates the object that authenticates clients, using simple tokens or JSON Web Tokens (JWT) as
+   * configured. Throws UsageError if the JWT keys are unusable.
    */
   static of(
     node: CredentialsOptions["node"],
@@ -77,10 +77,10 @@ export class Credentials {
    * Returns the authenticated caller, or undefined if the call has no credentials or authentication is
    * disabled on this member.
    *
-   * A token that looks invalid may depend on entries that this member has not applied yet, so it is checked
-   * again after a read barrier.
+   * A valid token can look invalid on a lagging member. The member therefore catches up with the leader and
+   * checks the token again before rejecting it.
    *
-   * @throws RequestError `authTokenInvalid`, or the error of the read barrier.
+   * @throws RequestError if the token is invalid or the member cannot catch up.
    */
   identifyCaller(
     call: Pick<CallContext, "metadata" | "commonName" | "audit" | "markAuthenticated">,
@@ -164,9 +164,9 @@ export class Credentials {
   }
 
   /**
-   * Verifies a user's password and returns a new token.
+   * Verifies a user's password and returns a new auth token. The member first catches up with the leader.
    *
-   * @throws RequestError such as `authNotEnabled` or `authFailed`, or the error of the read barrier.
+   * @throws RequestError if authentication is disabled, the name or password is wrong, or catching up fails.
    * @throws StatusError if the user has no password, the call is cancelled, or this member has no key to sign
    *   tokens.
    */

@@ -47,8 +47,8 @@ export class HttpStream extends Http2Stream {
   readonly #clock: Clock;
   readonly #log: Logger;
   /**
-   * Timer that runs when the whole response has been sent but the client is still sending its request. It
-   * limits how long the server delays its END_STREAM.
+   * Limits how long the server keeps an HTTP/2 stream open after sending the whole response, while it waits
+   * for the client to finish the request.
    */
   #endTimer: Timer | undefined;
   #request: ClientRequest | undefined;

@@ -9,7 +9,7 @@ import {
 import { grpcCode, StatusError } from "../../../lib/errors.ts";
 import type { MethodHandler } from "../transport/transport.ts";
 
-/** The empty service name stands for the whole server. It is the only name that etcd registers. */
+/** In a gRPC health check, the empty service name asks for the health of the whole server. */
 const WHOLE_SERVER = "";
 
 const serving = encodeHealthCheckResponse({ status: servingStatus.serving });
@@ -19,9 +19,8 @@ const list = encodeHealthListResponse({
 });
 
 /**
- * Creates the handlers of the Health service. They are only reachable while the member is serving, so the
- * status of the server as a whole is always SERVING. Watch sends the status once and stays open until the
- * client or the server ends the call.
+ * Creates the handlers of the gRPC Health service. They always report the server as SERVING, because they
+ * cannot be reached in any other state.
  */
 export function createHealthService(): Record<string, MethodHandler> {
   return {

@@ -42,7 +42,10 @@ export class ConnectionLimiter {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #reclaimers: (() => void)[] = [];
-  /** Connections that may be closed to make room for a new one, by connection number. */
+  /**
+   * Client connections that may be closed to make room when the connection limit is reached. They are keyed
+   * by a serial number.
+   */
   readonly #silent = new IntMap<Socket>();
   #lastNumber = 0;
   #lastExaminedNumber = 0;

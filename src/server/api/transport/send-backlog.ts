@@ -32,8 +32,8 @@ export class SendBacklog {
   }
 
   /**
-   * Records that a queued response message has been sent. If the queue was full and has now shrunk to half of
-   * its limits, calls `onDrain` so that the handler resumes sending.
+   * Records that a message has left the send queue of a gRPC stream. If the queue was full and is now at most
+   * half full, calls `onDrain` to resume sending.
    * @param isOver - True if the stream has ended. `onDrain` is then not called.
    */
   remove(messageBytes: number, isOver: boolean): void {

@@ -26,7 +26,10 @@ const DEPTH_MAX = 32;
  */
 const WINDOW_BYTES = 1 << 16;
 
-/** Location of a bucket's root: a page id, or the page itself for an inline bucket. */
+/**
+ * Identifies a B+ tree page in a bbolt file. It is normally a page id. For a small bucket that bbolt stores
+ * inside its parent page, it is the page's bytes.
+ */
 type PageLocation = number | Buffer;
 
 /**
@@ -37,7 +40,9 @@ type PageLocation = number | Buffer;
 export class BoltReader {
   readonly #file: Pick<FsFile, "read">;
   readonly #meta: BoltMeta;
-  /** Maximum size of a page including its overflow pages. */
+  /**
+   * Maximum size of one B+ tree node in the bbolt file, in bytes. A node may span several consecutive pages.
+   */
   readonly #runBytesMax: number;
   readonly #buckets = new Map<string, PageLocation>();
   #window = { position: 0, bytes: Buffer.alloc(0) };
@@ -48,7 +53,7 @@ export class BoltReader {
     this.#runBytesMax = runBytesMax;
   }
 
-  /** Opens a database that occupies the first `sizeBytes` of the file. */
+  /** Opens the bbolt database that is stored in the first `sizeBytes` bytes of the file. */
   static async open(file: Pick<FsFile, "read">, sizeBytes: number, runBytesMax: number): Promise<BoltReader> {
     const first = decodeMetaPage(await readAt(file, 0, metaPageBytes));
     const second = await readMeta(file, first.pageBytes);
@@ -67,8 +72,8 @@ export class BoltReader {
   }
 
   /**
-   * Yields a bucket's pairs in ascending key order, one leaf at a time. Yields nothing if the bucket does not
-   * exist.
+   * Yields the key-value pairs of a bbolt bucket in ascending key order, as one array per leaf page. Yields
+   * nothing if the bucket does not exist.
    */
   async *entries(bucket: string): AsyncGenerator<readonly BoltPair[], void> {
     const location = this.#buckets.get(bucket);
@@ -76,7 +81,7 @@ export class BoltReader {
   }
 
   /**
-   * Returns the bucket's highest key with its value, or undefined if the bucket is empty or does not exist.
+   * Returns the last key-value pair of a bbolt bucket, or undefined if the bucket is empty or does not exist.
    */
   async last(bucket: string): Promise<BoltPair | undefined> {
     let location = this.#buckets.get(bucket);

@@ -22,18 +22,18 @@ const zeros = Buffer.alloc(1 << 16);
 
 export interface BoltBucket {
   readonly name: string;
-  /** Upper bounds on the number of entries in the bucket and on their size. */
+  /** Upper bounds on the number and total size of the key-value pairs in this bbolt bucket. */
   readonly sizeMax: BucketSize;
   /**
-   * The bucket's entries, delivered in batches. Keys must be in ascending byte order, within and across
-   * batches.
+   * The key-value pairs to write to the bbolt bucket, in batches. Keys must be in ascending byte order,
+   * within and across batches.
    */
   readonly pages: MaybeAsyncIterable<Iterable<BoltEntry>>;
 }
 
 export interface BucketSize {
   readonly entries: number;
-  /** Total size of the bucket's keys and values, in bytes. */
+  /** Total size of the keys and values in the bbolt bucket, in bytes. */
   readonly bytes: number;
   readonly keyBytes: number;
 }
@@ -49,9 +49,10 @@ export interface BoltFile {
 }
 
 /**
- * Encodes `buckets` as a bbolt file that can be streamed from its first byte to its last. The file's header
- * must give the position of the root page, which is written last. Each bucket therefore declares its maximum
- * size in advance, and unused space becomes free pages.
+ * Encodes the given buckets as a bbolt database file, and returns it as a stream.
+ *
+ * The file header is sent first but depends on the file's length. Each bucket must therefore declare its
+ * maximum size in advance. Unused space becomes free pages.
  *
  * @param runBytes - Target size of a B+ tree node. Only tests set it.
  */

@@ -15,7 +15,10 @@ import {
   type RawValue,
 } from "./values.ts";
 
-/** Typed access to flag values by name. A flag that was not set yields its default. */
+/**
+ * Looks up the server's flags by name and parses their values as booleans, integers, durations or lists. A
+ * flag that was not set has its default value.
+ */
 export class Settings {
   readonly #values: ReadonlyMap<string, RawValue>;
 
@@ -56,9 +59,8 @@ export class Settings {
   }
 
   /**
-   * Returns the flag values to write to the log at startup, including defaults. Flags that MetaStore ignores
-   * or does not support are omitted. Flags that it accepts only as legacy flags are always logged with their
-   * default values.
+   * Returns the flag values to log at startup, including defaults. Ignored and unsupported flags are omitted.
+   * Obsolete etcd flags are logged with their default values, even if the user set them.
    */
   toLogFields(): Record<string, unknown> {
     const loggedFlags = serveFlags.filter(

@@ -44,8 +44,8 @@ export function* readRange(
 }
 
 /**
- * Reads up to `limit` live keys of a range at `revision`, and the range's total key count. Works in time
- * slices if the storage engine supports that.
+ * Reads up to `limit` keys of a range as they were at the given revision, and counts the keys in the range.
+ * If the storage engine supports it, a long read pauses periodically so that other work can run.
  */
 export function* fetch(
   engine: EngineView,
@@ -106,8 +106,8 @@ function passesFilters(record: VersionedRecord, request: RangeRequest): boolean 
 }
 
 /**
- * Returns the records without their values. etcd serves keys_only from its index, which has no leases, so the
- * lease is dropped too unless the request sorts by value.
+ * Removes the values from the key-value pairs in the result of a keys_only Range request. To match etcd, the
+ * lease ids are removed too, unless the request sorts by value.
  */
 function* withoutValues(
   records: readonly VersionedRecord[],

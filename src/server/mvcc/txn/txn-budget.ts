@@ -21,9 +21,8 @@ const INTERVAL_KEYS = 10;
 export type KeyCount = (interval: KeyInterval, isHistorical: boolean) => number;
 
 /**
- * Returns whether a transaction is estimated to examine at most `keysMax` keys. Both branches count, because
- * the branch is not known before the compares run. If `countKeys` is exact for the state before the
- * transaction, all members get the same result.
+ * Estimates how many keys a transaction will examine, and returns whether that number is at most `keysMax`.
+ * The success and failure branches are both counted, because it is not yet known which one will run.
  */
 export function isAffordable(request: TxnRequest, keysMax: number, countKeys: KeyCount): boolean {
   return new TxnBudget(keysMax, countKeys).coversTxn(request);
@@ -43,8 +42,8 @@ class TxnBudget {
   readonly #countKeys: KeyCount;
   #keysLeft: number;
   /**
-   * Number of puts counted so far in the transaction. Each may have added a key to a range that is read
-   * later.
+   * Number of put operations seen so far while estimating a transaction's cost. Each put may add a key that a
+   * later range read in the transaction must examine.
    */
   #keysPut = 0;
 

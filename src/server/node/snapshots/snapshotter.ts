@@ -25,8 +25,8 @@ export interface SnapshotStore {
     contentBytes?: number,
   ): Promise<number>;
   /**
-   * Opens a durable snapshot. Each chunk is verified as it is read. Both the call and the iteration can
-   * reject with StorageFailure.
+   * Opens a snapshot file for reading. Its data is checked for corruption as it is read. Opening and reading
+   * can both fail with StorageFailure.
    */
   open(metadata: SnapshotMetadata): Promise<{ readonly chunks: AsyncIterable<Uint8Array> }>;
   /**
@@ -42,12 +42,15 @@ export interface SnapshotLog {
   release(index: number): void;
 }
 
-/** The applied state and its log position. */
+/**
+ * The contents of a snapshot that is about to be written: the state machine's data and the Raft log position
+ * that it reflects.
+ */
 export interface OpenState {
   readonly metadata: SnapshotMetadata;
   /**
-   * The state machine's contents, encoded as the chunks of a snapshot file. The optional `extent` field
-   * records what the chunks cover; without it, the next snapshot cannot reuse them.
+   * The state machine's contents, encoded as the chunks of a snapshot file. It may include a description of
+   * the chunks, so that the next snapshot can copy them instead of encoding them again.
    */
   readonly state: StateSnapshot & Partial<ContinuableSnapshot>;
 }
@@ -75,8 +78,8 @@ const LOG_PER_SNAPSHOT = 2;
  */
 const CHUNK_PAUSE_FACTOR = 3;
 /**
- * Maximum pause after a chunk of a local snapshot. A chunk that took very long was probably waiting for the
- * disk, which does not delay requests.
+ * Maximum pause between writing two chunks of a snapshot file, in milliseconds. The pauses leave time for
+ * client requests.
  */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
@@ -87,15 +90,16 @@ const RETRY_MS_MIN = 60_000;
 const RETRY_DELAY_FACTOR = 20;
 
 /**
- * Takes local snapshots of the applied state, so that the log can be truncated (Raft paper, section 7).
+ * Saves snapshots of this member's state machine, so that the Raft log can be truncated (Raft paper, section
+ * 7).
  *
- * A snapshot is due once the log has grown in proportion to the state, which keeps the cost per command
- * constant. Unchanged records are copied from the previous file. Writing is throttled so that it does not
- * delay requests.
+ * The larger the state, the more the log must grow before the next snapshot. If the disk is full, the
+ * snapshot is postponed.
  *
- * Crash safety depends on the order: the file becomes durable, then the WAL's snapshot record, and only then
- * are old segments and files removed. If the disk has no space, the snapshot is postponed. The log still
- * holds everything, and the member fails only when the log cannot grow.
+ * For crash safety, the steps run in this order:
+ * 1. Make the snapshot file durable.
+ * 2. Record the snapshot durably in the write-ahead log.
+ * 3. Remove old log segments and snapshot files.
  */
 export class Snapshotter {
   readonly #clock: Clock;
@@ -113,18 +117,20 @@ export class Snapshotter {
   #entriesSince = 0;
   #logBytesSince = 0;
   #lastSizeBytes = 0;
-  /** Earliest time for the next attempt after a snapshot ran out of disk space. */
+  /**
+   * Earliest time at which to retry writing a snapshot after the last attempt failed for lack of disk space.
+   */
   #retryAtMs = 0;
   /**
-   * The last snapshot file that this process has written, from which the next snapshot may copy. It is reset
-   * when a snapshot from the leader is installed.
+   * The last snapshot file that this process wrote. The next snapshot may copy unchanged data from that file.
+   * This field is cleared when a snapshot from the leader is installed.
    */
   #last: SavedState | undefined;
   #running: Promise<void> | undefined;
   #isPaused = false;
   /**
-   * Resolves when the latest installation of a leader's snapshot, which pauses local snapshots, has finished.
-   * Never rejects.
+   * Resolves when this member has finished installing the latest snapshot received from the leader. It also
+   * resolves if the installation fails.
    */
   #paused: Promise<unknown> | undefined;
   #isStopped = false;
@@ -141,8 +147,8 @@ export class Snapshotter {
     readonly entriesMin: number;
     readonly logBytesMin: number;
     /**
-     * Once the log has grown by this many bytes since the last snapshot, the next snapshot no longer waits
-     * for a minimum number of entries.
+     * Snapshots are normally a minimum number of log entries apart. That minimum is waived once the log has
+     * grown by this many bytes since the last snapshot.
      */
     readonly appliedLogBytesMax: number;
     /**
@@ -240,8 +246,8 @@ export class Snapshotter {
   }
 
   /**
-   * Pauses local snapshots while `work` installs a snapshot from the leader. Afterwards, the count of log
-   * entries since the last snapshot restarts at zero.
+   * Runs the callback `work`, which installs a snapshot received from the leader. This member takes no
+   * snapshots of its own in the meantime.
    */
   async pauseFor(work: () => Promise<void>): Promise<void> {
     this.#isPaused = true;

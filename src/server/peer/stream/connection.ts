@@ -23,7 +23,7 @@ export interface UpgradedSocket {
   /** Bytes that followed the HTTP Upgrade handshake and have already been read from the socket. */
   readonly head: Buffer;
   readonly channel: Channel;
-  /** The newest cluster version that the process at the other end supports. */
+  /** The newest cluster version that the connected peer supports. */
   readonly versionKnown: number;
   /** The URL that this member dialled, or undefined if the peer dialled. */
   readonly url: string | undefined;
@@ -61,7 +61,7 @@ export class Connection {
   readonly sinceMs: number;
   /** Time at which data last arrived from the peer. */
   heardMs: number;
-  /** Whether a valid frame has arrived, which proves that the connection works. */
+  /** True once the peer has sent valid data on this connection, proving that the connection works. */
   hasWorked = false;
   readonly #options: ConnectionOptions;
   readonly #writer: StreamWriter;
@@ -200,7 +200,7 @@ export class Connection {
 
 /**
  * Validates Raft messages received from another member. Throws DecodeError if a message has the wrong sender
- * or recipient, or is a snapshot message, which is not allowed on this connection.
+ * or recipient. Also throws for a snapshot message, because snapshots are sent over a separate connection.
  */
 function checkMessages(messages: readonly Message[], peer: bigint, self: bigint): void {
   for (const { type, from, to } of messages) {

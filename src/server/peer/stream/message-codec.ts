@@ -304,8 +304,8 @@ function readConfState(reader: Reader, readId: IdReader): ConfState {
 }
 
 /**
- * Writes member ids as packed varints. They are converted to int64 first, which has the same encoding as
- * uint64 for the same bits.
+ * Writes member ids as a packed protobuf field. The unsigned ids are written as int64 values; this produces
+ * the same bytes as uint64 would.
  */
 function writeIds(writer: Writer, tag: number, ids: readonly bigint[]): void {
   writer.packedBigInt64(

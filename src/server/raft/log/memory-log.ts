@@ -31,19 +31,21 @@ export interface StableLog {
 export class MemoryLog implements StableLog {
   readonly #entries = new EntryBuffer(1);
   readonly #openSnapshot: () => Snapshot | undefined;
-  /** Term of the entry at firstIndex - 1. */
+  /** Raft term of the entry just before the first entry that is still in the log. */
   #snapshotTerm = 0;
   #sizeBytes = 0;
 
   /**
-   * Creates an empty log. `openSnapshot` supplies the result of `snapshot()`; by default no snapshot is ever
-   * available.
+   * Creates an empty in-memory Raft log.
+   *
+   * @param openSnapshot - Returns a snapshot for a follower that needs compacted entries. By default, no
+   *   snapshot is available.
    */
   constructor(openSnapshot: () => Snapshot | undefined = () => undefined) {
     this.#openSnapshot = openSnapshot;
   }
 
-  /** Total size of the data of all entries, in bytes. */
+  /** Total payload size of the Raft log entries held in memory, in bytes. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }

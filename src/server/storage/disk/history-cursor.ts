@@ -14,8 +14,8 @@ import { isBefore } from "./scan.ts";
 const PAGE_BYTES = 1_048_576;
 
 /**
- * Gives a cursor access to the key history in the RocksDB storage engine. The history keeps changing while
- * the cursor is open.
+ * The parts of the RocksDB storage engine that a cursor needs in order to read past changes to keys. Writes
+ * continue while the cursor is open.
  */
 export interface History {
   readonly database: DiskDatabase;
@@ -25,17 +25,17 @@ export interface History {
    * first.
    */
   layers(): readonly DiskLayer[];
-  /** Returns the position of the last record in the database. */
+  /** Returns the revision and sub-revision of the newest key change that has been written to RocksDB. */
   written(): RecordPosition;
   /**
-   * Returns whether the database is still in use, and if not, why:
-   * - undefined: It is still in use.
-   * - "replaced": A snapshot has replaced it. Open cursors end normally.
-   * - "closed": It was closed. Open cursors fail.
+   * Returns why the RocksDB database is no longer in use, or undefined if it still is.
+   * - "replaced": A snapshot has replaced the database. Unfinished reads of the key history return no more
+   *   data.
+   * - "closed": The database was closed. Unfinished reads of the key history fail.
    */
   end(): "replaced" | "closed" | undefined;
   /**
-   * Runs the read `work`, and keeps the record store from being closed or deleted until the read has
+   * Runs an asynchronous read, and keeps the RocksDB database from being closed or deleted until the read has
    * finished.
    */
   whileReading<T>(work: () => Promise<T>): Promise<T>;
@@ -48,10 +48,13 @@ export interface History {
 export class HistoryCursor implements RecordCursor {
   readonly #history: History;
   readonly #toRevision: number;
-  /** Position of the last record returned. Reading continues after it. */
+  /**
+   * Revision and sub-revision of the last key change that this cursor returned. The next read starts after
+   * that change.
+   */
   #after: RecordPosition;
   /**
-   * The open RocksDB iterator, and the position (`upTo`) of the newest record that the database held when the
+   * The open RocksDB iterator. `upTo` identifies the newest key change that was in the database when the
    * iterator was created.
    */
   #open: { readonly iterator: DiskIterator; readonly upTo: RecordPosition } | undefined;

@@ -1,4 +1,7 @@
-/** Scans the frames of one segment, and distinguishes a write that was torn by a crash from corruption. */
+/**
+ * Reads one file of the write-ahead log during recovery. It distinguishes a write that was interrupted by a
+ * crash from corruption.
+ */
 
 import { DecodeError } from "../../../lib/errors.ts";
 import { isZero, lastNonZero } from "../../../lib/fs/file-operations.ts";
@@ -23,41 +26,39 @@ import { corruptSegment, type SegmentHeader, segmentHeaderBytes, segmentSeed } f
  * torn write comes last.
  */
 export interface SegmentScan {
-  /** File offset for the next frame. */
+  /** Offset in the write-ahead log file at which the valid data ends and the next write belongs. */
   readonly endOffset: number;
   /**
-   * Sequence number for the next data frame of the write-ahead log. The field `chain` holds the running
-   * checksum of the frames so far, which the next frame continues.
+   * Sequence number for the next frame (a checksummed batch of records) that is appended to the write-ahead
+   * log.
    */
   readonly frameSequence: number;
   readonly chain: number;
-  /**
-   * The offset in the log segment before which all data is known to be durable. It is the offset of the last
-   * sync marker or end marker, or of the first frame if there is no marker.
-   */
+  /** All data before this offset in the write-ahead log file is known to be durable. */
   readonly durableOffset: number;
   /**
-   * True if no data frame follows the last marker in this write-ahead log segment. A marker records that the
-   * data before it is durable, or that the segment has ended.
+   * True if this write-ahead log file has no records after its last marker. A marker is a note in the file
+   * that everything before it is durable, or that the file is complete.
    */
   readonly endsWithMarker: boolean;
-  /** True if the segment has an end marker, which means that another segment follows. */
+  /**
+   * True if this write-ahead log file is marked as complete, meaning that the log continues in the next file.
+   */
   readonly isEnded: boolean;
   /**
-   * Set if the segment ends with a torn write, which occupies the bytes from `endOffset` up to `end`
-   * (exclusive).
+   * Set if the write-ahead log file ends with a write that a crash interrupted. `end` is the file offset just
+   * after the partly written bytes.
    */
   readonly torn: { readonly end: number; readonly reason: string } | undefined;
 }
 
 /**
- * Reads one segment file of the write-ahead log and passes its records to `sink`. Two defects are reported as
- * a torn write: an interrupted write at the end of the last segment, and an invalid sync or end marker at the
- * end of any segment. Any other defect throws StorageFailure (see "Torn writes and corruption" in
- * ../DESIGN.md).
+ * Decodes one file of the write-ahead log and passes its records to `sink`. Damage at the end of the file is
+ * reported in the result if an interrupted write explains it. Any other damage throws StorageFailure (see
+ * "Torn writes and corruption" in ../DESIGN.md).
  *
- * `bytes` holds the file's contents; trailing zeros may be omitted. The buffer is decoded in place, and the
- * decoded entries share memory with it.
+ * @param bytes - The file's contents; trailing zeros may be omitted. Decoding happens in place, so the
+ *   decoded entries share memory with this buffer.
  */
 export function scanSegment(
   bytes: Buffer,
@@ -129,8 +130,8 @@ function checkSequence(frame: FrameHeader, next: number, at: number, path: strin
 }
 
 /**
- * Classifies an invalid frame header at `at`. Returns a description if it is a torn write, and throws if it
- * is corruption.
+ * Examines an invalid frame header in the write-ahead log. Returns a description of the damage if an
+ * interrupted write explains it. Otherwise throws a corruption error.
  */
 function tornHeader(
   bytes: Buffer,
@@ -177,9 +178,8 @@ function tornBody(
 }
 
 /**
- * Throws a corruption error if the invalid data at offset `at` cannot be an interrupted write. The log has
- * only one write in flight at a time, so any later frame or segment proves that the write at `at` had
- * completed.
+ * Throws a corruption error if damaged data in the write-ahead log is followed by a later write. Log writes
+ * happen one at a time, so a later write proves that the damage is not from an interrupted write.
  */
 function throwIfProvenDurable(
   bytes: Buffer,

@@ -7,10 +7,11 @@ const SLOTS = 8;
 const BLOCK_BYTES_MAX = 64;
 
 /**
- * Caches the decoded form of the last few small header blocks.
+ * Caches the decoded form of the last few small HTTP/2 header blocks, because repeated gRPC calls usually
+ * send identical header bytes.
  *
- * Once a client's header fields are in the dynamic table, repeated calls send identical bytes. Those bytes
- * keep their meaning until the table changes, at which point the owner must call `clear`.
+ * The HPACK decoder must clear this cache whenever its dynamic table changes, since the same bytes may then
+ * mean different headers.
  */
 export class BlockCache<Result> {
   readonly #bytes = new Uint8Array(SLOTS * BLOCK_BYTES_MAX);
@@ -20,7 +21,7 @@ export class BlockCache<Result> {
   #count = 0;
   /** Position in the cache's arrays where the next decoded HTTP/2 header block will be stored. */
   #next = 0;
-  /** Array index of the cached header block that matched most recently. The next lookup starts there. */
+  /** Position of the most recent hit in the cache of decoded HTTP/2 headers. The next lookup starts there. */
   #recent = 0;
 
   find(source: Buffer, start: number, end: number): Result | undefined {

@@ -8,7 +8,7 @@ import type { Duplex } from "node:stream";
 /** Node's undocumented socket handle. A TLS handle refers to the underlying TCP handle as `_parent`. */
 interface Handle {
   readonly _parent?: Handle;
-  /** Bytes of the current write that the kernel has not yet accepted. */
+  /** Number of bytes that have been written to the socket but that the kernel has not accepted yet. */
   readonly writeQueueSize?: number;
 }
 

@@ -45,7 +45,7 @@ export interface Waiter {
 interface EnqueuedWaiter extends Waiter {
   /** The revision at which this call wrote its lock or election key. */
   readonly modRevision: number;
-  /** True if the lock or election had no older key when this key was written. */
+  /** True if no other client was ahead of this one when it joined the queue for the lock or election. */
   readonly isFirst: boolean;
   readonly header: ResponseHeader | undefined;
 }
@@ -65,17 +65,23 @@ export interface Acquisition extends Waiter {
 export interface AcquireRequest {
   readonly name: ByteString;
   /**
-   * The lease to attach the waiter's key to. If 0, a new lease is granted, which the client has to keep
-   * alive.
+   * The lease for the key that represents the client in the lock or election. If 0, the server grants a new
+   * lease, and the client must keep it alive.
    */
   readonly lease: bigint;
   /** The value of the key. If undefined, an existing key keeps its value. */
   readonly value: ByteString | undefined;
-  /** The error message to return if the waiter's key is deleted while the call waits. */
+  /**
+   * The error message for a Lock or Campaign call whose key is deleted while the call is waiting, for example
+   * because its lease expired.
+   */
   readonly expiredMessage: string;
 }
 
-/** Enqueues, waits for and removes the keys of locks and elections on behalf of clients. */
+/**
+ * Manages the queues of clients that wait for a lock or for leadership in an election. Each client in a queue
+ * is represented by a key in the store.
+ */
 export class WaitQueue {
   readonly #context: ServiceContext;
 
@@ -84,12 +90,11 @@ export class WaitQueue {
   }
 
   /**
-   * Puts the client's key in the queue of a lock or election, and resolves when it is the oldest key there.
-   * If the call fails, it tries to remove the key so that the queue is not blocked. The key is kept if
-   * another call with the same lease may be using it.
+   * Waits until the client holds a lock or wins an election. The client joins the queue by creating a key,
+   * and succeeds when that key is the oldest.
    *
-   * The user is not authenticated again while waiting, so the wait may outlast the auth token. Permissions
-   * are checked again at every read.
+   * On failure, this method tries to delete the key, unless another call with the same lease may be using it.
+   * The wait continues even if the client's auth token expires.
    */
   async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
     const { name, value } = request;
@@ -121,10 +126,10 @@ export class WaitQueue {
   }
 
   /**
-   * Adds the client to the queue of a lock or election by creating a key attached to its lease.
+   * Adds the client to the queue of a lock or election by creating a key attached to the client's lease.
    *
-   * An earlier call with the same lease may already have created that key. The key is then rewritten to
-   * change its mod revision, so that the earlier call does not delete it on failure.
+   * If an earlier call with the same lease has already created the key, it is written again. The new mod
+   * revision tells the earlier call not to delete the key if that call fails.
    */
   async #enqueue(
     name: ByteString,
@@ -150,8 +155,8 @@ export class WaitQueue {
   }
 
   /**
-   * Resolves when the waiter's key is the oldest in the queue. Rejects if the call is cancelled or the key
-   * has been deleted.
+   * Resolves when the client reaches the front of the queue for a lock or election. Rejects if the call is
+   * cancelled or the client's key in the queue has been deleted.
    */
   async #untilFirst(
     { name, expiredMessage }: AcquireRequest,
@@ -233,7 +238,10 @@ export class WaitQueue {
     return this.#read({ ...oldestOf(name), revision }, caller, call);
   }
 
-  /** Performs a linearizable read with the current permissions of `caller`. */
+  /**
+   * Performs a linearizable range read, after checking that the caller still has permission to read the
+   * range.
+   */
   async #read(request: RangeRequest, caller: Caller | undefined, call: CallContext): Promise<RangeResponse> {
     const { node, guard } = this.#context;
     guard.checkPreconditions(call, false);
@@ -298,12 +306,12 @@ function removalOf({ key, createRevision }: Waiter): TxnRequest {
 }
 
 /**
- * Returns the transaction that deletes the key of a failed Lock or Campaign call.
+ * Builds the transaction that deletes the key of a failed Lock or Campaign call.
  *
- * Calls with the same lease share one key, so the transaction keeps the key if another call may hold the lock
- * through it:
- * - A later call has rewritten the key.
- * - An earlier call created the key, and no other client is ahead of it in the lock's queue.
+ * Calls with the same lease share one key, so another call may be holding the lock. The key is therefore kept
+ * in two cases:
+ * - A later call has written the key again.
+ * - An earlier call created the key, and it is first in the lock's queue.
  */
 function cleanupOf(name: ByteString, waiter: EnqueuedWaiter): TxnRequest {
   const { key, createRevision, modRevision } = waiter;

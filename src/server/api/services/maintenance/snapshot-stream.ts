@@ -100,8 +100,8 @@ async function sendSnapshot(stream: ServerStream, context: ServiceContext): Prom
 }
 
 /**
- * Returns a function that throws unless the caller still has the root role, which it could lose during a slow
- * download. The user is identified only once, because a backup may outlast the token.
+ * Returns a function that throws if the user who is downloading a backup no longer has the root role. The
+ * user's auth token is verified only once, because it may expire during a long download.
  */
 function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext): () => Promise<void> {
   let caller: Caller | undefined;

@@ -13,7 +13,10 @@ const CALLS_PER_BATCH = 100;
 
 /** An open Watch call whose read permissions must be rechecked when users or roles change. */
 export interface PermittedCall {
-  /** Cancels the watchers that are no longer permitted. Never rejects. */
+  /**
+   * Cancels each watcher of this Watch call whose keys the user may no longer read. The returned promise
+   * never rejects.
+   */
   review(): Promise<void>;
 }
 
