@@ -196,7 +196,10 @@ export const errorTable = {
  */
 export type ErrorName = keyof typeof errorTable;
 
-/** An error from `errorTable`. Its message is the text in the table. */
+/**
+ * An error that the server returns to a client, such as "lease not found". Its message and gRPC status code
+ * are looked up by name in `errorTable`.
+ */
 export class RequestError extends Error {
   override readonly name = "RequestError";
   readonly code: ErrorName;

@@ -32,8 +32,8 @@ export interface PollResult {
  */
 const metricsIntervalMsMin = 900;
 /**
- * Delay before a member's /metrics is requested again after that request has failed. A failed status request
- * cancels the delay.
+ * Time to wait before retrying a failed request for a member's /metrics. The wait is dropped if a status
+ * request to that member fails too.
  */
 const metricsRetryMs = 10_000;
 
@@ -42,8 +42,8 @@ export interface PollTimeouts {
   /** How long one poll waits for the member's response before it returns without it. */
   readonly sampleWaitMs: number;
   /**
-   * Timeout of a status request to a member. It is also the maximum age of an earlier response that a poll
-   * may return instead of a new one. Must be at least as long as one poll waits (`sampleWaitMs`).
+   * Timeout of a status request to a member. A cached status response also expires after this time. Must be
+   * at least `sampleWaitMs`, the time that one poll waits for a response.
    */
   readonly timeoutMs: number;
   /**
@@ -87,11 +87,10 @@ export class MemberPoller {
   }
 
   /**
-   * Polls the member's status, waiting at most `sampleWaitMs` for the response.
+   * Requests the member's status and waits a short time (`sampleWaitMs`) for the response.
    *
-   * A slower request is not cancelled, and the next poll picks up its response. Meanwhile, the previous
-   * response is returned if it is at most `timeoutMs` old. A short delay therefore does not make the member
-   * appear unreachable.
+   * If the response is late, the request keeps running and the previous status is returned, unless that
+   * status is older than `timeoutMs`. A short delay therefore does not make the member appear unreachable.
    */
   async poll({ sampleWaitMs, timeoutMs, graceMs = 0 }: PollTimeouts): Promise<PollResult> {
     this.#firstPolledAtMs ??= performance.now();

@@ -1,14 +1,13 @@
 /**
- * Timeouts for the cluster monitor's requests. They allow for pauses of the monitoring process, so that such
- * a pause does not make a healthy member look unresponsive.
+ * Timeouts for the requests that poll cluster members. If the polling process itself stalls, most of that
+ * time is not counted, so that healthy members do not look unresponsive.
  */
 
 const steps = 4;
 
 /**
- * Resolves with the promise's value, or with undefined after `durationMs`. If this process is stalled, most
- * of the stall does not count towards the timeout, because the process could not have handled a response
- * then.
+ * Waits for a promise and returns its value, or undefined after a timeout of `durationMs`. A stall of this
+ * process uses up at most a quarter of the timeout, however long the stall lasts.
  */
 export async function withTimeout<T>(promise: Promise<T>, durationMs: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;

@@ -1,4 +1,6 @@
-/** Runs one playground member as a child process. */
+/**
+ * Starts and controls the child process for one member of the local test cluster (`metastore playground`).
+ */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -39,7 +41,10 @@ const lifelinePath = fileURLToPath(import.meta.url).replace(
   (_path, root: string, ending: string) => join(root, "playground", `lifeline.${ending}`),
 );
 
-/** A playground member: a `metastore serve` child process that can be killed, paused and restarted. */
+/**
+ * A member of the local test cluster. It runs as a `metastore serve` child process that can be killed, paused
+ * and restarted.
+ */
 export class MemberProcess {
   readonly spec: MemberSpec;
   readonly #program: Program;

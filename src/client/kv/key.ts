@@ -100,7 +100,7 @@ export function toByteString(bytes: Bytes): ByteString {
   throw new TypeError(`a key or value must be a string or a Uint8Array, not ${describeValue(bytes)}`);
 }
 
-/** Returns the `key` and `rangeEnd` fields of a request for `target`. */
+/** Converts a key or a key range to the `key` and `rangeEnd` fields of an etcd request. */
 export function toInterval(target: KeyTarget): { key: ByteString; rangeEnd: ByteString } {
   if (target instanceof KeyRange) return { key: target.start, rangeEnd: target.end };
   return { key: toByteString(target), rangeEnd: EMPTY };

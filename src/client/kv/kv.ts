@@ -94,8 +94,8 @@ export class KvClient {
   }
 
   /**
-   * @internal Returns the store's revision by a linearizable read of `key`. The caller chooses the key,
-   *   because the user may not have permission to read any other.
+   * @internal Returns the store's current revision, obtained by a linearizable read of `key`. Pass a key that
+   *   the user has permission to read.
    */
   async revisionAt(key: ByteString): Promise<number> {
     const request = toRangeRequest(new KeyRange(key, EMPTY), { limit: 1, keysOnly: true });
@@ -187,7 +187,8 @@ export class KvClient {
   }
 
   /**
-   * Like {@link KvClient.commit | commit}, but returns the protobuf response without converting it.
+   * Commits a transaction and returns etcd's protobuf response unchanged. For a converted result, use
+   * {@link KvClient.commit | commit}.
    *
    * @param request - The transaction.
    * @param options - Timeout and cancellation.

@@ -13,8 +13,9 @@ export class ByteSemaphore {
   }
 
   /**
-   * Resolves once `bytes` are reserved for the caller, which must release them later. A request larger than
-   * the limit is granted when nothing else is reserved.
+   * Reserves the given number of bytes of memory, waiting if that would exceed the semaphore's limit. The
+   * caller must release them later. A request larger than the whole limit is granted when nothing else is
+   * reserved.
    */
   async acquire(bytes: number): Promise<void> {
     if (this.#waiting.length === 0 && this.#fits(bytes)) {

@@ -18,8 +18,8 @@ export function softLimitIn(limitsText: string): number | undefined {
 }
 
 /**
- * Reads the limit from Node's diagnostic report, which takes several milliseconds, on systems without /proc.
- * Returns Infinity on Windows, which has no such limit.
+ * Reads the limit on open files from Node's diagnostic report. This takes several milliseconds, so it is only
+ * a fallback for systems without /proc. Returns Infinity on Windows, which has no such limit.
  */
 function reportedLimit(): number {
   const report = process.report.getReport() as { userLimits?: { open_files?: { soft?: number | string } } };

@@ -8,5 +8,7 @@ export interface ClusterEvent {
   readonly tone: Tone;
 }
 
-/** The meaning of a piece of text. The user interface maps each tone to a colour. */
+/**
+ * The category of a piece of dashboard text, such as "good" or "warning". It determines the text's colour.
+ */
 export type Tone = "good" | "warning" | "bad" | "dim" | "accent" | "title";

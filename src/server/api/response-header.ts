@@ -6,7 +6,9 @@ import type { ServerNode } from "../node/index.ts";
 /** The cluster id, member id and Raft term, which appear in the header of every etcd response. */
 export type HeaderSource = Pick<ServerNode, "clusterId" | "memberId" | "term">;
 
-/** Returns a header with this member's ids and term and the given revision (0 for the Cluster service). */
+/**
+ * Builds an etcd response header from the cluster id, the member id, the Raft term and the given revision.
+ */
 export function headerAt(revision: number, node: HeaderSource): ResponseHeader {
   return { clusterId: node.clusterId, memberId: node.memberId, revision, raftTerm: node.term };
 }

@@ -24,8 +24,8 @@ export class ChunkStats {
   readonly orphans = new Map<ByteString, OrphanedKey>();
   readonly #meta: StateMeta;
   /**
-   * The keys that existed at the compaction revision, used to count each key once. Needed only for a backup
-   * taken during a compaction, which can still hold several old versions of a key.
+   * The keys seen so far in records from before the last compaction. This set prevents counting a key twice:
+   * a backup taken during a compaction can still hold several old versions of one key.
    */
   readonly #compacted: Set<ByteString> | undefined;
   #modRevision = 0;

@@ -73,7 +73,7 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
    * version refuse to open the directory. Throws StorageFailure if the write fails.
    */
   markVersion(clusterVersion: number): Promise<void>;
-  /** Makes the later call to close() also delete the contents of the data directory. */
+  /** Marks the data directory so that its contents are deleted when the member's storage is closed. */
   discardOnClose(): void;
   /**
    * Closes the storage engine and the WAL, and unlocks the data directory. If `isStateKept` is false, state

@@ -1,10 +1,8 @@
 /**
- * Computes the read set of a request: the keys and ranges that the disk engine must prefetch before the
- * request runs (see EngineLoader).
+ * Works out which keys and ranges must be loaded from disk before a request can run (see EngineLoader).
  *
- * A transaction's read set covers both branches, because the branch is chosen only when the transaction runs.
- * A read set may include data for a request that will be rejected, such as a range at a future revision.
- * Ranges at compacted revisions are left out, because their records could be removed during the prefetch.
+ * For a transaction, the data of both branches is loaded, because the branch is not known yet. Ranges at
+ * compacted revisions are not loaded, because their records could be removed during the load.
  */
 
 import {
@@ -56,21 +54,18 @@ export function readSetOfKeys(keys: Iterable<ByteString>): PrefetchRequest[] {
 }
 
 /**
- * Returns the data that must be prefetched from disk for a Range request. Values that the request does not
- * need may be left out, so the store must not be written between the prefetch and the read.
+ * Returns which data must be loaded from disk before a Range request runs. Values that the request does not
+ * need may be left out, so the store must not change between loading and reading.
  *
- * @param now - While a large write is only partly applied, the revision that readers see as current.
- *   Otherwise undefined.
+ * @param now - The last complete revision, if a write of many keys is only partly applied. Otherwise
+ *   undefined.
  */
 export function readSetOfRange(request: RangeRequest, now?: number, isCounted = true): PrefetchRequest[] {
   const prefetch = rangePrefetch(request, now, true);
   return [prefetch.kind === "range" ? { ...prefetch, isCounted } : prefetch];
 }
 
-/**
- * Options that determine which data is prefetched from disk for a transaction, besides the keys that it
- * writes.
- */
+/** Options that control which data is loaded from disk before a transaction runs. */
 interface TxnReadSetOptions {
   /**
    * The revision at which the store was last compacted. Range operations at older revisions are not
@@ -78,8 +73,8 @@ interface TxnReadSetOptions {
    */
   readonly compactRevision: number;
   /**
-   * If false, no client waits for the transaction's response, so data that only the response needs is left
-   * out.
+   * Whether a client is waiting for the transaction's response. If not, data that is needed only for the
+   * response is not loaded from disk.
    */
   readonly isAwaited?: boolean;
   /**
@@ -88,8 +83,8 @@ interface TxnReadSetOptions {
    */
   readonly isCounted?: boolean;
   /**
-   * While a large write is only partly applied, the revision that readers see as current. Otherwise
-   * undefined.
+   * The revision to read at while a write of many keys is only partly applied, so that readers do not see
+   * that write. Undefined if no such write is in progress.
    */
   readonly now?: number | undefined;
   /**
@@ -110,8 +105,8 @@ export function readSetOfTxn(request: TxnRequest, options: TxnReadSetOptions): P
 }
 
 /**
- * Returns whether every prefetch request in the list is for a single key at the current revision. Several
- * such lists can be loaded from disk together.
+ * Returns true if a list of disk reads asks only for single keys at the current revision. Several such lists
+ * can be combined into one batch.
  */
 export function hasOnlyCurrentKeys(readSet: readonly PrefetchRequest[]): boolean {
   return readSet.every((prefetch) => prefetch.kind === "key" && prefetch.revision === undefined);
@@ -211,7 +206,7 @@ function intervalPrefetch(
   return { kind: "range", interval: { start, end }, revision: now, limit: 0, isKeysOnly };
 }
 
-/** Returns the prefetch request that loads the data for a Range request. */
+/** Describes which records must be loaded from disk to serve a Range request. */
 function rangePrefetch(
   request: RangeRequest,
   now: number | undefined,

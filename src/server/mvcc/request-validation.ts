@@ -80,9 +80,9 @@ function operationsIn({ success, failure }: TxnRequest): number {
 }
 
 /**
- * Validates a transaction and its nested transactions. A transaction has three lists: comparisons, success
- * operations and failure operations. The length of the longest list is subtracted from the operation limit
- * for the nested transactions.
+ * Validates a transaction and its nested transactions. The number of comparisons, and of operations in each
+ * branch, must not exceed the operation limit. For nested transactions, the limit is reduced by the largest
+ * of these three numbers.
  */
 function assertTxnShape(request: TxnRequest, operationsMax: number, levelsLeft: number): void {
   if (levelsLeft === 0) throw new RequestError("tooManyOps");
@@ -101,7 +101,10 @@ function assertValidOperation(operation: RequestOp, operationsMax: number, level
   else assertTxnShape(operation.request, operationsMax, levelsLeft - 1);
 }
 
-/** Returns whether both branches contain only ranges. Such a transaction does not go through the Raft log. */
+/**
+ * Returns true if a transaction's success and failure branches contain only Range operations. Such a
+ * read-only transaction does not go through the Raft log.
+ */
 export function isReadOnlyTxn(request: TxnRequest): boolean {
   return request.success.every(isRange) && request.failure.every(isRange);
 }

@@ -55,9 +55,9 @@ export class ResponseBudget {
   }
 
   /**
-   * Registers a one-time callback for when memory is available for responses. It runs when the memory held by
-   * unread responses next changes, provided that the new total is below the limit. Registering it does not
-   * make `hasWaiters` true.
+   * Registers a one-time callback for when memory is available for responses. It runs the next time that the
+   * memory used by unread responses changes and is then below the limit. The callback is not counted as a
+   * waiting response.
    */
   onCapacity(listener: () => void): void {
     this.#listeners.push(listener);

@@ -18,7 +18,10 @@ export interface CorruptionChecks {
   readonly isAtStart: boolean;
   /** Interval between the corruption checks that hash the whole store, in milliseconds. */
   readonly contentMs: number;
-  /** Interval between checks of the hash computed by the latest compaction. */
+  /**
+   * Interval between the corruption checks that compare the hashes that members computed during their latest
+   * compaction, in milliseconds.
+   */
   readonly compactionMs: number;
 }
 

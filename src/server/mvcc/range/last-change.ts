@@ -22,7 +22,7 @@ export function lastChangeIn(
   return { revision: record.modRevision, isRemoval: record.tombstone };
 }
 
-/** Returns the last change to `key` in the disk engine, after prefetching the key. */
+/** Loads a key from disk, and returns the revision of its last change and whether that change deleted it. */
 export async function lastChangeAsync(
   loader: EngineLoader,
   key: ByteString,

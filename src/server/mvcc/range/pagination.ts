@@ -41,9 +41,9 @@ export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCu
 }
 
 /**
- * Data loaded from disk so that the keys in a batch of history records can be looked up synchronously. It
- * covers the first `count` records of the batch. `view` holds the data, and is undefined if no record needs a
- * lookup.
+ * Other versions of the keys in a batch of history records, loaded from disk so that they can be read
+ * synchronously. Only the first `count` records of the batch are covered. `view` is undefined if nothing had
+ * to be loaded.
  */
 export interface PageView {
   readonly view: EngineView | undefined;
@@ -51,9 +51,9 @@ export interface PageView {
 }
 
 /**
- * Loads from disk the values that the keys in a batch of history records had at other revisions.
- * `lookupRevision` returns the revision to load for a record, or undefined to skip the record. Values can be
- * very large, so the result may cover only the first records of the batch, but at least one.
+ * For each record in a batch of key history, loads another version of the same key from disk. The callback
+ * `lookupRevision` chooses the revision, or returns undefined to skip the record. To limit memory use,
+ * loading may stop early, but never before the first record is covered.
  */
 export function viewOf(
   loader: EngineLoader,
@@ -111,8 +111,9 @@ export class PageReader {
 }
 
 /**
- * Iterates over the history records of `reader` in batches, and closes the reader at the end. The iteration
- * is synchronous if `isInMemory` is true. The callback `check` runs before each batch and may throw to abort.
+ * Iterates over the store's key history in batches, and closes the history reader at the end. The iteration
+ * is synchronous if the data is in memory. The callback `check` runs before each batch and may throw to
+ * abort.
  */
 export function pagesOf(
   reader: PageReader,

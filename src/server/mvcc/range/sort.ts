@@ -30,8 +30,7 @@ export function isReordered(request: RangeRequest): boolean {
  * Sorts the records of a Range result in the order that the request specifies. The input must be in key
  * order, and the sort is stable. Records beyond the request's limit may be omitted.
  *
- * @param copiedMax - Limits the work done before yielding to the event loop, expressed as a number of record
- *   copies.
+ * @param copiedMax - The sort yields to the event loop after about the time needed to copy this many records.
  */
 export function* sortRecords(
   records: VersionedRecord[],

@@ -34,9 +34,8 @@ export interface TxnPrefetcherOptions {
 }
 
 /**
- * Runs a transaction whose data is too large to prefetch at once. The data for each operation is loaded just
- * before that operation, and the response is truncated at its size limit. Neither affects what the
- * transaction writes.
+ * Runs a transaction whose data is too large to load from disk at once, by loading each operation's data just
+ * before it runs. If the response grows too large, results are left out of it, but all writes still happen.
  */
 export class TxnPrefetcher {
   readonly #options: TxnPrefetcherOptions;
@@ -74,7 +73,10 @@ export class TxnPrefetcher {
     if (ignoreValue || ignoreLease) yield* this.#options.writes.prefetch(readSetOfKeys([key]));
   }
 
-  /** Runs the put at index `at` of a transaction's `operations`, after prefetching its key if necessary. */
+  /**
+   * Runs one put operation of a transaction, first loading its key from disk if necessary. `at` is the put's
+   * index in `operations`.
+   */
   *put(operations: readonly Operation[], at: number, request: PutRequest): WriteSteps<PutResponse> {
     const { writes } = this.#options;
     if (this.#putsLoaded === 0) {
@@ -114,8 +116,8 @@ export class TxnPrefetcher {
 }
 
 /**
- * Returns the keys of a transaction's consecutive put operations, starting at index `at`. The number of keys
- * is capped, so that a single prefetch from disk can always load them all.
+ * Collects the keys of consecutive put operations, from index `at` of a transaction's operation list. Stops
+ * at the number of keys that can always be loaded from disk in one batch.
  */
 function keysOfPuts(operations: readonly Operation[], at: number): ByteString[] {
   const keys: ByteString[] = [];

@@ -33,8 +33,8 @@ export interface LeaderRpcHandlers {
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
   memberPromote(id: bigint): Promise<Member[]>;
   /**
-   * Makes the leader propose a membership change on behalf of another member, which has already validated the
-   * change. The leader assigns the proposal's id.
+   * Runs on the leader, and proposes a membership change that another member has validated and forwarded. The
+   * leader assigns the proposal's id.
    */
   memberChange(change: ConfChange): Promise<Member[]>;
   /** Transfers leadership to another member. */
@@ -43,7 +43,10 @@ export interface LeaderRpcHandlers {
 
 /** Handlers for all calls that peers make to this member. */
 export interface PeerRpcHandlers extends LeaderRpcHandlers {
-  /** Computes HashKV after applying everything that was committed when the call arrived. */
+  /**
+   * Returns a hash of this member's key-value data, as etcd's HashKV call does. First waits until all entries
+   * committed before the call are applied.
+   */
   hashKv(revision: number): Promise<ContentHash>;
 }
 

@@ -16,8 +16,8 @@ const CHECK_MS = 1_000;
  */
 const CHECKS_BEFORE_CLEAR = 5;
 /**
- * After the quota was full, the number of quota checks to wait for the NOSPACE alarm to appear before
- * forgetting that it was full. The alarm goes through the Raft log, so an election can delay it.
+ * Maximum number of periodic quota checks during which a member that hit its storage quota waits for the
+ * NOSPACE alarm to become active. The alarm goes through the Raft log, so an election can delay it.
  */
 const CHECKS_AWAITING_ALARM = 60;
 /** Used share of the storage quota at which a warning is logged. */
@@ -44,12 +44,11 @@ export interface QuotaMemory {
 }
 
 /**
- * Monitors this member's storage quota, and raises and clears its NOSPACE alarm.
+ * Monitors this member's storage quota, raises its NOSPACE alarm, and logs a warning at 80% usage.
  *
- * It logs a warning when usage reaches 80% of the quota. With `--quota-auto-clear`, it clears the alarm once
- * usage is below 90% again, including after a restart with a larger quota. The leader then also clears the
- * alarms of removed members. This member's alarm is cleared only if its quota was full or nearly full, so an
- * alarm that an operator raised for another reason stays.
+ * With `--quota-auto-clear`, the alarm is cleared once usage falls below 90%, but only if the quota had been
+ * full or nearly full. An alarm that an operator raised for another reason therefore stays. With the same
+ * flag, the leader also clears the alarms of removed members.
  */
 export class QuotaMonitor {
   readonly #node: MonitoredNode;
@@ -71,8 +70,8 @@ export class QuotaMonitor {
    */
   #checksBelowThreshold = 0;
   /**
-   * Number of consecutive quota checks spent waiting for the NOSPACE alarm to appear after the storage quota
-   * was full.
+   * Counts the periodic quota checks during which this member has waited for the NOSPACE alarm to become
+   * active after hitting its storage quota.
    */
   #checksAwaitingAlarm = 0;
   #isWarned = false;

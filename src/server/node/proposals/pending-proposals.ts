@@ -17,12 +17,15 @@ class PendingProposal extends Pending<unknown> {
   /** The encoded proposal, as it appears in the log entry. */
   readonly data: Uint8Array;
   readonly proposed: ProposedCommand | undefined;
-  /** The bytes to propose again if the proposal is lost. Undefined if it must not be repeated. */
+  /**
+   * The log entry data to send again if this Raft proposal is lost. Undefined if the proposal is not safe to
+   * repeat.
+   */
   readonly retryData: Uint8Array | undefined;
   readonly call: ClientCall | undefined;
   /**
-   * The term of the leader to which the proposal was last sent, or 0 while it is queued until there is a
-   * leader.
+   * The Raft term in which the proposal was last sent to a leader. It is 0 while the proposal is waiting to
+   * be sent.
    */
   term: number;
   /** Position of this proposal in the order in which this member sent its proposals to the leader. */
@@ -48,8 +51,8 @@ export interface RegisterOptions {
    */
   readonly retryData?: Uint8Array | undefined;
   /**
-   * The client call that caused the proposal, if the proposal should be dropped when that client gives up
-   * before it is sent.
+   * The client call that caused this proposal. If set, the proposal is dropped when the client gives up while
+   * the proposal is still waiting to be sent.
    */
   readonly call?: ClientCall | undefined;
   /**
@@ -61,7 +64,10 @@ export interface RegisterOptions {
 
 export interface ProposalLimits {
   readonly timeoutMs: number;
-  /** Time without a result after which a follower checks whether the leader has lost a proposal. */
+  /**
+   * Time that a follower waits for a forwarded proposal to be applied before it may resend the proposal to
+   * the leader.
+   */
   readonly retryAfterMs: number;
   readonly countMax: number;
   readonly sizeBytesMax: number;
@@ -81,16 +87,19 @@ export class PendingProposals {
   #sizeBytes = 0;
   #sendCount = 0;
   /**
-   * Proposals are numbered in the order in which they are sent to the leader. This is the number of the
-   * latest one that has been applied. Pending proposals with lower numbers may have been lost.
+   * This member numbers its proposals in the order in which it sends them. This field holds the highest
+   * number applied so far. A pending proposal with a lower number may have been lost.
    */
   #completedSendOrder = 0;
   /**
-   * The overdue proposal that was last resent to find out whether the leader is slow or has lost proposals.
-   * If it is applied while earlier ones are still pending, those were probably lost.
+   * The unanswered proposal that was most recently resent, to test whether the leader is just slow or has
+   * lost proposals. If this proposal is applied before older ones, the older ones were probably lost.
    */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
-  /** Resolves when no proposal is pending. Exists only while `drain` waits. */
+  /**
+   * A promise that resolves when the last pending proposal finishes. It is created only when a caller waits
+   * for that.
+   */
   #idle: Deferred<void> | undefined;
   /**
    * Number of proposals that timed out while pending or were rejected with `tooManyRequests`, for metrics.
@@ -133,8 +142,8 @@ export class PendingProposals {
   }
 
   /**
-   * Registers a proposal and returns its pending result, which `resolve` or `reject` completes when the entry
-   * is applied.
+   * Starts tracking a Raft proposal. Returns a pending result that completes when the proposal is applied,
+   * fails or times out.
    */
   register(sequence: number, data: Uint8Array, options: RegisterOptions): Pending<unknown> {
     const proposal = new PendingProposal(this.#clock.nowMs() + this.#limits.timeoutMs, data, options);
@@ -163,7 +172,7 @@ export class PendingProposals {
     );
   }
 
-  /** Returns the decoded command of a pending proposal, if it was passed to `register`. */
+  /** Returns the decoded command that was cached for a pending proposal, or undefined if none was cached. */
   cachedCommand(sequence: number): ProposedCommand | undefined {
     return this.#bySequence.get(sequence)?.proposed;
   }
@@ -174,11 +183,11 @@ export class PendingProposals {
   }
 
   /**
-   * Submits the proposals that were queued while there was no leader. Calls `propose` for each in order, and
-   * stops when that returns false. `term` is the current leader's term.
+   * Passes the proposals that were waiting for a leader to the `propose` callback, in order, until it returns
+   * false.
    *
-   * Skips proposals that have timed out. A proposal whose client has given up fails with a timeout instead of
-   * being sent, because it could overwrite a newer write by that client.
+   * Proposals that have timed out are skipped. If a proposal's client has given up, the proposal fails with a
+   * timeout, because sending it could overwrite a newer write by that client.
    */
   flushQueued(term: number, propose: (data: Uint8Array) => boolean): void {
     let taken = 0;
@@ -215,11 +224,10 @@ export class PendingProposals {
   }
 
   /**
-   * On a follower, resends proposals that have had no result for too long, because they may never have
-   * reached the leader's log.
+   * Lets a follower resend proposals that it forwarded long ago and that the leader may never have received.
    *
-   * If a later proposal has already been applied, the overdue ones before it are all resent. Otherwise the
-   * leader may just be slow, so only the newest overdue proposal is resent.
+   * An overdue proposal is resent if one that was sent after it has already been applied. If there is no such
+   * proposal, the leader may just be slow, so only the newest overdue proposal is resent.
    */
   requeueLost(term: number): void {
     if (this.#requeueOvertaken(term)) return;
@@ -243,8 +251,8 @@ export class PendingProposals {
   }
 
   /**
-   * Returns the proposals that were sent to the leader of `term`, have had no result for `retryAfterMs`, and
-   * are safe to send again.
+   * Returns the proposals that were sent in the given Raft term, have been pending for at least the retry
+   * delay, and are safe to send again.
    */
   #overdue(term: number): [sequence: number, waiter: PendingProposal][] {
     const { timeoutMs, retryAfterMs } = this.#limits;
@@ -289,7 +297,7 @@ export class PendingProposals {
     if (this.hasQueued) this.#queued = this.#queued.filter((queued) => this.isPending(queued.sequence));
   }
 
-  /** Resolves when no proposal is pending, or after `msMax`. */
+  /** Waits until all pending Raft proposals have finished, but for at most `msMax` milliseconds. */
   async drain(msMax: number): Promise<void> {
     if (this.pending === 0) return;
     this.#idle ??= createDeferred<void>();

@@ -25,7 +25,7 @@ const STRING_LENGTH_MASK = 0x7f;
  */
 const TABLE_BYTES_MAX = 4_096;
 const TABLE_SIZE_UPDATE_BYTES_MAX = 3;
-/** Maximum encoded size of an integer: the prefix byte and five continuation bytes. */
+/** Maximum size of an HPACK-encoded integer, in bytes: one prefix byte and five continuation bytes. */
 const INTEGER_BYTES_MAX = 6;
 /** Strings up to this length are copied faster by a loop than by a native call. */
 const SHORT_LENGTH_MAX = 16;
@@ -128,7 +128,10 @@ export class ResponseHeaderEncoder {
     this.#grpcMessage.byte = 0;
   }
 
-  /** Writes the gRPC response headers (`:status` 200 and the content type). Returns the offset after them. */
+  /**
+   * Writes the HPACK-encoded gRPC response headers (`:status` 200 and the content type) into a buffer.
+   * Returns the offset just past the written bytes.
+   */
   writeGrpcHeaders(target: Buffer, offset: number): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     target[at++] = status200;

@@ -3,9 +3,8 @@
 import { sliceOf } from "../../../../lib/bytes.ts";
 
 /**
- * Maximum length of a string that is built with `String.fromCharCode` instead of Buffer's native conversion,
- * which is two to four times slower for such short strings. For longer strings, V8 would defer the
- * concatenation and make later comparisons slow.
+ * Strings up to this length are decoded from bytes with `String.fromCharCode`. For such short strings, that
+ * is two to four times faster than Buffer's native conversion.
  */
 const SHORT_LENGTH_MAX = 12;
 

@@ -23,15 +23,17 @@ import type { StreamTable } from "./stream-table.ts";
 import type { WriteBuffer } from "./write-buffer.ts";
 
 /**
- * Maximum number of unsent bytes on a connection at which a PING acknowledgement may still be delayed. The
- * delay lets the acknowledgement share a socket write with later frames.
+ * An HTTP/2 PING acknowledgement may be delayed so that it shares a socket write with later frames. It is not
+ * delayed if more than this many bytes are waiting to be sent.
  */
 const DELAYED_ACK_BYTES_MAX = 1_024;
 const SETTING_BYTES = 6;
 /** Largest valid value of SETTINGS_MAX_FRAME_SIZE. */
 const FRAME_BYTES_MAX_MAX = 16_777_215;
 
-/** The connection's operations that the handlers of HTTP/2 control frames use to send frames. */
+/**
+ * The methods of an HTTP/2 connection that are needed to reply to control frames such as PING and SETTINGS.
+ */
 export interface ControlFrameHost {
   readonly sender: Sender;
   requestFlush(): void;

@@ -40,7 +40,10 @@ export class FairScheduler {
     this.#onEnd = onEnd;
   }
 
-  /** Whether all connections together have used up the time budget of this event-loop iteration. */
+  /**
+   * Whether the HTTP/2 connections have together reached their limit on processing time for the current
+   * event-loop iteration.
+   */
   get isSpent(): boolean {
     return this.#spentMs >= limits.http2TimeSliceTotalMsMax;
   }
@@ -117,9 +120,9 @@ export class ConnectionShare {
   }
 
   /**
-   * Records a processed frame and returns whether the connection must yield to other connections. It must if
-   * its own time limit, or the limit of all connections together, has been reached. The limits are checked
-   * only after about 16 frames or 16 KiB.
+   * Counts a processed HTTP/2 frame. Returns true if the connection must pause to let others run, because it
+   * has reached its own time limit or the limit that all connections share. The time is checked only about
+   * every 16 frames or 16 KiB.
    */
   isSpent(frameBytes: number): boolean {
     this.#frames += 1 + (frameBytes >>> 10);

@@ -33,7 +33,7 @@ export interface FrameSink {
 export class FrameReader {
   readonly #sink: FrameSink;
   #prefaceBytes = 0;
-  /** Buffer for an incomplete frame, or for an incomplete frame header. */
+  /** Holds the bytes of a partly received HTTP/2 frame until the rest arrives. */
   #partial: Buffer | undefined;
   #partialBytes = 0;
   #isStopped = false;
@@ -124,8 +124,8 @@ export class FrameReader {
   }
 
   /**
-   * Adds bytes from `chunk` to the partly received HTTP/2 frame, and delivers the frame if it is now
-   * complete. Returns the offset of the first unused byte in `chunk`.
+   * Appends newly received socket data (`chunk`) to a partly received HTTP/2 frame. Passes the frame to the
+   * frame handler if it is now complete. Returns the offset of the first unused byte in `chunk`.
    */
   #completePartial(chunk: Buffer, from: number): number {
     let partial = this.#partial as Buffer;

@@ -54,9 +54,8 @@ export class BodyBudget {
   }
 
   /**
-   * Adds `bytes` to the count of memory used by HTTP bodies. If the memory limit is exceeded, bodies are
-   * discarded until the rest fit or only one is left. Large bodies (of at least average size) are discarded,
-   * oldest first.
+   * Adds `bytes` to the memory counted for HTTP bodies. While the total exceeds the limit, discards the
+   * oldest body of at least average size. The last remaining body is never discarded.
    */
   charge(bytes: number): void {
     this.#heldBytes += bytes;
@@ -98,7 +97,10 @@ export class PartialBody {
     return this.#length;
   }
 
-  /** Appends a chunk. The caller must ensure that the body stays within its maximum size. */
+  /**
+   * Appends newly received bytes to the HTTP request body. The caller must ensure that the body stays within
+   * its maximum size.
+   */
   add(chunk: Buffer): void {
     if (this.#isEnded) return;
     const length = this.#length + chunk.length;

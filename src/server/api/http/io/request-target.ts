@@ -7,7 +7,7 @@ import { type ByteString, EMPTY } from "../../../../lib/bytes.ts";
 
 /** The target of an HTTP/1.1 request (RFC 9112, section 3.2), still percent-encoded. */
 export interface RequestTarget {
-  /** The path, which starts with "/". */
+  /** The path of the request URL, starting with "/" and without the query string. */
   readonly path: string;
   /** The query string without the question mark, or "" if there is none. */
   readonly query: string;
@@ -73,8 +73,8 @@ export function parseOptions(query: string): ReadonlyMap<string, string> {
 }
 
 /**
- * Returns the decoded part of `path` after `prefix`, which is the key, or undefined if it has an invalid
- * escape.
+ * Extracts a key from a URL path by removing `prefix` and percent-decoding the rest. Returns undefined if the
+ * percent-encoding is invalid.
  */
 export function keyOfPath(path: string, prefix: string): ByteString | undefined {
   const rest = path.slice(prefix.length);

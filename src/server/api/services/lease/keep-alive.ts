@@ -131,8 +131,9 @@ export class KeepAliveCall {
   }
 
   /**
-   * Returns whether this LeaseKeepAlive stream may read another renewal request. A stream without pending
-   * renewals always may, so other streams cannot starve it by using up the shared limit.
+   * Returns whether this LeaseKeepAlive stream may read another renewal request. Pending renewals are limited
+   * per stream and across all streams. A stream with none pending may always read, so that busy streams
+   * cannot starve it.
    */
   #canRead(): boolean {
     if (this.#pending.length === 0) return true;

@@ -21,8 +21,8 @@ export interface ServiceContext {
   /** Maximum number of operations in each list of a transaction (`--max-txn-ops`). */
   readonly txnOpsMax: number;
   /**
-   * Temporary files for backups with slow clients. If undefined, a backup reads the store only as fast as its
-   * client downloads it.
+   * Temporary files that buffer a backup when the client downloads it slowly. If undefined, the store is read
+   * only as fast as the client downloads.
    */
   readonly spillFiles?: SpillFiles | undefined;
 }

@@ -1,4 +1,6 @@
-/** Backpressure for server-streaming RPCs, as a promise. */
+/**
+ * Lets the handler of a server-streaming RPC wait until the stream can accept more messages (backpressure).
+ */
 
 import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts";
 import type { ServerStream } from "../../transport/transport.ts";
@@ -9,7 +11,7 @@ export interface WritableWaiter {
 }
 
 /**
- * Returns an object whose `wait` method resolves when the gRPC stream can accept more messages or is
+ * Returns an object whose `untilWritable` method resolves when the gRPC stream can accept more messages or is
  * cancelled. Replaces the stream's `onDrain` callback.
  */
 export function createWritableWaiter(stream: ServerStream): WritableWaiter {
