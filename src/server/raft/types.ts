@@ -137,8 +137,8 @@ export interface Message {
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
   /**
-   * For a local storage request: the messages that the caller must deliver after it has persisted or applied
-   * the request's entries.
+   * Set on MsgStorageAppend and MsgStorageApply. The application must deliver these messages after it has
+   * persisted or applied the entries.
    */
   readonly responses: readonly Message[];
 }

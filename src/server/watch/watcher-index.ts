@@ -13,8 +13,8 @@ export interface WatchGroup {
   readonly range: KeyInterval;
   readonly watchers: Set<Watcher>;
   /**
-   * The changes to this key range in the revision that is currently being delivered to watchers. Empty
-   * between deliveries.
+   * Temporarily collects the events for this key range while one revision is being delivered to watchers.
+   * Empty at all other times.
    */
   readonly matched: RecordEvents[];
 }
@@ -37,7 +37,7 @@ export class WatcherIndex {
     return this.#size;
   }
 
-  /** Adds a watcher, which must not be in the index yet. */
+  /** Registers a watcher under the key range that it watches. The watcher must not be registered already. */
   add(watcher: Watcher): void {
     const { range } = watcher;
     let group = this.#find(range);

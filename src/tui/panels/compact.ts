@@ -7,7 +7,10 @@ import { eventText } from "./events.ts";
 import { headerLine } from "./header.ts";
 import { roleLabel, stateLabel } from "./member-labels.ts";
 
-/** Renders the view for small terminals: the header, one line per member, and the latest event. */
+/**
+ * Renders the dashboard for a small terminal window: a header, one line per cluster member, and the latest
+ * event.
+ */
 export function compactLines(
   model: ClusterModel | undefined,
   selectedId: string | undefined,

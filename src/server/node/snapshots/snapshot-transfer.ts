@@ -18,9 +18,9 @@ import { validateChunks } from "./validate-chunks.ts";
  * Sends, receives and installs snapshots for members that are too far behind to catch up from the log (Raft
  * paper, section 7).
  *
- * The leader sends its current applied state. The receiver makes the file durable before passing the message
- * to Raft, and loads the file if Raft accepts it. A file that Raft does not accept is removed with the next
- * snapshot.
+ * The leader sends its current applied state. The follower saves it to a durable file and then notifies Raft.
+ * If Raft accepts the snapshot, the file is loaded. Otherwise the file is deleted when the next snapshot is
+ * made.
  */
 export class SnapshotTransfer {
   readonly #log: Logger;
@@ -46,9 +46,12 @@ export class SnapshotTransfer {
     readonly store: SnapshotStore;
     readonly wal: SnapshotLog;
     readonly snapshotter: Snapshotter;
-    /** Opens a consistent copy of the applied state for reading, together with its log index and term. */
+    /**
+     * Opens a point-in-time view of the state machine, to be sent as a snapshot. Also returns the index and
+     * term of the last applied entry.
+     */
     readonly open: () => OpenState;
-    /** Returns the commit index. Raft ignores snapshots at or below it. */
+    /** Returns Raft's commit index. An incoming snapshot is ignored unless its index is higher. */
     readonly committed: () => number;
     /** Returns the current Raft term. */
     readonly term: () => number;
@@ -59,8 +62,8 @@ export class SnapshotTransfer {
     /** Called synchronously after the state has been replaced by a snapshot. */
     readonly onRestored: () => void;
     /**
-     * Resolves once the installed state is durable in the disk engine. Resolves immediately with the memory
-     * engine.
+     * Waits until a newly installed snapshot is durable in the on-disk database. Resolves immediately if the
+     * member keeps its data in memory.
      */
     readonly sync: () => Promise<void>;
     /** Throws if an incoming snapshot of this size does not fit in memory. */
@@ -93,7 +96,10 @@ export class SnapshotTransfer {
     this.#network.sendSnapshot(sent, state, this.#state.contentBytes);
   }
 
-  /** Stores an incoming snapshot and passes its message to Raft. See `PeerHandler.receiveSnapshot`. */
+  /**
+   * Saves a snapshot that arrives from the leader to a file, and then passes the leader's snapshot message to
+   * Raft.
+   */
   async receive(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes = 0): Promise<void> {
     const metadata = message.snapshot?.metadata;
     if (metadata === undefined) throw new Error("snapshot message has no snapshot metadata");

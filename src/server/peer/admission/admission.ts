@@ -46,7 +46,10 @@ export type Verdict = Acceptance | Rejection;
 
 export interface AdmissionOptions {
   readonly identity: PeerIdentity;
-  /** Random id of this process, which distinguishes it from other incarnations of the same member. */
+  /**
+   * A random id of this process. It lets peers tell this process from an earlier or duplicate process of the
+   * same member.
+   */
   readonly process: string;
   readonly serverVersion: string;
   readonly versionKnown: number;
@@ -54,8 +57,8 @@ export interface AdmissionOptions {
   readonly ownUrls: readonly string[];
   readonly hasPeerTls: boolean;
   /**
-   * True if this member's id is the one that its current bootstrap flags would generate. In that case, the
-   * member might have lost its disk and been bootstrapped again under the same id.
+   * True if this member's id equals the id that its --initial-* flags would generate. Such a member might
+   * have lost its disk and been set up again under the same id.
    */
   readonly isIdFromFlags: boolean;
   readonly clock: Pick<Clock, "nowMs">;
@@ -65,7 +68,10 @@ export interface AdmissionOptions {
   readonly silenceMs: (peer: bigint) => number | undefined;
 }
 
-/** The information about a handshake and about this member that an admission rule evaluates. */
+/**
+ * The input to the rules that decide whether a peer may connect: the peer's handshake and this member's own
+ * state.
+ */
 interface Context {
   readonly options: AdmissionOptions;
   readonly status: PeerStatus;
@@ -77,15 +83,15 @@ interface Context {
    */
   readonly isKnown: boolean;
   /**
-   * True if this member has a working leader and the sender of the handshake is not connected yet. Such a
-   * sender is accepted only if it is a known member. If certificates are checked, the sender's certificate
-   * must also match that member.
+   * True if this member is in contact with a leader and the connecting peer has no connection yet. The peer
+   * is then accepted only if it is a known member. If certificates are checked, its certificate must also
+   * match that member.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
   /**
-   * If a process is already connected under the member id that the handshake claims, this is its random
-   * process id. Undefined if there is no such process, or if it has sent nothing for `processSilenceMs`.
+   * The random id of the process that is already connected as the member named in the handshake. Undefined if
+   * no such process is connected, or if it has been silent for too long.
    */
   readonly liveProcess: string | undefined;
 }
@@ -219,8 +225,8 @@ export class Admission {
    */
   readonly #processes = new Map<bigint, string>();
   /**
-   * For each peer, the last time that its response showed it to belong to another cluster, one that reuses
-   * this cluster's cluster id and member ids. Only responses from the peer's URLs in the membership count.
+   * For each peer, the time at which it was last found to belong to a different cluster with the same cluster
+   * id and member ids. Only responses from the peer's registered peer URLs count as evidence.
    */
   readonly #foreignAtMs = new Map<bigint, number>();
   /**
@@ -238,10 +244,11 @@ export class Admission {
   }
 
   /**
-   * Records the current membership, and returns the ids of removed members, whose connections must be closed.
+   * Records the current member ids. Returns the ids of members that were explicitly removed, so that their
+   * connections can be closed.
    *
-   * A peer that is merely missing from the membership stays connected. While a member catches up on the log,
-   * its membership may not contain the current leader yet.
+   * Being absent from the list does not count as removal: while this member catches up on the log, its list
+   * may not include the current leader yet.
    */
   setPeers(ids: readonly bigint[]): bigint[] {
     const status = this.#options.status();
@@ -256,8 +263,8 @@ export class Admission {
   }
 
   /**
-   * Returns the handshake that this member sends to `peer`, in a request or a response. Pass `rejection` if
-   * the handshake is part of a response that rejects the peer.
+   * Builds the handshake with which this member identifies itself to a peer, in a connection request or in
+   * the response to one. Pass `rejection` if the response rejects the peer.
    */
   handshakeFor(peer: bigint, rejection?: Rejection): Handshake {
     const { identity, process, serverVersion, versionKnown, ownUrls } = this.#options;
@@ -282,9 +289,9 @@ export class Admission {
    * Decides whether to accept the handshake in a peer's response to a connection attempt. Returns undefined
    * if the peer refused the connection and this member only needs to retry.
    *
-   * @param dialled the id of the member that this member tried to connect to.
-   * @param isMemberUrl whether the dialled URL is in the membership. Any other address may belong to a
-   *   different server by now.
+   * @param dialled - The id of the member that this member tried to connect to.
+   * @param isMemberUrl - Whether the URL used is a registered peer URL of that member. Any other URL may
+   *   belong to a different server by now.
    */
   checkResponse(dialled: bigint, peer: Handshake, status: number, isMemberUrl: boolean): Verdict | undefined {
     // If a different member responds, clear the sender id so that the handshake is rejected as malformed.
@@ -345,9 +352,9 @@ export class Admission {
   }
 
   /**
-   * Records a peer's report that another process is using this member's id. Returns a reason to stop only if
-   * the reports persist. Just after a crash and restart, the peer may still see a stale connection to the old
-   * process.
+   * Records a peer's report that another process is using this member's id. If such reports persist, returns
+   * a reason to shut this member down. One report is not enough: just after a restart, the peer may still see
+   * a connection to the old process.
    */
   #recordDuplicate(peer: bigint): StopReason | undefined {
     const { clock, limits } = this.#options;
@@ -360,9 +367,9 @@ export class Admission {
   }
 
   /**
-   * Records that a peer belongs to another cluster that reuses this cluster's id and member ids. Returns a
-   * reason to stop this member once that is true of a majority of the voters, and of at least two. One such
-   * voter is not enough: it may have lost its disk, leaving this member with the only copy of the data.
+   * Records that a peer belongs to a different cluster with the same cluster id and member ids. If a majority
+   * of the voters, and at least two, are such peers, returns a reason to shut this member down. One is not
+   * enough: it may just have lost its disk, and this member may hold the only copy of the data.
    */
   #recordForeign({ peer, status }: Context): StopReason | undefined {
     // Until the log is replayed, the membership may contain outdated URLs that now belong to other servers.
@@ -387,9 +394,9 @@ export class Admission {
 type Source = "request" | "memberUrl" | "otherUrl";
 
 /**
- * Returns true if a peer's handshake shows that this member's data was lost or rolled back. The main evidence
- * is that this member's log lists it as the only voter and has no record of adding the peer. With intact data
- * that is impossible, because the only voter must commit every addition.
+ * Returns true if a peer's handshake shows that this member's data was lost or rolled back. The main sign is
+ * that this member believes it is the only voter and has never heard of the peer. With intact data that is
+ * impossible: a sole voter takes part in adding every new member.
  */
 function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Context): boolean {
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
@@ -404,12 +411,12 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
 }
 
 /**
- * Decides what this member does when an unknown peer claims that this member's data is outdated. The claim
- * cannot be verified, so the member normally just stops serving for a while. It exits only if all of these
+ * Decides how this member reacts when an unknown peer claims that this member's data is outdated. The claim
+ * cannot be verified, so this member normally just stops serving for a while. It exits only if both of these
  * hold:
  *
  * - It has applied its whole log and has never stored a key.
- * - It is not configured to check that a peer's certificate names a member.
+ * - It is not configured to verify peers' identities by their certificates.
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };
@@ -417,12 +424,11 @@ function supersededStopReason({ credential, options, status }: Context): StopRea
 }
 
 /**
- * Decides whether this member must stop because it has lost its data. That is suspected when it has no data,
- * but a peer reports that it has run in the cluster before.
+ * Decides whether this member must shut down when it has no data, but a peer reports that this member has run
+ * before. That would mean that the data was lost.
  *
- * The report is believed only if the peer passes the certificate check, if any, and is a known member or has
- * a leader. An unknown peer can be right, because all members listed in the bootstrap flags may have been
- * replaced.
+ * The peer is trusted only if it is a known member or is in contact with a leader. If certificates are
+ * checked, the peer must also pass that check.
  */
 function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
   return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;

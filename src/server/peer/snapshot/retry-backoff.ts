@@ -33,8 +33,8 @@ export class RetryBackoff {
   }
 
   /**
-   * Starts a backoff before the next snapshot to a peer, twice as long as its previous one up to the maximum,
-   * and calls `onElapsed` when it ends. Returns the duration in milliseconds.
+   * Starts the delay before the next attempt to send a snapshot to a peer, and calls `onElapsed` when it
+   * ends. Each delay is twice the previous one, up to a maximum. Returns the delay in milliseconds.
    */
   begin(peer: bigint, onElapsed: () => void): number {
     const { snapshotRetryMsMin, snapshotRetryMsMax } = this.#limits;
@@ -48,8 +48,8 @@ export class RetryBackoff {
   }
 
   /**
-   * Calls `onElapsed` when the peer's current backoff ends. Returns false, and never calls it, if no backoff
-   * is running.
+   * Registers a callback for the end of the delay before the next snapshot to a peer. If no delay is running,
+   * returns false and never calls the callback.
    */
   join(peer: bigint, onElapsed: () => void): boolean {
     const backoff = this.#backoffs.get(peer);
@@ -69,7 +69,9 @@ export class RetryBackoff {
     if (backoff?.timer !== undefined) this.#clock.defer(() => finish(backoff));
   }
 
-  /** Ends all running backoffs. Any backoff started later ends immediately. */
+  /**
+   * Ends all delays between snapshot retries, for shutdown. Any delay that is started later ends immediately.
+   */
   close(): void {
     this.#isClosed = true;
     for (const backoff of this.#backoffs.values()) finish(backoff);

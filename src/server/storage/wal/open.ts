@@ -18,7 +18,7 @@ import { type ActiveSegment, createSegment, type SegmentIdentity, SegmentWriter 
 import type { WalOptions } from "./types.ts";
 import { Wal } from "./wal.ts";
 
-/** An opened log and the contents that were recovered from it. */
+/** An open write-ahead log, together with the Raft state and entries that were read from it at startup. */
 export interface OpenedWal {
   readonly wal: Wal;
   /** The last hard state in the log. All fields are zero if none was ever written. */
@@ -112,12 +112,11 @@ async function breakHardLink(fs: Fs, path: string): Promise<void> {
 }
 
 /**
- * Makes the recovered log durable. Zeroes a torn write, and writes the previous segment's end marker if a
- * crash prevented that.
+ * Repairs the end of the write-ahead log at startup and makes it durable. Overwrites a partial write with
+ * zeros, and adds the end marker to the previous segment file if it is missing.
  *
- * If the last process was killed during a write or a write failed, the final frames may exist only in the
- * page cache. They are written again rather than synced, because after a failed write the kernel marks pages
- * as clean that never reached the disk.
+ * After a crash or a failed write, the last records may exist only in the page cache. They are written again,
+ * because fsync alone can skip pages whose earlier write failed.
  */
 async function makeDurable(options: WalOptions, recovered: RecoveredLog, file: FsFile): Promise<void> {
   const { scan, header, unsyncedFrames } = recovered;

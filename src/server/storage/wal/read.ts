@@ -11,8 +11,9 @@ import { LogReplay } from "./replay.ts";
 export interface WalContents {
   readonly hardState: HardState;
   /**
-   * The entries in ascending order, including those that a snapshot covers. Indexes are missing before the oldest segment and
-   * wherever the member received a snapshot instead of entries.
+   * The Raft entries in the write-ahead log, in index order, including entries already covered by a snapshot.
+   * The list may not start at index 1, and it has gaps where the member received a snapshot instead of
+   * entries.
    */
   readonly entries: readonly Entry[];
   readonly snapshots: readonly SnapshotMetadata[];

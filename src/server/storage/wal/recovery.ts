@@ -22,7 +22,7 @@ import {
 import type { LogReplay } from "./replay.ts";
 import { type SegmentScan, scanSegment } from "./scan.ts";
 
-/** A segment that is currently part of the log. */
+/** One of the segment files that currently make up the write-ahead log. */
 export interface LiveSegment {
   readonly path: string;
   readonly sequence: number;
@@ -39,8 +39,8 @@ export interface RecoveredLog<Replay = LogReplay> {
   readonly seed: number;
   readonly scan: SegmentScan;
   /**
-   * The raw bytes at the end of the write-ahead log that were read at startup but may not have been synced to
-   * disk yet. Their offset in the last segment file is `scan.durableOffset`.
+   * The bytes at the end of the write-ahead log that were read at startup but may not have been synced to
+   * disk yet.
    */
   readonly unsyncedFrames: Buffer;
   readonly replay: Replay;
@@ -227,9 +227,9 @@ function checkContinues(header: SegmentHeader, before: SegmentHeader, scan: Segm
 }
 
 /**
- * Checks whether the second-to-last segment of the write-ahead log lacks the marker that ends a finished
- * segment. If so, returns the position at which to write the marker. This happens after a crash right after
- * the last segment was created.
+ * Every finished segment file of the write-ahead log should end with a marker, but a crash can leave the
+ * second-to-last file without one. Returns where to write the missing marker, or undefined if none is
+ * missing.
  */
 function unendedBefore(previous: ReadSegment | undefined, isLast: boolean): UnendedSegment | undefined {
   if (!isLast || previous === undefined || previous.scan.isEnded) return undefined;

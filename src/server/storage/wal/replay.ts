@@ -9,7 +9,10 @@ import { recoveryHint } from "../recovery-hint.ts";
 import type { RecordSink } from "./format/record.ts";
 import { corruptSegment } from "./format/segment.ts";
 
-/** A snapshot record and the segment that contains it. */
+/**
+ * A snapshot's metadata as recorded in the write-ahead log, and the number of the segment file that holds the
+ * record.
+ */
 export interface LocatedSnapshot {
   readonly metadata: SnapshotMetadata;
   readonly segmentSequence: number;

@@ -24,8 +24,8 @@ import { RocksIterator } from "./rocks-iterator.ts";
 import { lowerCompactionPriority } from "./rocks-threads.ts";
 
 /**
- * The RocksDB binding, an optional dependency pinned to this version
- * (docs/internals/adr/0001-rocksdb-binding.md).
+ * Name and exact version of the optional npm package that provides RocksDB (see
+ * docs/internals/adr/0001-rocksdb-binding.md).
  */
 export const rocksPackage = { name: "rocksdb-native", version: "3.18.1" } as const;
 
@@ -41,9 +41,9 @@ const OPEN_FILES_MAX = 256;
 /**
  * Opens the RocksDB database in the directory `path`, creating it if necessary.
  *
- * RocksDB's own write-ahead log is never replayed, because it can have holes after a power loss and
- * corruption in it goes unreported. Instead, a synced write flushes the memtable to a table file. Unsynced
- * writes are lost in a crash, which guarantee D4 of DiskDatabase allows.
+ * RocksDB's own write-ahead log is never replayed, because a power loss can corrupt it undetectably. Instead,
+ * a synced write is made durable by flushing the memtable to a table file. Unsynced writes may be lost in a
+ * crash.
  */
 export async function openRocksDatabase(
   options: DiskDatabaseOptions,
@@ -124,8 +124,9 @@ async function lockDirectory(fs: Fs, path: string): Promise<FsLock> {
 }
 
 /**
- * Removes RocksDB's write-ahead logs, its old message logs, and its LOCK file. In a copy made with hard links, the original's
- * process may hold the lock on that file. Our own lock already protects the directory.
+ * Deletes RocksDB's write-ahead logs, old diagnostic logs and LOCK file. If the directory was copied with
+ * hard links, the process that uses the original may still hold that LOCK file. Deleting it is safe, because
+ * MetaStore locks the directory itself.
  */
 async function removeLogs(fs: Fs, path: string): Promise<void> {
   for (const name of await fs.readDirectory(path)) {
@@ -153,7 +154,7 @@ class RocksDatabase implements DiskDatabase {
    * reorder them.
    */
   #written: Promise<void> = Promise.resolve();
-  /** Resolves when the running memtable flush has finished. */
+  /** Resolves when RocksDB has finished its current flush of the memtable to disk. */
   #flushed: Promise<void> = Promise.resolve();
   /** The next flush of RocksDB's memtable to disk, if one is waiting for the current flush to finish. */
   #nextFlush: Promise<void> | undefined;
@@ -197,8 +198,8 @@ class RocksDatabase implements DiskDatabase {
   }
 
   /**
-   * Queues an atomic write. The caller must not modify the buffers until the promise resolves, because they
-   * are copied only after earlier writes have finished.
+   * Queues a batch of puts and deletes to be written atomically to RocksDB. The caller must not modify the
+   * key and value buffers until the promise resolves, because they are not copied immediately.
    */
   write(operations: readonly DiskOperation[], options: { readonly isSynced: boolean }): Promise<void> {
     const written = this.#enqueue((batch) => {
@@ -301,7 +302,10 @@ class RocksDatabase implements DiskDatabase {
     }
   }
 
-  /** Makes all completed writes durable. Calls made while a flush is running share the next flush. */
+  /**
+   * Flushes RocksDB's memtable to disk, making all completed writes durable. If a flush is already running,
+   * new callers all wait for a single further flush.
+   */
   #flush(): Promise<void> {
     this.#nextFlush ??= this.#startFlush();
     return this.#nextFlush;

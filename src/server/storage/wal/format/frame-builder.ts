@@ -16,10 +16,11 @@ const INITIAL_BYTES = 16 * 1024;
 const KEPT_BYTES_MAX = 1 << 20;
 
 /**
- * Collects batches of records into one data frame while the previous frame is being written (group commit).
+ * Collects records for the next write to the write-ahead log while the previous write is still in progress
+ * (group commit).
  */
 export class FrameBuilder {
-  /** Callbacks to run, in order, once the frame is durable. */
+  /** Callbacks to run, in order, once this write to the write-ahead log is durable. */
   readonly callbacks: (() => void)[] = [];
   readonly snapshots: SnapshotMetadata[] = [];
   entryCount = 0;
