@@ -1,4 +1,4 @@
-/** Chooses free loopback ports for the members of a playground. */
+/** Chooses free loopback ports for the local test cluster that `metastore playground` starts. */
 
 import { createServer } from "node:net";
 

@@ -29,9 +29,9 @@ const TLS_HANDSHAKE = 0x16;
 const HTTP2_GREETING = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");
 
 /**
- * Returns the bytes that the gateway sends to test whether a server responds, given a client's first bytes.
- * For TLS, this is the client's ClientHello, and for HTTP/2 the connection preface. Neither contains a
- * request. Returns undefined for other protocols.
+ * Returns the bytes that the TCP gateway sends to test whether a server responds. The choice depends on the
+ * first bytes from a client. For a TLS client, they are its ClientHello. For an HTTP/2 client, they are the
+ * connection preface. Returns undefined for other protocols.
  */
 function greetingIn(first: Buffer): Buffer | undefined {
   if (first[0] === TLS_HANDSHAKE) return first;

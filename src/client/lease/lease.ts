@@ -166,7 +166,7 @@ export class LeaseClient {
   }
 
   /**
-   * Renews a lease now and then every third of its TTL, across lost connections and leader changes.
+   * Keeps a lease alive, even across lost connections and leader changes. The first renewal is immediate, and later ones follow at intervals of one third of the TTL.
    *
    * If this client last saw the lease so long ago that it may have expired, a `signal` that is read before
    * the first `renewed` event is aborted. Wait for that event first in such a case.

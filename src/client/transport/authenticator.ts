@@ -63,11 +63,11 @@ export class Authenticator {
   }
 
   /**
-   * Returns the metadata for a call, and authenticates first if a user is configured and there is no token
-   * yet.
+   * Returns the gRPC metadata that carries the auth token for a call. Authenticates first if a user is
+   * configured and there is no token yet.
    *
    * @param deadlineMs - Deadline as a `performance.now()` value.
-   * @throws CallFailure with `isSent` false if authentication fails.
+   * @throws CallFailure if authentication fails. The error marks the call as not sent.
    */
   async metadata(connection: Connection, deadlineMs: number): Promise<Metadata> {
     if (this.#metadata !== undefined) return this.#metadata;

@@ -84,7 +84,10 @@ export class Connection {
   #client: Client | undefined;
   /** The sockets of the current channel, including those that are still connecting. */
   #sockets = new Set<Socket>();
-  /** The error for new calls after `close()` or `retire()`, or undefined while the connection is in use. */
+  /**
+   * The error with which new calls fail once this connection has been closed or taken out of use. Undefined
+   * until then.
+   */
   #closed: CallFailure | undefined;
 
   /**

@@ -20,11 +20,14 @@ export interface CallTarget {
   readonly connection?: Connection;
   /** If true, the call is not retried. Used for status and health queries. */
   readonly isTriedOnce?: boolean;
-  /** Called immediately before each attempt is sent, after connecting and authenticating. */
+  /**
+   * Called just before each attempt to send the gRPC request, once the client has connected and
+   * authenticated.
+   */
   readonly onSend?: () => void;
 }
 
-/** The parameters of one attempt to send a call. */
+/** The parameters of one attempt to send a unary gRPC request. */
 interface Attempt {
   readonly path: string;
   readonly bytes: Buffer;
@@ -68,7 +71,10 @@ export class UnaryCaller {
     const bytes = method.encode(request);
     const { signal, onSend } = options;
     const deadlineMs = performance.now() + timeoutMsOf(options, this.#options);
-    /** The attempts of a read that was sent to several members. The first response is used. */
+    /**
+     * The promises for all attempts to send this read request, possibly to different members. The first
+     * response to arrive is used.
+     */
     const attempts: Promise<Buffer>[] = [];
     for (let attempt = 1; ; attempt++) {
       const connection = options.connection ?? this.#pool.current();

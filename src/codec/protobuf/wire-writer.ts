@@ -8,9 +8,8 @@ import { type ByteString, EMPTY, writeInto } from "../../lib/bytes.ts";
 
 const SLAB_BYTES = 32_768;
 /**
- * Size limit, in bytes, for a small protobuf message. Small messages are encoded one after another into a
- * shared buffer (the slab). If the slab fills up, a small message moves to a new slab, and a large one to a
- * separate scratch buffer.
+ * Size limit, in bytes, up to which a protobuf message counts as small. Small messages are encoded into
+ * shared buffers. A larger message moves to a separate buffer if the shared one fills up.
  */
 const SLAB_MESSAGE_BYTES_MAX = 4_096;
 /**

@@ -40,7 +40,10 @@ class Cell implements HistogramCell {
   }
 }
 
-/** A prom-client histogram that counts in plain arrays and converts them to samples when it is scraped. */
+/**
+ * A Prometheus histogram that keeps its bucket counts in plain arrays for speed. The counts are converted to
+ * the prom-client library's format only when the metrics are scraped.
+ */
 export class CountedHistogram extends Histogram<string> {
   readonly #bounds: readonly number[];
   readonly #cells: Cell[] = [];

@@ -73,11 +73,11 @@ export class RequestGuard {
   }
 
   /**
-   * Checks whether a write of `costBytes` fits in the storage quota, and returns undefined if it does.
+   * Returns undefined if a write of `costBytes` bytes fits in the storage quota. Otherwise, raises the
+   * NOSPACE alarm and returns a promise that rejects with a "no space" error.
    *
-   * Otherwise raises the NOSPACE alarm through Raft and returns a promise that rejects with `noSpace`. The
-   * alarm makes every member reject writes that add data, so `assertPermitted` must first confirm that the
-   * client may write. If it throws, no alarm is raised and the promise rejects with that error.
+   * The alarm affects the whole cluster, so the callback `assertPermitted` first checks that the client may
+   * write. If the callback throws, no alarm is raised and the promise rejects with the thrown error.
    */
   rejectIfOverQuota(
     costBytes: number,

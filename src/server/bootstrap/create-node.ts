@@ -64,7 +64,10 @@ function demoteInfoToDebug(log: Logger): Logger {
   return { ...log, info: log.debug };
 }
 
-/** Creates the node without starting it. `onFatal` is called if the member has to stop. */
+/**
+ * Creates the object that runs this member's Raft loop and applies its log, without starting it. `onFatal` is
+ * called if an error forces the member to stop.
+ */
 export function createNode(
   { config, clock, prng, log, metrics, failpointHooks }: StartContext,
   { storage, begin }: OpenedMember,

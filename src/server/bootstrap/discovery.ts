@@ -1,6 +1,6 @@
 /**
- * Completes the initial membership through DNS SRV records or a discovery service, as an alternative to
- * --initial-cluster.
+ * Finds the initial members of a new cluster through DNS SRV records or a discovery service, as an
+ * alternative to --initial-cluster.
  */
 
 import { resolveSrv } from "node:dns/promises";

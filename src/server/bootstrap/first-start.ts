@@ -1,6 +1,6 @@
 /**
- * Re-creates a data directory that was never used if the cluster flags have changed. An operator can thus
- * correct the flags after a failed first start without deleting the directory by hand.
+ * Lets an operator correct the cluster flags after a failed first start, without deleting the data directory
+ * by hand. If the flags have changed and the directory was never used, it is re-created.
  */
 
 import type { MemberIdentity } from "../storage/index.ts";

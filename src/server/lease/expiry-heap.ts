@@ -2,10 +2,15 @@
 
 import { assert } from "../../lib/assert.ts";
 
-/** An element of an {@link ExpiryHeap}. Only the heap may change `dueMs` and `heapIndex`. */
+/**
+ * A lease's entry in the min-heap that orders leases by expiry time. Only the heap may change the entry's
+ * time and position.
+ */
 export interface HeapNode {
   readonly id: bigint;
-  /** Time at which the heap node is due, in milliseconds on the monotonic clock. */
+  /**
+   * The time by which the heap of expiring leases orders this entry, in milliseconds on the monotonic clock.
+   */
   dueMs: number;
   /** Position in the heap's array, or NOT_IN_HEAP. */
   heapIndex: number;
@@ -14,11 +19,11 @@ export interface HeapNode {
 export const NOT_IN_HEAP = -1;
 
 /**
- * A binary min-heap ordered by `dueMs`. Each node stores its own index, so that it can be rescheduled or
- * removed in O(log n). A node can be in at most one heap.
+ * A binary min-heap that orders leases by expiry time (`dueMs`). Each node stores its own array index, so
+ * that it can be rescheduled or removed in O(log n). A node can be in at most one heap. The invariants are:
  *
- * - H1: No node is due before its parent.
- * - H2: `nodes[n.heapIndex] === n` for every node `n` in the heap.
+ * - H1: No node expires before its parent.
+ * - H2: The index stored in each node is that node's actual position in the array.
  */
 export class ExpiryHeap<N extends HeapNode> {
   readonly #nodes: N[] = [];
@@ -27,7 +32,7 @@ export class ExpiryHeap<N extends HeapNode> {
     return this.#nodes.length;
   }
 
-  /** Returns the node that is due first, without removing it. */
+  /** Returns the heap entry with the earliest expiry time, without removing it. */
   peek(): N | undefined {
     return this.#nodes[0];
   }
@@ -58,7 +63,9 @@ export class ExpiryHeap<N extends HeapNode> {
     else this.#siftDown(last, index);
   }
 
-  /** Removes and returns the first node if it is due at `nowMs`. */
+  /**
+   * Removes and returns the heap entry with the earliest expiry time, unless that time is later than `nowMs`.
+   */
   popDue(nowMs: number): N | undefined {
     const first = this.#nodes[0];
     if (first === undefined || first.dueMs > nowMs) return undefined;

@@ -19,10 +19,7 @@ export interface TimingHooks extends NodeObserver, StoreObserver {
 
 type CommandKind = Parameters<NodeObserver["applied"]>[0];
 
-/**
- * Values of the `op` label of etcd_server_apply_duration_seconds. LeaseTick and LeaseFloat name MetaStore's
- * own commands for lease expiry and renewal, which etcd does not have.
- */
+/** Maps each kind of Raft command to its `op` label in the metric etcd_server_apply_duration_seconds. */
 const operationNames: Readonly<Record<CommandKind, string>> = {
   put: "Put",
   deleteRange: "DeleteRange",
@@ -39,8 +36,8 @@ const operationNames: Readonly<Record<CommandKind, string>> = {
 };
 
 /**
- * Registers the timing metrics, most of which have etcd's names and buckets, and returns the hooks that feed
- * them. Long: it has one entry per metric, followed by the hooks.
+ * Registers the Prometheus metrics for the duration of server operations, and returns the callbacks that
+ * update them. Long: the function lists every metric and every callback.
  */
 export function registerTimings(registry: MetricsRegistry, clock: Pick<Clock, "wallMs">): TimingHooks {
   const histogram = (

@@ -25,9 +25,9 @@ export interface HashScope {
   readonly compactRevision: number;
   readonly revision: number;
   /**
-   * Which deletion records (tombstones) the hash assumes that a compaction at the hashed revision would keep.
-   * "none" is used for the HashKV RPC. "recent" means those written at exactly that revision, and is used for
-   * the hash computed during a compaction.
+   * Which tombstones a compaction is assumed to keep when the key-value history is hashed. The HashKV RPC
+   * uses "none". The hash computed during a compaction uses "recent", meaning the tombstones at exactly the
+   * compaction's revision.
    */
   readonly keptTombstones: "none" | "recent";
 }
@@ -121,15 +121,15 @@ class TimeSlice {
 interface ViewedPage {
   readonly records: RecordPage;
   /**
-   * Gives synchronous access to the stored versions of the keys in this batch of records. Each key may be
-   * read only at the revision that was chosen for it when the batch was loaded.
+   * Looks up the keys of this batch of history records synchronously. A key can be looked up only at the
+   * revision for which it was loaded.
    */
   readonly view: EngineView;
 }
 
 /**
- * Yields the key-value history between the revisions `from` and `to` in batches of records. Each batch comes
- * with an object for looking up the keys of those records synchronously.
+ * Yields the key-value history between the revisions `from` and `to` in batches. Each batch comes with an
+ * object that can look up the batch's keys without waiting for the disk.
  */
 async function* viewedPages(
   engine: Engine,
@@ -157,9 +157,8 @@ async function* viewedPages(
 }
 
 /**
- * Returns whether any record would remain if the store were compacted at the revision being hashed. etcd
- * computes its hash differently if none would, and MetaStore must match it. The search starts with the newest
- * records, which are the most likely to remain.
+ * Returns whether any key version would survive a compaction at the revision being hashed. This matters
+ * because etcd computes the hash differently if none survives, and MetaStore's hash must equal etcd's.
  */
 async function keepsAnyRecord(engine: Engine, scope: HashScope, timeSlice: TimeSlice): Promise<boolean> {
   let to = scope.revision;

@@ -1,6 +1,6 @@
 /**
- * Snapshots of the store: reading all records as of one revision, for a snapshot file, a lagging member or a
- * backup, and the interface for loading them back.
+ * Reads point-in-time snapshots of the key-value store, and defines the interface for restoring them. They
+ * are used for snapshot files, for backups and to bring lagging members up to date.
  */
 
 import { assert } from "../../lib/assert.ts";
@@ -41,26 +41,26 @@ export interface StoreSnapshot extends StoreState {
   close(): void;
 }
 
-/** Receives the records of a snapshot that is being restored. */
+/** Restores the key-value store from a snapshot, receiving the snapshot's key-value records in batches. */
 export interface StoreRestore {
   /**
-   * Adds records, in ascending (modRevision, sub) order across all calls. Await the result before the next
-   * call.
+   * Adds a batch of key-value records from the snapshot being restored. Records must arrive in order of
+   * revision and sub-revision. Await the result before adding the next batch.
    */
   append(records: RecordPage): MaybePromise<void>;
   /**
-   * Completes the loading of the snapshot's records, without replacing the store's contents yet. Call this
-   * after the last append() and before finish().
+   * Prepares the loaded snapshot for use, without replacing the key-value store's contents yet. Call this
+   * after adding the last batch of records.
    */
   prepare(): Promise<void>;
-  /** Atomically replaces the store's contents. Call this only once. */
+  /** Atomically replaces the key-value store's contents with the loaded snapshot. Call this only once. */
   finish(): void;
 }
 
 /**
- * Opens a snapshot of the key-value records written after `afterRevision`. Records that a running compaction
- * is about to remove may be left out. The included records stay readable until the snapshot is closed. The
- * `check` callback runs for each batch of records and may throw to abort the read.
+ * Opens a snapshot of the key-value records with a revision above `afterRevision`. It may omit records that a
+ * running compaction is about to remove. The `check` callback runs for each batch of records and may throw to
+ * abort the read.
  */
 export function openStoreSnapshot(
   engine: Engine,

@@ -25,9 +25,8 @@ import type { EngineLoader, PrefetchRequest } from "../storage/index.ts";
 import type { NodeObserver } from "./types.ts";
 
 /**
- * Limits how many log commands have their keys loaded from disk together before they are applied. A batch of
- * commands is closed once it needs this many lookups. Without a limit, the commands that did not fit in
- * memory would be examined again for every later batch.
+ * Limits the size of a batch of log commands whose keys are loaded from disk together. No more commands are
+ * added once the batch needs this many lookups.
  */
 const BATCH_PREFETCH_MAX = 512;
 
@@ -40,8 +39,8 @@ interface Batch {
   readonly commands: readonly (ProposedCommand | undefined)[];
   readonly prefetches: readonly PrefetchRequest[];
   /**
-   * For each command in the batch, the position in `prefetches` at which that command's prefetch requests
-   * end.
+   * The keys and ranges to load from disk are kept in one list for the whole batch of commands. This array
+   * holds the index at which each command's part of that list ends.
    */
   readonly prefetchEnds: readonly number[];
 }
@@ -56,8 +55,8 @@ export interface ApplierSink {
    */
   matches(sequence: number, data: Uint8Array): boolean;
   /**
-   * Looks up one of this member's pending proposals by sequence number and returns its command, to avoid
-   * decoding the log entry. Returns undefined if the command is not cached.
+   * Returns the command that this member proposed with the given sequence number, so that its log entry need
+   * not be decoded. Returns undefined if the command is not cached.
    */
   cachedCommand(sequence: number): ProposedCommand | undefined;
   /**
@@ -79,9 +78,8 @@ export interface ApplierSink {
   leaseGranted(ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
   /**
-   * Called when the state machine skips a command that this process has proposed, because the process appears
-   * to be outdated. Either the log has commands from a seemingly later run of this member, or this member was
-   * removed.
+   * Called when the state machine skips a command proposed by this process. That happens if this member was
+   * removed from the cluster, or if the log shows that a newer process seems to be running as this member.
    */
   outdated(): void;
   /**
@@ -134,10 +132,7 @@ export class Applier {
     this.#sink = options.sink;
   }
 
-  /**
-   * Switches to a new incarnation id, the process id by which this member recognizes its own commands in the
-   * log.
-   */
+  /** Sets the id that marks log commands as proposed by this run of the member's process. */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;
     this.#ownSequence = sequenceReader(incarnation);
@@ -157,7 +152,7 @@ export class Applier {
   /**
    * Applies log entries immediately, without first loading their keys from disk.
    * @param commands - The command of each entry, if it is already decoded.
-   * @param isLoaded - False for a transaction whose keys did not fit in memory.
+   * @param isLoaded - Whether the keys that the entries access are already in memory.
    */
   #applyNow(
     entries: readonly Entry[],
@@ -231,9 +226,9 @@ export class Applier {
   }
 
   /**
-   * Loads the keys of a batch of commands from disk. Returns how many commands, counted from the first, are
-   * ready to apply. A transaction's keys are counted first, and are not loaded if it will be rejected for
-   * accessing too many.
+   * Loads the keys that a batch of commands needs from disk. Returns how many commands at the start of the
+   * batch can now be applied. Loading is skipped for a transaction that will be rejected for accessing too
+   * many keys.
    */
   async #prefetch(loader: EngineLoader, { commands, prefetches, prefetchEnds }: Batch): Promise<number> {
     if (prefetches.length === 0) return commands.length;
@@ -292,9 +287,9 @@ export class Applier {
   }
 
   /**
-   * Handles a log command that is skipped, because it is a duplicate or its proposer has since restarted or
-   * been removed. A local caller that still waits for a duplicate gets a timeout error, because the
-   * original's result is unknown. For example, the original may have arrived inside a snapshot.
+   * Handles a log command that is not applied, because it is a duplicate or its proposer has since restarted
+   * or been removed. If a request on this member is still waiting for a duplicate command, it fails with a
+   * timeout error, because the result of the first copy is unknown.
    */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
@@ -379,7 +374,10 @@ export class Applier {
       : this.#resolveProposal(command, sequence, result);
   }
 
-  /** Reports the state machine's rejection of a command to the waiting caller. Rethrows any other error. */
+  /**
+   * If the state machine has rejected a command, passes the error to the request that is waiting for the
+   * command's result. Rethrows any other kind of error.
+   */
   #rejectProposal(sequence: number, error: unknown): false {
     if (!(error instanceof RequestError) || error.kind !== "request") throw error;
     if (sequence > 0) this.#sink.reject(sequence, error);
@@ -394,9 +392,9 @@ export class Applier {
   }
 
   /**
-   * Returns the sequence number of this member's pending proposal that a log entry contains, or 0 if it
-   * contains none. It compares the bytes as well as the command id, because a virtual machine that was
-   * reverted to an earlier memory snapshot reuses ids.
+   * If a log entry holds one of this member's pending proposals, returns that proposal's sequence number.
+   * Otherwise returns 0. The entry's bytes are compared as well as its id, because ids can repeat after a
+   * virtual machine is rolled back.
    */
   #pendingSequence(id: CommandId, data: Uint8Array): number {
     return this.#isOurs(id) && this.#sink.matches(id.sequence, data) ? id.sequence : 0;

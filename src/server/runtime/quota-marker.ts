@@ -1,6 +1,6 @@
 /**
- * Remembers across restarts that a member's storage quota was full, so that the member can clear its NOSPACE
- * alarm automatically once there is space again.
+ * Records in a file that a member has reached its storage quota. Even after a restart, the member can then
+ * clear its NOSPACE alarm automatically once there is space again.
  */
 
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -43,7 +43,7 @@ export class QuotaMarker {
       );
   }
 
-  /** Waits until all background updates of the marker file have finished. */
+  /** Waits for all pending updates of the file that records whether the storage quota is full. */
   async close(): Promise<void> {
     await this.#done;
   }

@@ -69,9 +69,12 @@ export interface StateExtent {
 export interface StateView {
   readonly meta: StateMeta;
   readonly leases: LeaseView;
-  /** The key-value records, in ascending order of (modRevision, sub). */
+  /** Batches of key-value records, in ascending order of revision and sub-revision. */
   readonly pages: MaybeAsyncIterable<readonly VersionedRecord[]>;
-  /** Upper bounds for the number and total size of the key-value records in this copy of the state. */
+  /**
+   * Upper bounds for the number and total size of the key-value records in this snapshot of the state
+   * machine.
+   */
   readonly stats: EngineStats;
   /** Releases this copy of the state, so that compaction may remove its old records. Call exactly once. */
   close(): void;
@@ -79,7 +82,7 @@ export interface StateView {
 
 /** The state machine's contents at one applied index, encoded for a snapshot file or for a peer. */
 export interface StateSnapshot {
-  /** Encoded StateChunk messages. The first one contains the metadata. */
+  /** The snapshot's contents as a sequence of encoded chunks. The first chunk contains the metadata. */
   readonly chunks: MaybeAsyncIterable<Buffer>;
   /** Ends the snapshot read, so that compaction may remove old records again. Call this exactly once. */
   close(): void;
@@ -103,7 +106,7 @@ export interface ContinuableSnapshot extends StateSnapshot {
   readonly isContinued: boolean;
 }
 
-/** A restore in progress. It takes the chunks of a snapshot in order. */
+/** Restores the state machine from a snapshot. The caller passes in the snapshot's chunks in order. */
 export interface StateRestore {
   /**
    * Loads one chunk of the snapshot. Wait for the result before the next call. Throws DecodeError if the
@@ -150,7 +153,7 @@ export class StateMachine {
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
   #isTorn = false;
-  /** The id of the command that was last checked for being a duplicate. */
+  /** The id of the log command that most recently went through duplicate detection. */
   #lastRecordedId: CommandId | undefined;
   readonly #markTornUnlessRejection = (error: unknown): void => {
     if (!(error instanceof RequestError)) this.#isTorn = true;
@@ -185,14 +188,17 @@ export class StateMachine {
     return this.#isTorn;
   }
 
-  /** The cluster version that all members support (see state/cluster-version.ts). */
+  /**
+   * The cluster version: a number that selects the rules for applying log entries, and that all members
+   * support.
+   */
   get clusterVersion(): number {
     return this.#clusterVersion;
   }
 
   /**
-   * A value that distinguishes this cluster from any other cluster with the same cluster id and member ids.
-   * Empty until the first command is applied.
+   * A string that tells this cluster apart from other clusters, even if they have the same cluster id and
+   * member ids. Empty until the first command is applied.
    */
   get clusterFingerprint(): string {
     return this.#fingerprint.text;
@@ -209,8 +215,8 @@ export class StateMachine {
   }
 
   /**
-   * Bytes that count against the quota: the records with their history, plus leases and alarms, which have no
-   * limit of their own.
+   * Number of bytes that count against the storage quota. This covers all stored versions of keys, plus
+   * leases and alarms.
    */
   get sizeBytes(): number {
     return (
@@ -223,19 +229,20 @@ export class StateMachine {
     return leaseCostBytes * this.lessor.size + this.lessor.attachedBytes;
   }
 
-  /** The engine's prefetcher, or undefined if commands can be applied without prefetching. */
+  /**
+   * The object that loads keys from disk before a command is applied. Undefined if the storage engine keeps
+   * all data in memory.
+   */
   get loader(): EngineLoader | undefined {
     return this.store.loader;
   }
 
   /**
-   * Lists the data that must be loaded from RocksDB into memory before a command can be applied.
+   * Lists the data that must be loaded from RocksDB before a command can be applied. Earlier commands must
+   * already be applied, or have their data loaded at the same time.
    *
-   * Every earlier command must either be applied already, or have its data loaded together with this
-   * command's.
-   *
-   * If the list includes key counts, load those first and call `isWithinKeyLimit`. A transaction that visits
-   * too many keys needs no other data.
+   * The list may ask for the number of keys in a range. Load these counts first, because a transaction that
+   * accesses too many keys is rejected and needs no other data.
    * @param isAwaited - False if no caller on this member waits for the command's result.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
@@ -262,9 +269,9 @@ export class StateMachine {
   }
 
   /**
-   * Records a command's id for duplicate detection, and returns whether to apply the command. Duplicates are
-   * skipped. So are commands from a removed member, and commands that a member proposed before a restart if
-   * one from after the restart has been applied.
+   * Records a command's id, and decides whether to apply the command. A command is skipped if it is a
+   * duplicate or its proposer was removed from the cluster. It is also skipped if its proposer has restarted
+   * and a command from after the restart has already been applied.
    */
   recordCommandId(id: CommandId): DedupVerdict {
     this.#fingerprint.setIfUnset(id);
@@ -307,9 +314,8 @@ export class StateMachine {
   }
 
   /**
-   * Returns true if the command revokes a lease with too many keys to load from disk in advance. Such a
-   * command loads the keys while it runs, which would evict data loaded for other commands. It must therefore
-   * not be batched with them.
+   * Returns true if the command revokes a lease that has too many keys to load from disk at once. Such a
+   * command loads its keys in steps, so it must not be applied in a batch with other commands.
    */
   isAppliedInSlices(command: Command): boolean {
     if (command.kind !== "leaseRevoke") return false;
@@ -317,15 +323,15 @@ export class StateMachine {
   }
 
   /**
-   * Applies one command and returns its result (see `ApplyResults` in `node/types.ts`).
+   * Applies one log command to the state machine and returns its result.
    *
-   * If the command deletes very many keys, it yields to the event loop and the result is a promise. Until
-   * that resolves, reads and snapshots see the previous state, and no other command may be applied.
-   * @param isAwaited - False if nobody on this member waits for the result, so that it may be incomplete.
-   * @param isLoaded - False for a transaction that must load its keys from disk while it runs.
+   * A command that deletes very many keys returns a promise. Until it resolves, reads and snapshots see the
+   * previous state, and no other command may be applied.
+   * @param isAwaited - Whether a request on this member needs the result. If not, the result may be
+   *   incomplete.
+   * @param isLoaded - Whether the keys that the command accesses are already in memory.
    * @param caller - The user whose permissions are checked.
-   * @throws RequestError if the command is rejected, which happens identically on every member. Any other
-   *   exception must stop the member.
+   * @throws RequestError if the command is rejected. Any other exception must stop the member.
    */
   apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
     try {
@@ -449,8 +455,9 @@ export class StateMachine {
   }
 
   /**
-   * Returns the current state, encoded as snapshot chunks. If there has been no compaction since the
-   * `earlier` snapshot, the key-value records of that snapshot are omitted, and the caller must copy them.
+   * Returns a snapshot of the state machine, encoded in chunks. `earlier` describes the previous snapshot. If
+   * there has been no compaction since then, only newer key-value records are included, and the caller must
+   * copy the rest from the previous snapshot.
    */
   openSnapshot(earlier?: StateExtent): ContinuableSnapshot {
     const { compactRevision } = this.store;

@@ -32,7 +32,10 @@ export interface MemberIdentity {
 export type DataDirPurpose = "serve" | "restore" | "takeOver";
 
 const lockName = "lock";
-/** Name of the staging directory that is renamed to `member` when it is complete. */
+/**
+ * Temporary names under which the `member` subdirectory of the data directory is built. It is renamed to
+ * `member` once it is complete.
+ */
 const stagingNames = { serve: "member.tmp", restore: "member.restore", takeOver: "member.tmp" } as const;
 
 /** The storage engine of a member. It is chosen when the data directory is created. */
@@ -86,10 +89,10 @@ export class DataDir {
   }
 
   /**
-   * Creates the directory if it does not exist, locks it and reads its metadata.
+   * Creates the data directory if it does not exist, locks it and reads its metadata.
    *
-   * @throws UsageError if another process uses the directory, if it belongs to etcd (unless `purpose` is
-   *   "takeOver"), or if a restore into it was interrupted (only if `purpose` is "serve").
+   * @throws UsageError if another process uses the directory. Also thrown for an etcd directory, unless it is
+   *   opened for conversion, and when starting a member on a partly restored backup.
    * @throws StorageFailure on an I/O error, or if the directory is corrupt or has an unsupported format.
    */
   static async open(fs: Fs, path: string, log: Logger, purpose: DataDirPurpose = "serve"): Promise<DataDir> {
@@ -270,7 +273,7 @@ export class DataDir {
     );
   }
 
-  /** Releases the lock. All files in the directory must be closed first. */
+  /** Releases the lock on the data directory. All files in the directory must be closed first. */
   async close(): Promise<void> {
     await this.#formatRaised;
     await this.#lock.release();

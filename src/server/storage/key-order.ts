@@ -15,7 +15,10 @@ import { costOf } from "./record-cost.ts";
  */
 const RUN_HISTORIES = 8_192;
 
-/** The version history of every key, in two sorted maps: one for live keys and one for deleted keys. */
+/**
+ * All stored versions of every key, in two maps sorted by key. One map holds the keys that currently exist,
+ * and the other the deleted keys.
+ */
 export interface OrderedHistories {
   readonly live: SortedMap<KeyHistory>;
   readonly dead: SortedMap<KeyHistory>;
@@ -27,11 +30,10 @@ export interface OrderedHistories {
 }
 
 /**
- * Builds the memory engine's sorted key index from a snapshot's records without blocking the event loop.
+ * Builds the in-memory storage engine's sorted index of keys from a snapshot.
  *
- * It is a merge sort: runs are sorted as records arrive, and merged in time slices at the end. A single sort
- * of a million keys would block for a second. Records of the same key meet during the merge, which is faster
- * than looking up each record's key.
+ * Sorting a million keys at once would block the event loop for a second. This class therefore sorts small
+ * batches as the records arrive, and merges the batches in short steps at the end.
  */
 export class KeyOrder {
   #gathered: KeyHistory[] = [];
@@ -39,16 +41,16 @@ export class KeyOrder {
   readonly #onJoined: (record: VersionedRecord, history: KeyHistory) => void;
 
   /**
-   * Creates an empty builder for the sorted index of a snapshot's keys. The callback `onJoined` is called
-   * whenever the sort finds a further version of a key and adds it to that key's history.
+   * Creates an empty builder for the sorted index of a snapshot's keys. If a key has several versions, the
+   * builder collects them in one list and calls `onJoined` for each version after the first.
    */
   constructor(onJoined: (record: VersionedRecord, history: KeyHistory) => void) {
     this.#onJoined = onJoined;
   }
 
   /**
-   * Adds one version of a key from the snapshot to the sort. `history` must contain only that version.
-   * Versions of the same key must be added in revision order.
+   * Adds one version of a key to the sorted index that is being built. `history` is a list that contains only
+   * that version. Versions of the same key must be added in revision order.
    */
   add(history: KeyHistory): void {
     this.#gathered.push(history);
@@ -56,8 +58,8 @@ export class KeyOrder {
   }
 
   /**
-   * Finishes the merge sort and returns all keys in order. Call this only once, and do not modify the added
-   * key histories until it resolves.
+   * Finishes sorting a snapshot's keys, and returns them in order with their versions. Call this only once,
+   * and do not modify the added data until the promise resolves.
    */
   async order(yieldControl: () => Promise<void>): Promise<OrderedHistories> {
     if (this.#gathered.length > 0) this.#endRun();
@@ -109,12 +111,15 @@ class Run {
   #index = 0;
   readonly number: number;
   /**
-   * The next key that this sorted list contributes to the merge sort. The key is cached because the merge
-   * compares it many times.
+   * The smallest key in this sorted list that the merge sort has not consumed yet. It is cached because it is
+   * compared many times.
    */
   key: ByteString;
 
-  /** Creates one run of the merge sort. `histories` must be sorted by key and must not be empty. */
+  /**
+   * Creates one of the sorted lists that the merge sort combines. The given list must be sorted by key and
+   * must not be empty.
+   */
   constructor(histories: readonly KeyHistory[], number: number) {
     this.number = number;
     this.#histories = histories;
@@ -125,7 +130,7 @@ class Run {
     return this.#histories[this.#index] as KeyHistory;
   }
 
-  /** Moves to the next key in this sorted run. Returns false if there is none. */
+  /** Moves to the next key in this sorted list. Returns false if there is none. */
   advance(): boolean {
     this.#index++;
     const next = this.#histories[this.#index];
@@ -136,8 +141,9 @@ class Run {
 }
 
 /**
- * Returns whether the merge sort takes its next key from the run `left` rather than `right`. For equal keys
- * the earlier run comes first, because it has the older record.
+ * Compares two sorted lists in a merge sort, and returns true if the next key should come from `left`. If
+ * their next keys are equal, the list that was created first wins, because it has the older version of the
+ * key.
  */
 function isFirst(left: Run, right: Run): boolean {
   return left.key < right.key || (left.key === right.key && left.number < right.number);

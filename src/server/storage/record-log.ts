@@ -81,7 +81,7 @@ export class RecordLog {
     this.#sizeBytes += sizeBytes;
   }
 
-  /** Replaces all records with those of `other`, which must not be used afterwards. */
+  /** Replaces this MVCC history with the contents of `other`. Do not use `other` afterwards. */
   replaceBy(other: RecordLog): void {
     this.#chunks = other.#chunks;
     this.#count = other.#count;
@@ -89,8 +89,9 @@ export class RecordLog {
   }
 
   /**
-   * Returns a cursor over the records with fromRevision <= modRevision <= toRevision. Concurrent appends and
-   * removals never make it repeat a record or skip one that is still present. replaceBy() ends the cursor.
+   * Returns a cursor over the key versions written from `fromRevision` to `toRevision`, inclusive. Concurrent
+   * changes never make the cursor repeat a version or skip one that still exists. The cursor ends if the
+   * whole history is replaced.
    */
   cursor(fromRevision: number, toRevision: number): RecordCursor {
     const chunks = this.#chunks;
@@ -141,7 +142,7 @@ export class RecordLog {
     return after;
   }
 
-  /** Links one version of a key (`record`) to the object that holds all versions of that key (`history`). */
+  /** Stores a reference from one version of a key to the list of all versions of that key. */
   setHistory(record: VersionedRecord, history: KeyHistory): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     (this.#chunks[chunkIndex] as Chunk).histories[index] = history;
@@ -183,8 +184,9 @@ export class RecordLog {
   }
 
   /**
-   * Finds the first position at or after (modRevision, sub) in the chunked list of records. Returns the
-   * chunk's index and the index within that chunk, or a position past the end.
+   * Finds the first key version at or after the given revision and sub-revision. The MVCC history is stored
+   * in chunks, so the result is a chunk index and an index within that chunk. Returns a position past the end
+   * if there is no such version.
    */
   #locate(modRevision: number, sub: number): [chunkIndex: number, index: number] {
     let low = 0;

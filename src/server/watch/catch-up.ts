@@ -27,15 +27,13 @@ export interface CatchUpLimits extends PassLimits {
   /** Maximum number of lagging watchers that share one scan of the key-value history. */
   readonly watchersMax: number;
   /**
-   * Maximum number of changed keys in a write transaction whose events are sent to watchers immediately. For
-   * a larger transaction, the affected watchers are found in the background and read the events from the
-   * store's history.
+   * If a transaction changes at most this many keys, its events can be sent to watchers immediately. For a
+   * larger transaction, the watchers read the events from the key-value history in the background.
    */
   readonly dispatchRecordsMax: number;
   /**
-   * Limits the work of finding the watchers for one write transaction. Each pair of a changed key and a
-   * watched range that contains it counts as one match. Above this many matches, the work is spread over
-   * several event-loop iterations.
+   * Maximum number of (changed key, watched range) matches to process at once for a write transaction. If
+   * there are more, finding the affected watchers is spread over several event-loop iterations.
    */
   readonly dispatchMatchesMax: number;
   /**
@@ -135,8 +133,8 @@ export class CatchUp {
   }
 
   /**
-   * Reports a committed write to the scan of the history that is running for lagging watchers, if there is
-   * one. Call this once the write is visible in the store.
+   * If the key-value history is being scanned for lagging watchers, notifies that scan of a newly committed
+   * write. Call this once the write is visible in the store.
    */
   committed(records: readonly VersionedRecord[] | undefined): void {
     this.#pass?.committed(records);
@@ -187,11 +185,10 @@ export class CatchUp {
   }
 
   /**
-   * Waits for a disk read of the history, then continues to serve the lagging watchers. The waiting time
-   * counts toward the pause between two bursts of this work.
+   * Waits until key-value history has been read from disk, then resumes sending events to lagging watchers.
    *
-   * If the read fails, the unhandled rejection ends the process. The exceptions are a closed storage engine
-   * and a reported storage failure, because the member is then shutting down anyway.
+   * A failed read crashes the process, unless the member is already shutting down or has reported a storage
+   * failure.
    */
   #await(arrival: Promise<void>, pauseEndMs: number): void {
     this.#awaited = arrival;

@@ -4,7 +4,10 @@ import type { ClusterEvent } from "../../monitor/index.ts";
 import { formatClock } from "../../monitor/index.ts";
 import { type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 
-/** Shown instead of a member name for events about the whole cluster. */
+/**
+ * The label that the dashboard's event list shows in place of a member name if an event concerns the whole
+ * cluster.
+ */
 const cluster = "cluster";
 
 /** Renders one line per event, newest first. */

@@ -13,15 +13,14 @@ import { TokenCache, type Tokens } from "./tokens.ts";
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
 
 /**
- * Issues and verifies simple tokens (--auth-token=simple). Using a token on a member extends its lifetime on
- * that member.
+ * Issues and verifies the auth tokens for --auth-token=simple. Using a token on a member extends the token's
+ * lifetime on that member.
  *
- * etcd replicates each simple token through its log. Here, tokens are signed with a replicated key instead,
- * so any member can verify any token, even after a restart. Disabling authentication deletes the key, which
- * invalidates all tokens.
+ * Tokens are signed with a key that all members share, so any member can verify any token, even after a
+ * restart. Disabling authentication deletes the key and so invalidates all tokens.
  *
- * The signature also covers the user's salted password hash. Someone who steals a copy of the data directory
- * can therefore forge a user's tokens only until that user's password changes.
+ * The signature covers the user's password hash. A stolen signing key can therefore forge a user's tokens
+ * only until that user's password changes.
  */
 export class SimpleTokens implements Tokens {
   readonly #users: Users;

@@ -7,13 +7,13 @@ import { type ByteString, compare, EMPTY, OPEN_END } from "../../../lib/bytes.ts
 import { RequestError } from "../../../lib/errors.ts";
 
 /**
- * Throws the RequestError duplicateKey if a transaction could write a key twice. This is etcd's rule, applied
- * to the success and failure branches separately.
+ * Throws a "duplicate key" error if either branch of a transaction could write the same key twice.
  *
- * As in etcd, there are exceptions. Deletes may overlap each other. A nested transaction may delete a key
- * that an earlier nested transaction puts. A delete without an upper bound (range end "\0") may overlap a
- * put. Unlike in etcd, which panics, such an unbounded delete may not overlap a put with ignore_value or
- * ignore_lease: the put would have no value or lease left to keep.
+ * As in etcd, these overlaps are allowed:
+ * - Two deletes may cover the same key.
+ * - A nested transaction may delete a key that an earlier nested transaction puts.
+ * - A range delete with no upper bound may cover a key that is put. MetaStore rejects this if the put sets
+ *   ignore_value or ignore_lease, a case in which etcd panics.
  */
 export function assertNoDuplicates(request: TxnRequest): void {
   collect(request.success);
@@ -91,7 +91,10 @@ class DeletedKeys {
   #intervals: Interval[] = [];
   /** True if the list of deleted key ranges is currently sorted and has no overlaps. */
   #isOrdered = true;
-  /** The lowest start key among the deletes that have no upper bound. */
+  /**
+   * The lowest start key among the transaction's range deletes that extend to the end of the keyspace.
+   * Undefined if there are none.
+   */
   #openStart: ByteString | undefined = undefined;
 
   get isEmpty(): boolean {

@@ -41,14 +41,14 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
 }
 
 /**
- * A write to the key-value store, implemented as a generator so that a long write can pause. At each pause it
- * yields the keys and ranges that must be loaded from disk before it continues.
+ * A write to the key-value store, implemented as a generator so that a long write can pause. The generator
+ * yields the keys that must be loaded from disk before it can continue.
  */
 export type WriteSteps<T> = Steps<T, readonly PrefetchRequest[] | undefined>;
 
 /**
- * Makes the changes of one revision in order, each visible to the next. Changes go directly to the engine and
- * cannot be rolled back, so every check that can reject the request must run before the first change.
+ * Applies the puts and deletes that make up one revision of the key-value store. Each change is visible to
+ * the next. There is no rollback, so the request must be fully validated before the first change.
  */
 export class WriteTransaction {
   readonly #engine: Engine;
@@ -63,9 +63,10 @@ export class WriteTransaction {
   #count = 0;
 
   /**
-   * Begins a write transaction on the store's state at `beginRevision`. A range delete pauses after every
-   * `deletesPerSliceMax` keys. Pass 0 to delete ranges without pausing, which requires all their data to be
-   * in memory.
+   * Begins a write transaction on the key-value store, whose current revision is `beginRevision`.
+   *
+   * @param deletesPerSliceMax - Number of keys after which a range delete pauses. With 0 it never pauses, and
+   *   all keys in the range must already be in memory.
    */
   constructor(engine: Engine, leases: LeaseDirectory, beginRevision: number, deletesPerSliceMax: number) {
     this.#engine = engine;
@@ -142,8 +143,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Deletes a range. If the request asks for the previous key-values, `isKept` selects those that go into the
-   * response.
+   * Deletes a range of keys. If the request sets prev_kv, the response lists the deleted key-value pairs for
+   * which the callback `isKept` returns true.
    */
   *deleteRange(
     request: DeleteRangeRequest,
@@ -221,8 +222,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Called before a long write pauses to load more data. With the disk engine, the write stops keeping a list
-   * of the records it has written, because loading the next batch discards the previous batch from memory.
+   * Prepares a long write for a pause in which more keys are loaded. With on-disk storage, it drops the list
+   * of key versions written so far, because they do not all stay in memory.
    */
   #endSlice(readSet: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
     if (this.#engine.loader !== undefined) this.#records = undefined;

@@ -28,23 +28,22 @@ const LOG_INTERVAL_MS = 10_000;
  */
 const DECODED_MAX = 4_096;
 /**
- * The leader's cache of decoded commands that followers have forwarded is cleared once their log entries
- * exceed this many bytes.
+ * Size limit, in bytes, of the leader's cache of proposals that followers have forwarded. The cache is
+ * cleared when it exceeds the limit.
  */
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
- * Maximum time by which the process start time in a forwarded command may be ahead of this member's clock.
- * These start times serve as increasing process ids, so a forged, huge value would leave no higher id for the
- * next restart. The limit is generous because this host's clock may have been reset to 1970.
+ * A forwarded proposal carries the start time of the process that proposed it. This is how far that time may
+ * be ahead of this member's clock, in milliseconds. The limit guards against forged values, and is generous
+ * because the local clock may have been reset to 1970.
  *
- * A value beyond the limit is still accepted if it is not much higher than the proposer's last applied one.
+ * A later time is still accepted if it is close to the one in the proposer's last applied command.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /**
- * Each process of a member needs a higher id than the previous process, and normally uses its start time. If
- * the system clock has gone back, the member raises the id by a random amount instead. This is the upper
- * bound of that amount.
+ * Upper bound of the random amount that a member adds to its run id if the system clock has gone back. The
+ * run id is normally the start time of the process, and must increase with every restart.
  */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
@@ -85,7 +84,10 @@ export class ForwardedProposals {
     this.#options = options;
   }
 
-  /** Removes and returns the cached command of an entry that was forwarded to this leader. */
+  /**
+   * Looks up the decoded form of a proposal that a follower forwarded to this leader, given the bytes of its
+   * log entry. Removes it from the cache and returns it.
+   */
   take(data: Uint8Array): ProposedCommand | undefined {
     if (this.#decoded.size === 0) return undefined;
     const proposed = this.#decoded.get(data);

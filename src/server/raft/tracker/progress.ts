@@ -85,8 +85,8 @@ export class Progress implements ProgressView {
   }
 
   /**
-   * Discards what is known about the peer and returns to the probe state. Called when this member becomes a
-   * follower, a candidate or the leader.
+   * Resets the Raft replication progress of a peer to the probe state, with the given match and next indexes.
+   * Called when this member becomes a follower, a candidate or the leader.
    */
   reset(match: number, next: number): void {
     this.#enter(progressState.probe);

@@ -36,15 +36,14 @@ import { PART_BYTES_MAX, RecordStore } from "./record-store.ts";
 import { undoAfter } from "./undo.ts";
 
 /**
- * Threshold for rewriting the RocksDB files to reclaim space after a compaction of old revisions. The files
- * are rewritten once the ratio of records removed since the last rewrite to records remaining exceeds this
- * value. A rewrite copies all remaining data, so it is too expensive to run every time.
+ * After old revisions are compacted, the RocksDB files are rewritten to reclaim space only if enough records
+ * were removed. This is the threshold: the number of records removed since the last rewrite, divided by the
+ * number remaining.
  */
 const REWRITE_SHARE = 0.3;
 /**
- * Growth of the database files, as a fraction of their size after the last rewrite, above which
- * defragmentation rewrites them. With less growth, defragmentation does nothing unless records have been
- * removed since then.
+ * Defragmentation rewrites the database files if they have grown by more than this fraction since they were
+ * last rewritten. It also rewrites them if any records have been removed.
  */
 const GROWTH_SHARE = 0.1;
 /**
@@ -55,19 +54,18 @@ const REPLACEMENT_BATCH_RECORDS = 8_192;
 const FIRST_GENERATION = 1;
 
 /**
- * A change to the side data: named entries that the state machine stores in the same atomic writes as the
- * records.
+ * A put or delete of a named database entry in which the state machine keeps data other than users' keys and
+ * values.
  */
 export interface SideChange {
   readonly name: Uint8Array;
-  /** The new value of the named database entry, or undefined to delete that entry. */
+  /** The value to store under this name in the database, or undefined to delete the stored value. */
   readonly value: Uint8Array | undefined;
 }
 
 /**
- * A checkpoint of the state machine's data other than keys and values, such as its applied index. It is
- * written to the database atomically with the key-value records appended before it, so that the two stay
- * consistent.
+ * The state machine's metadata, such as its applied index, to be saved in the database. It is written
+ * atomically with the preceding key-value changes, so that the two stay consistent.
  */
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
@@ -79,7 +77,8 @@ export interface EngineCheckpoint {
 }
 
 /**
- * The state machine's data, other than key-value records, that was found in the database when it was opened.
+ * The state machine's metadata, such as its leases, as read from the database at startup. It does not include
+ * the key-value records.
  */
 export interface RecoveredEngine {
   /** The state machine's encoded metadata, as last saved in the database. Undefined for a new database. */
@@ -90,11 +89,14 @@ export interface RecoveredEngine {
 
 export interface DiskEngineOptions {
   readonly database: DiskDatabase;
-  /** Size of the cache of keys' newest records, in bytes. The database has a separate block cache. */
+  /**
+   * Size, in bytes, of the cache that holds the latest versions of keys. RocksDB's own block cache is
+   * separate.
+   */
   readonly cacheSizeBytes: number;
   /**
-   * Approximate limit on the memory for the key-value records that one read loads from disk, in bytes. The
-   * same limit applies to the batches of records that wait in memory to be written. Default: unlimited.
+   * Approximate limit, in bytes, on the key-value data that one read loads from disk into memory. The same
+   * limit applies to data that is waiting to be written to disk. Default: unlimited.
    */
   readonly readBytesMax?: number;
   /**
@@ -167,8 +169,8 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Opens the engine and cleans up after a crash. Throws StorageFailure on an I/O error, or if the database
-   * is corrupt or has an unknown format.
+   * Opens the on-disk storage engine and removes any incomplete data that a crash has left. Throws
+   * StorageFailure on an I/O error, or if the database is corrupt or has an unknown format.
    */
   static async open(options: DiskEngineOptions): Promise<DiskEngine> {
     const { database } = options;
@@ -262,7 +264,7 @@ export class DiskEngine implements Engine {
     this.#checkpointSource = source;
   }
 
-  /** Starts writing the appended records to the database in the background. */
+  /** Starts a background write of the buffered key-value records to the database. */
   flushSoon(): void {
     this.#store.flushSoon();
   }
@@ -340,9 +342,8 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Deletes the data that was replaced by installing a snapshot, once no read uses it any more. Each
-   * installed snapshot is stored under a higher number, its generation. Everything below `generation` is
-   * deleted.
+   * Deletes the old data after a snapshot has been installed, once no read uses that data any more. Each
+   * installed snapshot is stored under a higher number, and `generation` is the number of the one to keep.
    */
   #clearBefore(generation: number): void {
     this.#clearing = this.#retired

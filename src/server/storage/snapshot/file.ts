@@ -20,11 +20,14 @@ const SPACE_CHECK_BYTES = 4 << 20;
 /** The final and temporary paths of a snapshot file that is being written. */
 export interface SnapshotTarget {
   readonly path: string;
-  /** The file's name until it is complete. It is unique to this write. */
+  /**
+   * The temporary path of the snapshot file while it is being written. Each attempt to write the file uses a
+   * different path.
+   */
   readonly tempPath: string;
   /**
-   * True if another attempt to write the same snapshot file has started since this one. This attempt must
-   * then not rename its temporary file to the final name.
+   * True if a newer attempt to write the same snapshot file has started. The older attempt must then not
+   * rename its temporary file to the final name.
    */
   isSuperseded: boolean;
 }

@@ -163,10 +163,9 @@ export class FileSnapshotStore {
 }
 
 /**
- * Removes the temporary files of interrupted snapshots, if the directory exists. This is for a disk that is
- * too full even to create the directory lock, so it runs without the lock. Files are only unlinked, not
- * truncated. A server that starts at the same time can at worst lose a temporary file, never a snapshot that
- * its log refers to.
+ * Frees disk space by deleting the temporary files of unfinished snapshots. It runs without locking the data
+ * directory, because the disk may be too full to create the lock file. This is safe because completed
+ * snapshots are never deleted.
  */
 export async function removeTempSnapshots(fs: Fs, directory: string): Promise<void> {
   if ((await fs.stat(directory)) === undefined) return;

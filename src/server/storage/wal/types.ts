@@ -21,8 +21,9 @@ export interface WalOptions {
    */
   readonly segmentBytes?: number;
   /**
-   * After the write-ahead log has been idle for this many milliseconds, it writes any commit index that is
-   * not on disk yet, or else a marker showing that the last write was synced. Default: 50.
+   * Idle time, in milliseconds, after which the write-ahead log saves the latest Raft commit index. If that
+   * index is already saved, the log instead writes a record confirming that the previous write reached the
+   * disk. Default: 50.
    */
   readonly idleMarkerMs?: number;
   /**
@@ -52,7 +53,7 @@ export interface WalStats {
   readonly segments: number;
 }
 
-/** A hard state and entries that must become durable atomically. */
+/** A Raft HardState and log entries that must be written to the write-ahead log atomically. */
 export interface WalBatch {
   readonly hardState: HardState | undefined;
   /**
@@ -75,7 +76,7 @@ export interface WalState {
   readonly snapshots: readonly SnapshotLocation[];
 }
 
-/** The index of a snapshot record and the segment that contains the record. */
+/** The log index of a snapshot, and the write-ahead log segment in which that snapshot is recorded. */
 export interface SnapshotLocation {
   readonly index: number;
   readonly segmentSequence: number;

@@ -50,7 +50,7 @@ export function huffmanDecode(source: Buffer, start: number, end: number): strin
   return latin1Of(target, 0, decodeInto(target, source, start, end));
 }
 
-/** Validates `source[start, end)` and returns its decoded length without creating a string. */
+/** Validates the Huffman-coded HPACK string in `source[start, end)` and returns its decoded length. */
 export function huffmanDecodedLength(source: Buffer, start: number, end: number): number {
   const lengthMax = lengthMaxOf(start, end);
   const target = lengthMax <= scratch.length ? scratch : Buffer.allocUnsafe(lengthMax);

@@ -38,7 +38,7 @@ import { WriteBuffer } from "./write-buffer.ts";
 
 /** Receive window of a stream. A request of typical size fits, so it needs no extra round trip. */
 const STREAM_WINDOW_BYTES = 262_144;
-/** Receive window of a connection. */
+/** Size of the HTTP/2 flow-control window for data received on a connection, in bytes. */
 const CONNECTION_WINDOW_BYTES = 4_194_304;
 
 export interface ConnectionOptions {
@@ -64,17 +64,21 @@ export interface ConnectionHooks extends StreamFactory {
    * client starves the others.
    */
   readonly scheduler: FairScheduler;
-  /** Schedules `connection.flush` for the end of this event-loop iteration. */
+  /**
+   * Schedules writing the connection's buffered HTTP/2 frames to its socket at the end of this event-loop
+   * iteration.
+   */
   requestFlush(connection: Connection): void;
   /**
-   * Schedules `connection.flushLate` after a short delay, so that a PING acknowledgement can share a write
-   * with other frames.
+   * Schedules writing the connection's buffered HTTP/2 frames after a short delay, so that a PING
+   * acknowledgement can share a socket write with later frames.
    */
   requestLateFlush(connection: Connection): void;
   onClosed(connection: Connection): void;
   /**
-   * Adds `bytes` (negative to release) to the memory held by partially received gRPC messages. Returns false
-   * if the server-wide limit on that memory is exceeded and this connection uses more of it than any other.
+   * Adds `bytes` to the server's count of memory held by partially received gRPC messages. A negative value
+   * lowers the count. Returns false if the count exceeds its limit and this connection holds the largest
+   * share.
    */
   trackPartialBytes(connection: Connection, bytes: number): boolean;
 }
@@ -116,9 +120,12 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   #isLateFlushRequested = false;
   #isBudgetAwaited = false;
   #hasResponse = false;
-  /** True while reading is paused until the client has drained the socket. */
+  /**
+   * True while the server has stopped reading from the socket, to let the client read the pending output
+   * first.
+   */
   #isWaitingForDrain = false;
-  /** True while frame parsing has yielded to other connections and waits for the scheduler to resume it. */
+  /** True while this connection has paused its parsing of HTTP/2 frames to give other connections a turn. */
   #isResumeScheduled = false;
   #partialMessageBytes = 0;
   #tinyFrames = 0;
@@ -200,7 +207,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     return this.#streams.size === 0 && this.#output.waitingBytes === 0;
   }
 
-  /** Whether a graceful GOAWAY has been sent. */
+  /** Whether the server has sent an HTTP/2 GOAWAY frame to begin a graceful shutdown of this connection. */
   get isGoingAway(): boolean {
     return this.#shutdown.isGoingAway;
   }
@@ -215,7 +222,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#awaitBudget();
   }
 
-  /** Schedules a flush for the end of this event-loop iteration. */
+  /** Schedules writing the buffered HTTP/2 frames to the socket at the end of this event-loop iteration. */
   requestFlush(): void {
     if (this.#isFlushRequested || this.#shutdown.isClosed) return;
     this.#isFlushRequested = true;
@@ -506,9 +513,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Arranges for this connection's paused streams to resume when the process-wide memory budget for unread
-   * responses has room again. Other connections may free that memory, so no event on this socket would signal
-   * it.
+   * If the server has reached its memory limit for responses that clients have not read, registers a callback
+   * for when memory is freed. The callback lets this connection's paused streams resume.
    */
   #awaitBudget(): void {
     if (this.#isBudgetAwaited || !responseBudget.isFull) return;
@@ -532,7 +538,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     }
   }
 
-  /** Returns connection-level flow-control credit for DATA that is discarded. */
+  /**
+   * Credits the bytes of a discarded HTTP/2 DATA frame back to the connection's flow-control window, so that
+   * the client can keep sending.
+   */
   #returnCredit(bytes: number): void {
     const credit = this.#window.consume(bytes);
     if (credit > 0) this.sender.windowUpdate(0, credit);

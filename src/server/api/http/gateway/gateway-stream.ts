@@ -41,7 +41,10 @@ export class GatewayStream implements DuplexStream {
   #onDrain: (() => void) | undefined;
   #onMessage: (message: Buffer) => void = () => {};
   #onAllRead: (() => void) | undefined;
-  /** True while the latest chunk of the request body may still contain undelivered messages. */
+  /**
+   * True while the received part of the HTTP request body may contain JSON messages that have not been passed
+   * to the RPC handler yet.
+   */
   #isReading = false;
   #isDeliveryScheduled = false;
   #isPaused = false;

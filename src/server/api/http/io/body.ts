@@ -7,8 +7,8 @@ import { requestBodyBudget } from "./body-budget.ts";
 /**
  * Reads the raw bytes of a request body, ignoring its content type. Never buffers more than `bytesMax` bytes.
  *
- * @throws HttpError with status 413 as soon as the declared or received length exceeds `bytesMax`, 503 if the
- *   body is evicted from the memory budget, or 499 if the client disconnects.
+ * @throws HttpError with status 413 if the declared or received length exceeds `bytesMax`, 503 if the server
+ *   drops the incomplete body to free memory, or 499 if the client disconnects.
  */
 export function readBody(req: IncomingMessage, res: ServerResponse, bytesMax: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {

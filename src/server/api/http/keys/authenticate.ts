@@ -11,14 +11,14 @@ import { markAuthenticated } from "../request-limit.ts";
 import { createKeyOperations, type KeyOperations } from "./key-operations.ts";
 
 /**
- * Returns the key operations bound to the user that sent the request. Rejects like `Credentials.authenticate`
- * if the password is wrong.
+ * Returns an object that reads and writes keys on behalf of the user who sent the HTTP request. Rejects if
+ * the password is wrong.
  */
 export type KeyOperationsOf = (request: IncomingMessage, audit?: AuditEntry) => MaybePromise<KeyOperations>;
 
 /**
- * Creates a {@link KeyOperationsOf} that accepts either an etcd auth token or Basic credentials in the
- * Authorization header.
+ * Creates the function that authenticates HTTP requests to read or write keys. The Authorization header may
+ * hold either an etcd auth token or Basic credentials.
  */
 export function keyOperationsOf(operations: Operations, clock: Clock): KeyOperationsOf {
   const { node, credentials } = operations;

@@ -66,8 +66,8 @@ export class WatchOutput {
   #drained: Deferred<void> | undefined;
 
   /**
-   * Creates the output of one Watch call, replacing the stream's `onDrain` callback. `onWritable` is called
-   * when the output accepts responses again after being full.
+   * Creates the queue of outgoing responses for one Watch call, and takes over the gRPC stream's drain
+   * callback. `onWritable` is called when the queue has room again.
    */
   constructor(
     stream: ServerStream,
@@ -151,7 +151,7 @@ export class WatchOutput {
     this.#onWritable();
   }
 
-  /** Waits for the stream to drain if its send queue has reached a limit. */
+  /** If the gRPC stream has too many unsent watch responses, waits until it has drained. */
   async #waitWritable(): Promise<void> {
     const { queuedBytes, queuedMessages } = this.#stream;
     const isAtLimit =

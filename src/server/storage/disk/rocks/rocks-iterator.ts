@@ -23,7 +23,8 @@ const LOW_MEMORY_FIRST_PAGE_PAIRS = 2;
 const SIZED_PAGE_PAIRS_MAX = 128;
 const PAGE_SIZE_BYTES = 1 << 20;
 /**
- * Number of key-value pairs that a stream of RocksDB's Node binding reads in advance, however large they are.
+ * Number of key-value pairs that the Node.js RocksDB library reads ahead during a scan, regardless of their
+ * size.
  */
 const READ_AHEAD_PAIRS = 16;
 
@@ -41,8 +42,8 @@ export class RocksIterator implements DiskIterator {
   #pagePairs: number;
   #isAtEnd: boolean;
   /**
-   * A RocksDB stream that reads key-value pairs ahead. It is used only for reads with a byte limit, and only
-   * after their first page.
+   * The RocksDB iterator that reads ahead during this range scan. It is used only if the scan has a byte
+   * limit, and only after the first batch of results.
    */
   #stream: PairStream | undefined;
   /** Resolves when the RocksDB iterators that this scan no longer uses have finished closing. */
@@ -153,15 +154,18 @@ export class RocksIterator implements DiskIterator {
     this.#discarded = this.#discarded.then(() => stream.closed);
   }
 
-  /** Returns the next page from the read-ahead stream, opening the stream if necessary. */
+  /**
+   * Returns the next batch of key-value pairs from the RocksDB iterator that reads ahead. Opens that iterator
+   * if necessary.
+   */
   #readFromStream(): Promise<DiskPair[]> {
     this.#stream ??= this.#open(Number.POSITIVE_INFINITY, this.#pagePairs);
     return this.#stream.next();
   }
 
   /**
-   * Adapts the number of key-value pairs per page to the size of the pairs just read. An open RocksDB stream
-   * has a fixed page size, so the stream is discarded if the number changes a lot.
+   * Chooses how many key-value pairs to fetch from RocksDB at a time, based on the size of the pairs just
+   * read. An open iterator cannot change its batch size, so it is closed if the new size is very different.
    */
   #resizePages(page: readonly DiskPair[]): void {
     const sizeBytes = page.reduce((sum, pair) => sum + sizeBytesOf(pair), 0);
@@ -176,9 +180,8 @@ export class RocksIterator implements DiskIterator {
   }
 
   /**
-   * Opens a RocksDB iterator over the keys that this scan has not read yet. The iterator returns at most
-   * `limit` key-value pairs in total, and fetches `capacity` pairs at a time. If `capacity` exceeds `limit`,
-   * a single fetch also detects that the iterator is finished.
+   * Opens a RocksDB iterator over the keys that this range scan has not read yet. The iterator returns at
+   * most `limit` key-value pairs in total, and fetches `capacity` pairs at a time.
    */
   #open(limit: number, capacity: number): PairStream {
     const { isReverse = false, isKeysOnly = false } = this.#range;
