@@ -127,8 +127,8 @@ async function observe({ endpoints }: LocalCluster): Promise<ClusterObserver> {
 }
 
 /**
- * Polls the cluster until it has a leader or the playground is stopped. Returns the cluster state from the
- * last poll.
+ * Polls the local test cluster until it has a leader or is stopped. Returns the cluster state from the last
+ * poll.
  */
 async function observeLeader(observer: ClusterObserver, stopped: Promise<undefined>): Promise<ClusterModel> {
   for (let isStopped = false; ; ) {

@@ -148,8 +148,8 @@ function canRespond(call: ServerHttp2Stream): boolean {
 const connectionFields = new Set([":authority", ":scheme", "host"]);
 
 /**
- * Builds the upstream headers from the raw header list, keeping repeated headers separate. Node would join
- * them, which corrupts binary metadata.
+ * Builds the headers that the proxy forwards to a member from the client's raw header list. Repeated headers
+ * stay separate, because joining them as Node does would corrupt binary gRPC metadata.
  */
 function headersOf(fields: readonly string[]): OutgoingHttpHeaders {
   const headers: Record<string, string | string[]> = {};

@@ -31,7 +31,7 @@ export interface LeaseKeepAliveEvents {
 export interface LeaseKeepAliveFeed {
   stopped(): void;
   /**
-   * Records that the application relies on an AbortSignal to learn that the lease is lost. Returns the
+   * Called when the application asks for the AbortSignal that reports the loss of the lease. Returns the
    * earliest `performance.now()` time at which the lease may expire, or undefined if that time is unknown.
    */
   held(): number | undefined;
@@ -51,9 +51,8 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**
-   * @internal The `performance.now()` time at which a server first confirmed that the lease exists. The
-   *   client uses it to detect a lost lease: if a later request to create a lease with the same id succeeds,
-   *   the original lease must have ended.
+   * @internal The `performance.now()` time at which a server first confirmed that the lease exists. If a
+   *   lease with the same id is granted after this time, the client knows that the original lease has ended.
    */
   confirmedSinceMs = Number.POSITIVE_INFINITY;
   readonly #feed: LeaseKeepAliveFeed;
@@ -76,9 +75,11 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   }
 
   /**
-   * A signal that is aborted when the lease is lost, and no later than the earliest time at which the server
-   * could expire it. Its `reason` is a {@link MetaStoreError}. If the client does not know that time, for
-   * example because another client granted the lease, it allows 6 seconds for the first renewal.
+   * A signal that is aborted when the lease is lost. At the latest, it is aborted as soon as the server could
+   * expire the lease. Its `reason` is a {@link MetaStoreError}.
+   *
+   * The expiry time can be unknown, for example if another client granted the lease. The signal is then
+   * aborted unless the first renewal succeeds within 6 seconds.
    *
    * The signal keeps working after `stop()` and `client.close()`. `aborted` and `throwIfAborted()` check the
    * clock, so they are accurate even while the event loop is blocked.

@@ -11,8 +11,8 @@ import type { Subscription } from "./subscription.ts";
  */
 const responseTimeoutMs = 4_000;
 /**
- * If the timeout for creating a watch fires more than this many milliseconds late, the client assumes that
- * its own event loop was blocked, and waits again.
+ * How late the timer for a watch creation timeout may fire, in milliseconds. If it fires later, the client
+ * assumes that its own event loop was blocked, and gives the server more time.
  */
 const latenessMsMax = 500;
 

@@ -166,8 +166,8 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   }
 
   /**
-   * @internal Queues events from the server and passes them on to the application. The events of one revision
-   *   are never split across calls.
+   * @internal Queues watch events from the server and passes them on to the application. All events of one
+   *   revision arrive in a single call to this method.
    */
   deliver(events: readonly Event[]): void {
     if (this.#isEnded) return;
@@ -179,8 +179,8 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   }
 
   /**
-   * @internal Queues a progress notification, which says that the server has sent all events up to
-   *   `revision`.
+   * @internal Queues a watch progress notification for the application. It means that the server has sent all
+   *   events up to `revision`.
    */
   progressed(revision: number): void {
     if (this.#isEnded) return;

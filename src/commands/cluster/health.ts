@@ -105,7 +105,10 @@ async function reasonOf(health: EndpointHealth, connected: Connected): Promise<s
   return `active alarms: ${[...new Set(names)].join(", ")}`;
 }
 
-/** Formats the result in etcdctl's wording, because scripts search for it. */
+/**
+ * Formats an endpoint's health as one line. The wording follows `etcdctl endpoint health`, because scripts
+ * search for that text.
+ */
 function healthLine(health: ExplainedHealth): string {
   const { endpoint, isHealthy } = health;
   if (isHealthy && isLearner(health)) return `${endpoint} is healthy: a learner that follows the leader`;

@@ -9,8 +9,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode } from "../errors.ts";
 
 /**
- * Number of spare file descriptors kept for storage. The WAL needs one, and writing, reading and removing a
- * snapshot need one each. Each of the four also needs one for its directory.
+ * Number of file descriptors that are kept in reserve for storage. Four operations may each need a file and
+ * its directory: writing the write-ahead log, and writing, reading and removing a snapshot.
  */
 const RESERVED_MAX = 8;
 /**

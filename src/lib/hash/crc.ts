@@ -7,9 +7,9 @@
 export type Crc = (bytes: Uint8Array, initial?: number, start?: number, end?: number) => number;
 
 /**
- * Creates a CRC function for a reflected polynomial, with the initial and final values inverted. It processes
- * eight bytes per step (slicing-by-8), which takes about half the time of a single table for inputs the size
- * of log entries.
+ * Creates a function that computes a 32-bit CRC for a bit-reversed polynomial. The initial and final values
+ * are inverted, as in standard CRC-32. For speed, the function processes eight bytes per step (the
+ * slicing-by-8 algorithm).
  */
 export function createCrc(polynomial: number): Crc {
   const [t0, t1, t2, t3, t4, t5, t6, t7] = createTables(polynomial);

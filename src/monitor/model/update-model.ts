@@ -70,8 +70,8 @@ export function updateModel(last: ClusterModel | undefined, sample: ClusterSampl
 }
 
 /**
- * Returns the previously known members, marked as not responding. Used when the result of a poll lists no
- * members.
+ * Returns the members that the dashboard already knew, each marked as not responding. Used when a poll of the
+ * cluster returns no member list.
  */
 function unresponsiveMembers(
   previous: ClusterModel | undefined,
@@ -92,8 +92,8 @@ interface Survey {
   readonly leaderTerm: number;
   readonly leaderId: string | undefined;
   /**
-   * The highest Raft commit index in the members' last known statuses, or 0 if no member responded to this
-   * poll.
+   * The highest Raft commit index that any member is known to have, or 0 if no member responded to the latest
+   * poll of the cluster.
    */
   readonly highestIndex: number;
 }

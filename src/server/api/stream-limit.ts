@@ -13,9 +13,8 @@ const STREAM_BYTES = 4_096;
  */
 const HEADER_BYTES_PER_STREAM = 2_048;
 /**
- * The fraction of the limit on open streams that the server tries to free when the limit is reached. It does
- * so by closing connections of the client host with the most streams. Freeing many streams at once avoids a
- * search of all connections for every new request.
+ * The fraction of the stream limit that the server tries to free when too many client streams are open.
+ * Freeing many streams at once avoids searching all connections on every new request.
  */
 const EVICTED_SHARE = 1 / 16;
 /**
@@ -62,14 +61,14 @@ interface Holder {
 }
 
 /**
- * Limits the open gRPC streams and HTTP requests of all client connections together.
+ * Limits the total number of open gRPC streams and HTTP requests, so that one client cannot lock out all
+ * others.
  *
- * At the limit, it finds the host with the most streams and picks that host's busiest connection. That
- * connection may open no more streams, and is closed if another connection needs room. One client therefore
- * cannot lock out all others.
+ * When the limit is reached, the server picks the busiest connection of the host with the most streams. That
+ * connection may open no more streams, and is closed if another connection needs room.
  *
- * Authenticated connections are picked only if they fill nearly the whole limit. Without that exception, one
- * user could block all logins and health checks.
+ * Authenticated connections are normally spared. They are picked only if they fill nearly the whole limit, so
+ * that one user cannot block all logins and health checks.
  */
 export class StreamLimit {
   readonly #streamsMax: number;
@@ -91,7 +90,10 @@ export class StreamLimit {
     this.#logger = logger;
   }
 
-  /** Registers a connection from `host`. `evict` must close the connection. */
+  /**
+   * Starts counting a client connection's streams toward the process-wide limit on open streams. The `evict`
+   * callback must close the connection; it is called to make room for other connections.
+   */
   open(host: string, evict: () => void): StreamAccount {
     const holder: Holder = {
       id: ++this.#lastId,

@@ -1,11 +1,14 @@
 /**
- * Sorts leases by remaining time for LeaseLeases. It is an incremental merge sort, because there may be a
- * million leases.
+ * Sorts leases by remaining time for the RPC that lists all leases. There may be a million leases, so the
+ * merge sort runs in small steps to avoid blocking the event loop.
  */
 
 import type { Steps } from "../../lib/async/time-slicing.ts";
 
-/** Number of leases sorted, merged or copied between two yields, which takes a millisecond or two. */
+/**
+ * Number of leases that the sort processes before it yields to the event loop. A batch of this size takes one
+ * or two milliseconds.
+ */
 const LEASES_PER_BATCH = 2_000;
 
 interface Listed {

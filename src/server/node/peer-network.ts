@@ -85,8 +85,8 @@ export interface PeerHandler {
   /** Reports whether the transfer of a snapshot to the peer has succeeded. */
   snapshotSent(peer: bigint, succeeded: boolean): void;
   /**
-   * Handles a peer's `PeerNetwork.call` and returns the response. A rejection with RequestError is sent back
-   * to the peer.
+   * Handles an RPC from another member and resolves with the response body. If the promise rejects with
+   * RequestError, that error is sent back to the caller.
    */
   handleCall(from: bigint, method: string, body: Uint8Array): Promise<Uint8Array>;
   /**
@@ -97,8 +97,8 @@ export interface PeerHandler {
 }
 
 /**
- * The reason why a handshake with a peer makes this member exit or suspend service. The rules are in
- * `peer/DESIGN.md`.
+ * The reason why this member must exit or stop serving clients, based on what a peer reported while
+ * connecting. See `peer/DESIGN.md`.
  */
 export type StopReason =
   /** A peer reports that this member was removed. */
@@ -114,22 +114,22 @@ export type StopReason =
    */
   | { readonly kind: "superseded" }
   /**
-   * A peer whose identity could not be verified reports that the cluster has members that are missing from
-   * this member's log. This member keeps running, but rejects writes and linearizable reads for `durationMs`
-   * milliseconds.
+   * This member may have outdated data: a peer reports cluster members that this member's log does not
+   * mention. The peer's identity could not be verified, so this member keeps running. It rejects writes and
+   * linearizable reads for `durationMs` milliseconds.
    */
   | { readonly kind: "suspended"; readonly durationMs: number }
   /**
-   * The listed members, a majority of the voters, belong to a different cluster that happens to have the same
-   * cluster and member ids.
+   * A majority of the voters, listed in `members`, belong to a different cluster than this member's data
+   * does. The two clusters merely have the same cluster id and member ids.
    */
   | { readonly kind: "otherCluster"; readonly members: readonly Member[] }
   /** A peer reports that it is connected to another running process that uses this member's id. */
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /**
- * What a member knows about its own data and about which peers have run before. Every handshake with a peer
- * uses this information to detect a member that has lost its data or has another cluster's data.
+ * The facts that a member checks when it connects to a peer, such as its last log index and which peers have
+ * run before. They reveal a member that has lost its data or has another cluster's data.
  */
 export interface IdentityInfo {
   /**
@@ -138,14 +138,15 @@ export interface IdentityInfo {
    */
   readonly clusterFingerprint: string;
   /**
-   * The cluster fingerprint (a value that tells apart clusters with the same ids), derived from the first
-   * command in this member's log, committed or not. Undefined if the member has stored no command since it
-   * was bootstrapped or restored.
+   * A value that distinguishes this cluster from other clusters with the same cluster id. It is derived from
+   * the first command in this member's log, even if that command is uncommitted. Undefined if the member has
+   * stored no command since it was bootstrapped or restored.
    */
   readonly fingerprintOnDisk: string | undefined;
   /**
-   * True if this member's data was restored from a backup and no command has been applied since. A peer that
-   * claims to know this member may then belong to an older cluster that was restored from the same backup.
+   * True if this member's data was restored from a backup and no command has been applied since. Restoring
+   * one backup twice can produce the same member ids, so a peer may mistake this member for one that ran
+   * earlier.
    */
   readonly isRestored: boolean;
   /** The index of the last entry in this member's log. */
@@ -162,8 +163,8 @@ export interface IdentityInfo {
 }
 
 /**
- * Placeholder for the facts about this member's data that handshakes with peers check. It is used until the
- * member has read its log.
+ * Empty defaults for the information about its own data that a member checks when it connects to a peer. They
+ * are used until the member has read its log.
  */
 export const unknownIdentityInfo: IdentityInfo = {
   ...{

@@ -19,8 +19,8 @@ import type { SnapshotMetadata } from "../raft/index.ts";
 import type { Authorizer, Command, StateView } from "../state/index.ts";
 
 /**
- * The result of applying each kind of command. Response headers contain only the revision, and the services
- * fill in the rest.
+ * Maps each kind of Raft command to the result of applying it. The response header in a result contains only
+ * the revision; the API layer adds the other header fields.
  */
 export interface ApplyResults {
   put: PutResponse;
@@ -31,7 +31,10 @@ export interface ApplyResults {
   leaseRevoke: LeaseRevokeResponse;
   leaseTick: undefined;
   leaseFloat: undefined;
-  /** The alarms that the request raised or cleared, or for a GET the active alarms. */
+  /**
+   * The alarms that an Alarm request raised or cleared. If the request only lists alarms, these are all
+   * active alarms.
+   */
   alarm: AlarmMember[];
   memberAttributes: undefined;
   auth: HeaderOnlyResponse;
@@ -40,7 +43,10 @@ export interface ApplyResults {
 
 /** The client call on whose behalf a write is proposed. */
 export interface ClientCall {
-  /** True once the client has cancelled or timed out. The write is then neither proposed nor re-proposed. */
+  /**
+   * True once the client has cancelled its request or the request has timed out. From then on, the member
+   * does not propose the client's write to Raft, not even as a retry.
+   */
   readonly isAbandoned: boolean;
 }
 
@@ -92,14 +98,15 @@ export interface ServerNode {
     call?: ClientCall,
   ): Pending<ApplyResults[K]>;
   /**
-   * Resolves once a read index is confirmed and applied, so that a read of the local state is linearizable.
+   * Resolves once this member has applied the log up to a commit index that the leader has confirmed (Raft's
+   * ReadIndex). A local read after that is linearizable.
    */
   readBarrier(): Promise<void>;
   /** Bytes that count against the quota: keys with their history, leases and alarms. */
   readonly usedBytes: number;
   /**
-   * The used fraction of the storage quota. If the leases use a larger fraction of the memory budget, it is
-   * that fraction instead. Leases stay in memory even with RocksDB.
+   * The larger of two fractions: how much of the storage quota is used, and how much of the member's memory
+   * budget the leases use. Leases count separately because they stay in memory even with RocksDB.
    */
   readonly quotaUsedRatio: number;
   /** Returns whether `costBytes` more would fit in the storage quota. */
@@ -111,10 +118,10 @@ export interface ServerNode {
   /**
    * Adds a member, and resolves with the member list once the leader has applied the change.
    *
-   * Depending on the change, the four methods that change the membership reject with `memberNotFound`,
-   * `memberExists`, `peerUrlExists`, `learnerTooMany`, `learnerNotReady`, `memberNotLearner`,
-   * `memberNotEnoughStarted`, `memberChangeUnderWay` or `unhealthy` (see `lib/errors.ts`), or with an error
-   * of `propose`. Removing the leader can also fail with `leaderTransferTimeout`.
+   * Adding, removing, updating or promoting a member can fail like any Raft proposal. It can also fail with
+   * one of these errors from `lib/errors.ts`: `memberNotFound`, `memberExists`, `peerUrlExists`,
+   * `learnerTooMany`, `learnerNotReady`, `memberNotLearner`, `memberNotEnoughStarted`, `memberChangeUnderWay`
+   * or `unhealthy`. Removing the leader can also fail with `leaderTransferTimeout`.
    */
   memberAdd(peerUrls: readonly string[], isLearner: boolean, call?: ClientCall): Promise<MemberAdded>;
   memberRemove(id: bigint, call?: ClientCall): Promise<Member[]>;
@@ -151,11 +158,11 @@ export interface ServerNode {
 /** Receives a member's events for metrics. Durations are in milliseconds. */
 export interface NodeObserver {
   /**
-   * Called after each command that is not skipped as a duplicate or as outdated. `succeeded` is false if the
-   * state machine rejected it.
+   * Called after the state machine has applied a Raft command. `succeeded` is false if it rejected the
+   * command. Not called for duplicate or outdated commands, because those are skipped.
    */
   applied(kind: Command["kind"], succeeded: boolean, durationMs: number): void;
-  /** Called after the disk engine has prefetched the keys for a batch of commands. */
+  /** Called after the keys that a batch of Raft commands needs have been loaded from disk into memory. */
   loaded(durationMs: number): void;
   leaseGranted(ttlSeconds: number): void;
   /**

@@ -53,8 +53,8 @@ const responseTypes: ReadonlySet<MessageType> = new Set([
 ]);
 
 /**
- * Returns true for the message types that carry a member's timer events, transport reports and storage work.
- * They are rejected if a peer sends them.
+ * Returns true for Raft message types that are used only within one member, such as election timeouts and
+ * requests to write to storage. They are rejected if a peer sends them.
  */
 export function isLocalMessage(type: MessageType): boolean {
   return localTypes.has(type);

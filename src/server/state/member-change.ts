@@ -12,17 +12,17 @@ import { UnknownFieldError } from "./unknown-field.ts";
 /** The details of a membership change, in addition to the type and member id in its ConfChange. */
 export interface MemberChange {
   /**
-   * Identifies the proposal, so that the proposing member can respond to the request that asked for this
-   * membership change. All fields of the id are zero if no member proposed the change, as for a cluster's
-   * initial members.
+   * The id of the Raft proposal for this membership change. The proposing member uses it to find the client
+   * request to respond to. The id is all zeros for the changes that add a cluster's initial members.
    */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];
   /** Whether an existing learner becomes a voter. */
   readonly isPromotion: boolean;
   /**
-   * The proposer's limit on the number of learners, or 0 for no limit. Learners that await automatic
-   * promotion do not count. The limit is in the log so that all members reach the same decision.
+   * Maximum number of learners, as configured on the member that proposed this change, or 0 for no limit.
+   * Learners that await automatic promotion do not count. The limit is stored in the log entry so that all
+   * members enforce the same value.
    */
   readonly learnersMax: number;
   /** Whether the leader promotes this learner automatically once it has caught up. */
@@ -83,7 +83,10 @@ export function decodeForwardedChange({ type, nodeId, context }: ConfChange): Me
   return change;
 }
 
-/** Encodes a membership change without a command id. The member that proposes it assigns the id. */
+/**
+ * Encodes a membership change with an all-zero proposal id. The member that proposes the change to Raft fills
+ * in the real id.
+ */
 export function encodeProposedChange(change: Omit<MemberChange, "id">): Uint8Array {
   return encodeMemberChange({ ...change, id: noCommandId });
 }

@@ -1,5 +1,5 @@
 /**
- * The part of a watcher that this module uses: an optional pin, which keeps compaction from removing
+ * A watcher, reduced to the one field that this module needs. If set, `pin` keeps compaction from removing
  * revisions that the watcher has yet to read.
  */
 interface PinUser {
@@ -9,20 +9,20 @@ interface PinUser {
 /**
  * Keeps compaction from removing revisions that watchers have yet to read.
  *
- * The server sometimes makes up-to-date watchers read new events from the store, for example after a very
- * large transaction. These watchers are not at fault for being behind, so a compaction must not cancel them.
- * The protection ends once each of them has caught up or has been paused because its client is slow.
+ * A watcher can fall behind even though its client is fast, for example after a very large transaction. A
+ * compaction must not cancel such a watcher. The protection ends once every protected watcher has caught up
+ * or has been paused because its client is slow.
  */
 export class HistoryPin {
   /**
-   * The store's compact revision when this object was created. Compaction removes no later revisions until
-   * this object is released.
+   * The revision up to which the store had been compacted when this protection of watch history began.
+   * Compaction removes no later revisions until the protection is released.
    */
   readonly compactRevision: number;
   readonly #unpin: () => void;
   /**
-   * Reference count: one for each watcher that uses this object, plus one for its creator. When it reaches 0,
-   * compaction may remove the protected revisions.
+   * Number of references that keep these revisions protected from compaction: one per watcher, plus one for
+   * the code that created this object. The protection ends when the count reaches 0.
    */
   #referenceCount = 1;
 
@@ -43,7 +43,9 @@ export class HistoryPin {
   }
 }
 
-/** Releases the pin that protects the watcher's history from compaction, if it has one. */
+/**
+ * Stops protecting the watcher's unread revisions from compaction. Does nothing if they are not protected.
+ */
 export function leaveHistoryPin(watcher: PinUser): void {
   watcher.pin?.release();
   watcher.pin = undefined;

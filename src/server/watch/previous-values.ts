@@ -16,7 +16,10 @@ import type { VersionedRecord } from "../storage/index.ts";
 export class PreviousValues implements PreviousSource {
   readonly #source: PreviousSource;
   readonly #bytesMax: number;
-  /** The revision for which previous values were most recently looked up, and the bytes read for it. */
+  /**
+   * The revision of the last watch event whose previous value (`prev_kv`) was looked up. `#bytes` is the
+   * total size of the previous values read for that revision.
+   */
   #revision = 0;
   #bytes = 0;
 
@@ -30,8 +33,8 @@ export class PreviousValues implements PreviousSource {
   }
 
   /**
-   * Returns whether the previous values (`prev_kv`) read at `revision` have exceeded their size limit, so
-   * that no more need to be loaded.
+   * Returns whether the previous values (`prev_kv`) loaded for the watch events of one revision exceed the
+   * per-revision size limit. If so, that revision's remaining events get no previous value.
    */
   isOverLimit(revision: number): boolean {
     return revision === this.#revision && this.#bytes > this.#bytesMax;

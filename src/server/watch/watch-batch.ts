@@ -25,11 +25,11 @@ export class WatchBatch<Watcher> {
   revisionCount = 0;
   sizeBytes = 0;
   /**
-   * True if this batch of watch events should be sent without further waiting, because it is full or another
-   * watcher has already received it. The events of its last revision are still completed first.
+   * True if this batch of watch events should be sent as soon as it holds all events of its last revision.
+   * Set when the batch is full or has already been sent to another watcher.
    */
   isOverdue = false;
-  /** Position in this batch of watch events at which the events of the newest revision begin. */
+  /** Array index of the first watch event that belongs to the newest revision in this batch. */
   #lastAt = 0;
 
   constructor(firstRevision: number) {

@@ -41,9 +41,8 @@ const LATE_FLUSH_MS = 1;
  */
 const SLOW_READER_CHECK_MS = 1_000;
 /**
- * The server checks periodically whether responses are waiting for memory. To free memory, it first
- * disconnects only clients that read nothing. If more than this many checks in a row find waiting responses,
- * it also disconnects clients that read slowly.
+ * Number of consecutive periodic checks that may find the memory for responses exhausted before the server
+ * disconnects clients that read slowly. Until then, it disconnects only clients that read nothing.
  */
 const CONTENDED_CHECKS_MAX = 10;
 
@@ -188,9 +187,9 @@ export class GrpcServer implements Transport, ConnectionHooks {
   }
 
   /**
-   * Schedules a flush after about a millisecond. grpc-go sends a PING for nearly every response that it
-   * reads. Delaying the acknowledgement lets it share a write with the next response, which saves a system
-   * call on both sides.
+   * Schedules a write of the connection's buffered frames in about a millisecond. The delay lets a PING
+   * acknowledgement share a system call with the next response. This matters because grpc-go clients send a
+   * PING after nearly every response.
    */
   requestLateFlush(connection: Connection): void {
     this.#toFlushLate.push(connection);
@@ -254,8 +253,9 @@ export class GrpcServer implements Transport, ConnectionHooks {
   }
 
   /**
-   * Makes room for new connections by sending GOAWAY to the oldest eighth of the idle ones. Their clients
-   * reconnect when they have a request. An idle connection that ignored an earlier GOAWAY is destroyed.
+   * Makes room for new connections by sending GOAWAY to one eighth of the idle connections, oldest first.
+   * Their clients reconnect when they have a request. A selected connection that ignored an earlier GOAWAY is
+   * destroyed.
    */
   #closeIdle(): void {
     const idle = this.#connections.entries().filter(([, connection]) => connection.isIdle);

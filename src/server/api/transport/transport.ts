@@ -1,9 +1,10 @@
 /**
- * The interface between the services and a gRPC transport. A transport deals with paths, streams, deadlines,
- * metadata and statuses, and treats messages as opaque bytes.
+ * The interface between the etcd API services and the gRPC server that carries their calls (the transport).
+ * The transport handles method paths, streams, deadlines, metadata and status codes, and never decodes
+ * messages.
  *
- * The server uses the implementation in `../grpc/`. Tests compare it with one built on `@grpc/grpc-js`, and
- * run test/contract/transport-suite.ts against both.
+ * Production uses the implementation in `../grpc/`. The tests in test/contract/transport-suite.ts also run
+ * against a second implementation, built on `@grpc/grpc-js`.
  */
 
 import type { Duplex } from "node:stream";
@@ -76,8 +77,8 @@ export interface ServerStream {
   /** Number of messages that are queued and not yet sent. */
   readonly queuedMessages: number;
   /**
-   * Registers a callback for the end of backpressure. After `send` has returned false, the callback runs when
-   * the queue of unsent responses has shrunk to half of its limits. It replaces any earlier callback.
+   * Registers a callback that signals when sending can resume after `send` has returned false. It runs once
+   * the queue of unsent responses is at most half full. A new callback replaces the previous one.
    */
   onDrain(fn: () => void): void;
   /** Ends the call with OK, or with the status of `error` (see `toStatus`). */
@@ -155,8 +156,8 @@ export interface ListenAddress {
   /** Whether a TLS port also accepts plaintext connections. */
   readonly acceptsPlaintext?: boolean | undefined;
   /**
-   * The listener that bound this port early in startup, if any, so that clients wait instead of being
-   * refused.
+   * A listener that already holds this port, if any. It is opened early in startup, so that clients wait for
+   * the server instead of being refused.
    */
   readonly startupListener?: StartupListener | undefined;
 }
@@ -174,14 +175,19 @@ export const sendQueueLimits = { bytesMax: 65_536, messagesMax: 64 } as const;
 export type WaitForPendingWrites = () => Promise<void>;
 
 export interface Transport {
-  /** Binds all addresses and resolves with the first port, which is useful with port 0. */
+  /**
+   * Listens on all configured addresses and resolves with the port of the first. This tells the caller which
+   * port the system chose if port 0 was requested.
+   */
   listen(): Promise<number>;
   /** The bound ports, first for `port` and then for `alsoListen`. Empty until `listen` has resolved. */
   readonly ports: readonly number[];
   /**
-   * Sends GOAWAY, waits up to `graceMs` for open calls, then closes all connections. If connections remain
-   * after a nonzero grace period, `GrpcServer` first awaits `waitForPendingWrites`, and then gives clients up
-   * to 5 more seconds to read completed responses.
+   * Shuts down the gRPC server: sends GOAWAY, waits up to `graceMs` for open calls, and closes all
+   * connections.
+   *
+   * If `graceMs` is not 0 and connections remain after that time, `GrpcServer` delays closing them. It awaits
+   * `waitForPendingWrites`, and then gives clients up to 5 seconds to read completed responses.
    */
   close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }

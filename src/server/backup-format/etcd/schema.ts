@@ -5,7 +5,7 @@
 
 import type { ByteString } from "../../../lib/bytes.ts";
 
-/** The buckets of etcd 3.7, in byte order of their names. */
+/** The names of the buckets in etcd 3.7's bbolt database, sorted bytewise. */
 export const bucketName = {
   alarm: "alarm",
   auth: "auth",
@@ -39,9 +39,12 @@ export const metaKey = {
   origin: "metastore",
 } as const;
 
-/** Key of the cluster version in the bucket "cluster". */
+/** The key under which etcd stores the cluster version in the "cluster" bucket of its bbolt database. */
 export const clusterVersionKey = "clusterVersion";
-/** Value stored under each member id in the bucket "members_removed". */
+/**
+ * The value that etcd stores for each removed member's id in the "members_removed" bucket of its bbolt
+ * database.
+ */
 export const removedValue = "removed";
 
 /**
@@ -55,8 +58,8 @@ export const tombstoneSuffix = 0x74;
 export type Pair = readonly [key: Uint8Array, value: Uint8Array];
 
 /**
- * etcd's auth buckets. Users and roles are `authpb` messages keyed by name; "auth" holds authEnabled and
- * authRevision.
+ * The contents of the three bbolt buckets that hold etcd's authentication data. Users and roles are protobuf
+ * messages keyed by name. The "auth" bucket holds the keys authEnabled and authRevision.
  */
 export interface AuthBuckets {
   readonly auth: readonly Pair[];

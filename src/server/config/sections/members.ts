@@ -46,8 +46,8 @@ type Named = Pick<InitialMembers, "self" | "members">;
  * Reads the initial members from --cluster, a list of peer URLs. Members are named by their position in the
  * list ("1", "2", ...), but --name overrides this member's name.
  *
- * This member's position is normally given by --id. If --initial-advertise-peer-urls is set, that URL is
- * looked up in the list instead. This helps when ids no longer match positions because a member was removed.
+ * This member finds its own position from --initial-advertise-peer-urls if that flag is set, and otherwise
+ * from --id.
  */
 function membersByNumber(settings: Settings, name: string, number: number | undefined): Named {
   if (settings.isSet("initial-cluster")) {

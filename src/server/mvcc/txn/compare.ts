@@ -4,7 +4,7 @@ import { type Compare, compareResult, compareTarget } from "../../../codec/index
 import { compare, EMPTY } from "../../../lib/bytes.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
 
-/** The field values that a missing key has in a compare. */
+/** The field values that a transaction's comparison uses for a key that does not exist. */
 const missing = { version: 0, createRevision: 0, modRevision: 0, value: EMPTY, lease: 0n };
 type Comparable = Pick<VersionedRecord, keyof typeof missing>;
 

@@ -6,18 +6,18 @@
 import type { RawNode } from "../../raft/index.ts";
 
 /**
- * The election timeout is divided by this number to get the time within which fast followers commit a log
- * entry. If the leader's disk stalls, the leader steps down sooner when its followers are that fast.
+ * Followers count as fast if they commit a log entry within the election timeout divided by this number. A
+ * leader with a stalled disk steps down sooner if its followers are fast.
  */
 const FAST_COMMIT_DIVISOR = 3;
 /**
- * Minimum time for which a member leads before it gives up leadership because of a stalled disk, in election
- * timeouts. Without it, disks that stall now and then would make leadership rotate.
+ * Minimum number of election timeouts for which a member must have been leader before it steps down because
+ * its disk has stalled. This keeps occasional stalls from causing constant leader changes.
  */
 const TIMEOUTS_LED_MIN = 5;
 /**
- * If writes are pending and the leader's disk completes none for this many election timeouts, the disk counts
- * as stalled even if the followers are slow too.
+ * Number of election timeouts without a completed write after which the leader's disk counts as stalled,
+ * regardless of how fast the followers are. Only time with a write pending counts.
  */
 const TIMEOUTS_HUNG = 5;
 
@@ -39,9 +39,9 @@ export class DiskStallDetector {
   #lateTicks = 0;
   #ledTicks = 0;
   /**
-   * Duration of the current stall of the leader's disk, in Raft ticks. A tick counts if no pending write
-   * completes while the followers still commit entries quickly. Once the disk has hung for several election
-   * timeouts, ticks count even if the followers are slow.
+   * How long the leader's disk has been stalled, in Raft ticks. A stall is a period in which writes are
+   * pending but none completes. While the followers are slow too, this stays 0 until the stall has lasted
+   * several election timeouts.
    */
   #stalledTicks = 0;
 
@@ -55,9 +55,10 @@ export class DiskStallDetector {
 
   /**
    * Checks whether the leader's disk has stalled. Call this once per Raft tick.
-   * @param ticksWithoutWrite - Number of ticks for which a write has been in flight and none has completed.
-   * @returns true if the leader should transfer leadership, because the followers commit entries that its own
-   *   disk has not stored. This happens at most once per election timeout.
+   * @param ticksWithoutWrite - Number of ticks for which disk writes have been pending without any
+   *   completing.
+   * @returns true if the leader should transfer leadership because its disk has fallen behind the followers'
+   *   disks. The result is true at most once per election timeout.
    */
   tick(ticksWithoutWrite: number): boolean {
     const { isLeader, committed, stableIndex, lastIndex } = this.#raw;

@@ -15,8 +15,8 @@ export interface FastElectionOptions {
   readonly clock: Clock;
   readonly wake: () => void;
   /**
-   * When the leader's process exits, the voters take turns to start an election. This is the delay between
-   * two turns. It is one heartbeat interval, which is normally enough for an election.
+   * Delay between one voter's election attempt and the next voter's, after the leader's process has exited.
+   * The delay is one heartbeat interval, normally enough time to complete an election.
    */
   readonly slotMs: number;
 }

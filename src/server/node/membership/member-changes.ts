@@ -41,11 +41,11 @@ export interface MemberChangesOptions {
 }
 
 /**
- * Adds, removes, updates and promotes members, one at a time (Raft dissertation, section 4.1).
+ * Adds, removes, updates and promotes cluster members, one change at a time (Raft dissertation, section 4.1).
+ * Each change is one log entry, and must be applied before Raft accepts the next.
  *
- * With `--strict-reconfig-check`, this class runs quorum and health checks like etcd's before a change is
- * proposed. `Membership.check` validates the change again when it is applied. Each change is one log entry,
- * and Raft accepts the next change only after that entry is applied.
+ * With `--strict-reconfig-check`, a change must pass quorum and health checks like etcd's before it is
+ * proposed. Every change is also validated when it is applied.
  */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
@@ -77,11 +77,11 @@ export class MemberChanges {
   }
 
   /**
-   * Validates a membership change on the leader and returns the change to propose to Raft. A request to add a
-   * cluster's second voter becomes a request to add a learner, which is promoted automatically later.
+   * Validates a membership change on the leader and returns the change to propose to Raft. The member that
+   * forwarded the change may have checked it against an outdated member list.
    *
-   * The member that received the client's request has already checked it, but may have had an outdated member
-   * list. The leader therefore repeats the checks for adding and removing a member.
+   * If the cluster has only one voter, a new voter is added as a learner first and is promoted automatically
+   * later.
    */
   prepareOnLeader<Change extends Omit<MemberChange, "id">>(
     type: ConfChangeType,

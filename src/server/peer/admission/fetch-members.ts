@@ -52,9 +52,9 @@ export async function fetchMembers(
 export type FetchMembers = (peerUrls: readonly string[]) => Promise<ClusterMembers>;
 
 /**
- * Detects another process that is running as this member on a copy of its data. Returns the URL, among this
- * member's own, at which that process responds, or undefined. Call this before opening the peer listeners, or
- * the member would find itself.
+ * Checks whether another process is already running as this member, by querying this member's own peer URLs.
+ * Returns the URL at which such a process responds, or undefined. Call this before opening the peer
+ * listeners, or the member would find itself.
  */
 export async function findDuplicateProcess(
   { memberId, clusterId }: PeerIdentity,

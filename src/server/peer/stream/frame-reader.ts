@@ -1,6 +1,6 @@
 /**
- * The first step in processing data from another member. It is used both for connections that carry Raft
- * messages and for snapshot transfers.
+ * Splits the bytes received from another member into checksummed frames. Both Raft messages and snapshot
+ * transfers use this framing.
  */
 
 import { DecodeError } from "../../../lib/errors.ts";

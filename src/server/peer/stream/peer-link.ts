@@ -34,11 +34,11 @@ export interface PeerLinkOptions {
   readonly log: Logger;
   readonly observer: PeerObserver;
   /**
-   * Returns the callbacks that receive this member's network events. Undefined until the network has started;
-   * no connection exists before that.
+   * Returns the callbacks that handle incoming peer messages and connection events. Returns undefined until
+   * the peer transport has been started; no connection exists before then.
    */
   readonly handler: () => PeerHandler | undefined;
-  /** Called when both the urgent and the bulk channel to the peer have become connected. */
+  /** Called once both connections to the peer are up: one for log entries and one for all other messages. */
   readonly onConnected: () => void;
 }
 
@@ -62,8 +62,8 @@ export class PeerLink {
    */
   #reachedUrls: readonly string[] = [];
   /**
-   * Additional URLs at which to dial the peer. The peer announced them in a handshake while this member had
-   * no outgoing connection to it.
+   * Additional URLs at which to dial the peer. The peer reports them when it connects to this member. They
+   * are recorded only if this member has no outgoing connection to the peer.
    */
   #announcedUrls: readonly string[] = [];
   #isConnected = false;
@@ -90,8 +90,8 @@ export class PeerLink {
   }
 
   /**
-   * Time since which both the urgent and the bulk channel to the peer have been connected, or undefined if
-   * either is down.
+   * The time since which the peer has been fully connected, or undefined if it is not. That requires one
+   * connection for log entries and one for all other messages.
    */
   get connectedSinceMs(): number | undefined {
     const sinceMs = (connection: Connection | undefined): number => connection?.sinceMs ?? Infinity;
@@ -136,7 +136,10 @@ export class PeerLink {
     if (this.#dialled.size === 0) this.#announcedUrls = urls.slice(0, this.#options.limits.announcedUrlsMax);
   }
 
-  /** Starts dialling the peer on both channels. Does nothing if dialling has already started. */
+  /**
+   * Starts opening the two outgoing connections to the peer: one for log entries and one for all other
+   * messages. Calling this again has no effect.
+   */
   start(): void {
     if (this.#dialers.size > 0) return;
     const { peer, admission, dialer, clock, prng, limits, handler } = this.#options;
@@ -279,8 +282,8 @@ export class PeerLink {
   }
 
   /**
-   * Tells Raft that the peer is unreachable. Reports are rate-limited, but the limit is reset when a
-   * connection opens or closes. The report is made asynchronously, because handling it may send another
+   * Tells Raft that the peer is unreachable. Reports are rate-limited, except for the first one after a
+   * connection opens or closes. Raft is called asynchronously, because it may react by sending another
    * message to the peer.
    */
   #reportUnreachable(): void {
@@ -297,9 +300,9 @@ export class PeerLink {
 }
 
 /**
- * Returns the channel for a message. Appends and proposals use "bulk", and all other messages, which are
- * small and latency-sensitive, use "urgent". Empty appends use "bulk" too, because the follower would see a
- * gap if one overtook earlier entries.
+ * Chooses which of the two connections to a peer carries a Raft message. Appends and proposals use the "bulk"
+ * connection. All other messages are small and use the "urgent" connection. Even an empty append uses "bulk",
+ * so that it cannot overtake earlier entries.
  */
 function channelOf(message: Message): Channel {
   return message.type === messageType.app || message.type === messageType.prop ? "bulk" : "urgent";

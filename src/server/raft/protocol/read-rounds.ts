@@ -17,18 +17,18 @@ export interface PendingRead {
 const POSITION_BYTES = 8;
 
 /**
- * Tracks the read index requests that are waiting for a quorum to confirm this member's leadership (Raft
+ * Tracks the ReadIndex requests that are waiting for a quorum to confirm this member's leadership (Raft
  * dissertation, section 6.4). Corresponds to `readOnly` in etcd-io/raft.
  *
- * Reads are numbered in order of arrival. While any are waiting, every heartbeat carries the position of the
- * latest read. A response acknowledges all reads up to that position, so a later heartbeat makes up for a
- * lost one.
+ * Requests are numbered in order of arrival. While any are waiting, each heartbeat carries the highest
+ * number. A heartbeat response acknowledges all requests up to that number, so a later heartbeat makes up for
+ * a lost one.
  */
 export class ReadRounds {
   readonly option: ReadOnlyOption;
   readonly #acks = new Map<bigint, number>();
   #unconfirmed: PendingRead[] = [];
-  /** Number of read index requests that a quorum has confirmed so far. */
+  /** Number of ReadIndex requests for which a quorum has confirmed this member's leadership. */
   #confirmed = 0;
 
   constructor(option: ReadOnlyOption) {
@@ -44,9 +44,9 @@ export class ReadRounds {
   }
 
   /**
-   * Returns the context bytes for the leader's next heartbeat, which the followers echo to confirm pending
-   * reads. They encode the number of read index requests received so far (8 bytes, little-endian). They are
-   * empty if no read is pending.
+   * Returns the `context` field for the leader's next heartbeat: the number of ReadIndex requests received so
+   * far, as 8 little-endian bytes. Followers echo the field to acknowledge those requests. The field is empty
+   * if no request is pending.
    */
   heartbeatContext(): Uint8Array {
     if (this.#unconfirmed.length === 0) return new Uint8Array(0);
@@ -56,7 +56,10 @@ export class ReadRounds {
     return context;
   }
 
-  /** Records that a member has responded to a heartbeat that carried `context`. */
+  /**
+   * Records a member's heartbeat response. The echoed `context` field says which pending ReadIndex requests
+   * the member acknowledges.
+   */
   acknowledge(from: bigint, context: Uint8Array): void {
     if (context.length !== POSITION_BYTES) return;
     const view = new DataView(context.buffer, context.byteOffset, context.byteLength);

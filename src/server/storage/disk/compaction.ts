@@ -14,8 +14,8 @@ const NUL = Buffer.alloc(1);
 /** One batch of records that a compaction removes from the database. */
 export interface GarbageBatch {
   /**
-   * The database operations that delete a batch of compacted records, along with their entries in the index
-   * of records awaiting compaction. The last operation, if any, deletes an entry of that index.
+   * The database deletes for one batch of a compaction. They remove old key versions, and also remove those
+   * versions from the index that lists what can be compacted. The last delete, if any, is for that index.
    */
   readonly operations: readonly DiskOperation[];
   readonly records: number;
@@ -29,8 +29,8 @@ export interface GarbageBatch {
 }
 
 /**
- * Collects the next batch of records that a compaction at `revision` removes, without changing the database.
- * The records are found by scanning an index of overwritten and deleted key versions.
+ * Collects the next batch of old key versions that a compaction at `revision` must remove. It scans an index
+ * of overwritten and deleted versions, and does not change the database.
  *
  * @param from - The index key at which the scan resumes, or undefined to start at the beginning.
  */

@@ -1,7 +1,6 @@
 /**
- * Helpers for writing the disk engine's in-memory records to the database. The engine also stores how many
- * keys each key range (bucket) holds. These helpers encode the records and those counts as database
- * operations, and split buckets that hold too many keys. RecordStore decides when they run.
+ * Helpers for flushing buffered key-value records from memory to RocksDB. They also maintain the per-range
+ * key counts that are stored in the database to make counting keys fast.
  */
 
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
@@ -15,15 +14,14 @@ import { type ReadPoint, scanKeys } from "./scan.ts";
 const ENCODE_RECORDS = 256;
 
 /**
- * State machine data that is written to the database in the same atomic write as a batch of key-value
- * records. It is captured at the moment when the batch stops accepting records.
+ * Additional state machine data that is saved atomically with a batch of key-value records. It reflects the
+ * state at the end of that batch.
  */
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
   /**
-   * Returns the write operation for the database's root entry, which describes the database as a whole.
-   * Returns undefined if the data being written is not the member's live data, for example while a snapshot
-   * is still being loaded.
+   * Returns the write that updates the database's top-level metadata record. Returns undefined if the data
+   * being written is not yet in use by the member, for example while a snapshot is still being loaded.
    */
   root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }
@@ -61,8 +59,8 @@ export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operat
 }
 
 /**
- * Splits the key ranges (buckets) that hold too many keys. The disk engine stores the number of keys in each
- * such range.
+ * Splits oversized ranges in the key-count index. That index divides the key space into ranges and stores the
+ * number of keys in each.
  */
 export async function splitFullBuckets(counts: KeyCounts, readPoint: () => ReadPoint): Promise<void> {
   for (;;) {

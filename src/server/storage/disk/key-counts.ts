@@ -7,18 +7,18 @@ import { assert } from "../../../lib/assert.ts";
 import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 
 /**
- * Keys are counted in buckets of adjacent keys. A bucket with more keys than this is split into buckets of
- * half this size.
+ * To count keys quickly, the store keeps one count per range of adjacent keys. A range with more keys than
+ * this limit is split into ranges of half the limit.
  */
 const BUCKET_KEYS_MAX = 512;
 /**
- * Keys are counted in buckets of adjacent keys. Two neighbouring buckets can be merged only if together they
- * hold at most this many keys.
+ * To count keys quickly, the store keeps one count per range of adjacent keys. Two neighbouring ranges can be
+ * merged only if together they hold at most this many keys.
  */
 const MERGED_KEYS_MAX = BUCKET_KEYS_MAX / 2;
 /**
- * Keys are counted in buckets of adjacent keys. This is the maximum number of bucket merges each time the
- * counts are saved. A merge is slow, because it shifts all later buckets in the array.
+ * Maximum number of merges of neighbouring key ranges each time the per-range key counts are saved. Merges
+ * are limited because each one shifts all later elements of the array of ranges.
  */
 const MERGES_PER_CALL_MAX = 64;
 
@@ -26,8 +26,8 @@ interface Bucket {
   readonly start: ByteString;
   count: number;
   /**
-   * Keys are counted in buckets of adjacent keys. While this bucket is being split, this lists the keys that
-   * are created or deleted in its range. Otherwise it is undefined.
+   * The keys that were created or deleted in this key range since it began to be split into smaller ranges.
+   * Undefined if no split is in progress.
    */
   changesDuringSplit: { readonly key: ByteString; readonly change: number }[] | undefined;
 }
@@ -45,17 +45,15 @@ export interface Uncounted {
  */
 export class KeyCounts {
   /**
-   * The key space, divided into consecutive ranges (buckets) that each store their number of keys. They are
-   * sorted by start key, and the first starts at the empty key.
+   * Consecutive key ranges that together cover the whole key space, each with the number of keys in it. They
+   * are sorted by start key, and the first starts at the empty key.
    */
   #buckets: Bucket[] = [{ start: EMPTY, count: 0, changesDuringSplit: undefined }];
-  /**
-   * The key ranges (buckets) whose key counts have changed since the counts were last collected for saving.
-   */
+  /** The key ranges whose number of keys has changed and must be saved to the database again. */
   readonly #changed = new Set<Bucket>();
-  /** The key ranges (buckets) that hold too many keys and may need to be split. */
+  /** The key ranges that have grown beyond the maximum number of keys and are candidates for splitting. */
   readonly #full = new Set<Bucket>();
-  /** The key ranges (buckets) that hold so few keys that they may be merged with a neighbouring range. */
+  /** The key ranges that hold few keys and are candidates for merging with a neighbouring range. */
   readonly #sparse = new Set<Bucket>();
   #total = 0;
 
@@ -89,9 +87,9 @@ export class KeyCounts {
   }
 
   /**
-   * Counts the keys in [start, end) from the counts that are stored for buckets of adjacent keys. Returns the
-   * sum over the buckets that lie entirely inside the range. Also returns the parts of the range that those
-   * buckets do not cover, which the caller must scan.
+   * Counts the keys in [start, end) as far as possible without a scan, by adding up precomputed counts of
+   * smaller key ranges. Returns that sum as `count`. `rest` lists the leftover parts at either end, whose
+   * keys the caller must count by scanning.
    */
   count(start: ByteString, end: ByteString): { readonly count: number; readonly rest: readonly Uncounted[] } {
     const from = start === OPEN_END ? EMPTY : start;
@@ -113,9 +111,9 @@ export class KeyCounts {
   }
 
   /**
-   * Returns the changes to save to the database since the last call: the new key count of each changed key
-   * range (bucket). Small buckets are merged first, and a bucket that was merged away has an undefined
-   * `count`. Save all changes atomically, or the keys of merged buckets would be counted twice.
+   * Returns the per-range key counts that have changed since the last call, so that they can be saved. Small
+   * ranges are merged first, and a range that no longer exists has an undefined `count`. Save all changes
+   * atomically, or the keys of merged ranges would be counted twice.
    */
   takeChanges(): { readonly start: ByteString; readonly count: number | undefined }[] {
     const merged = this.#mergeSparse().map((start) => ({ start, count: undefined }));
@@ -125,8 +123,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges neighbouring key ranges (buckets) that hold few keys, so that deletes do not leave empty buckets
-   * behind. Returns the start keys of the removed buckets.
+   * Merges neighbouring key ranges that hold few keys, so that the index of per-range key counts shrinks
+   * after deletes. Returns the start keys of the ranges that no longer exist.
    */
   #mergeSparse(): ByteString[] {
     const removed: ByteString[] = [];
@@ -143,8 +141,8 @@ export class KeyCounts {
   }
 
   /**
-   * Merges the key range (bucket) at `index` with the next one and adds up their key counts, if possible.
-   * Returns the start key of the removed bucket, or undefined if nothing was merged.
+   * Tries to merge the key range at `index` with the next range, adding up their key counts. Returns the
+   * start key of the second range, or undefined if the two cannot be merged.
    */
   #mergeWithNext(index: number): ByteString | undefined {
     const [bucket, next] = [this.#buckets[index], this.#buckets[index + 1]];
@@ -161,9 +159,9 @@ export class KeyCounts {
   }
 
   /**
-   * Picks a key range (bucket) that holds too many keys, and returns it so that the caller can scan it for a
-   * split. Returns undefined if there is none. Keys created or deleted in the range are tracked until
-   * endSplit() completes the split.
+   * Starts splitting a key range that holds too many keys. Returns that range, or undefined if there is none.
+   * The caller must scan the range and pass its keys to endSplit(). Keys created or deleted in the meantime
+   * are tracked, so the counts stay exact.
    */
   beginSplit(): Uncounted | undefined {
     for (const bucket of this.#full) {
@@ -176,8 +174,8 @@ export class KeyCounts {
   }
 
   /**
-   * Splits a key range (bucket) that holds too many keys into smaller ranges, each with its own key count.
-   * `keys` are the keys that existed in the range when beginSplit() selected it, in ascending order.
+   * Finishes splitting an oversized key range into smaller ranges, each with its own key count. `keys` must
+   * list, in ascending order, the keys that were in the range when the split began.
    */
   endSplit({ start }: Uncounted, keys: readonly ByteString[]): void {
     const index = this.#indexOf(start);
@@ -217,7 +215,7 @@ export class KeyCounts {
     return this.#buckets[index]?.start ?? EMPTY;
   }
 
-  /** Returns the position of the key range (bucket) that contains `key` in the sorted list of ranges. */
+  /** Searches the sorted list of key ranges and returns the index of the range that contains `key`. */
   #indexOf(key: ByteString): number {
     let low = 0;
     let high = this.#buckets.length;

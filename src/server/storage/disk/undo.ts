@@ -97,7 +97,10 @@ async function undo(
   );
   const operations: DiskOperation[] = [];
   const remove = (key: Buffer): void => void operations.push({ key, value: undefined });
-  /** For each key handled so far, its record from before the command that is being rolled back. */
+  /**
+   * Maps each key that the rollback has processed to the version that the key had before the interrupted
+   * command.
+   */
   const settled = new Map<string, VersionedRecord | undefined>();
   let next = 0;
   for (const [i, { record, before }] of steps.entries()) {
@@ -127,8 +130,8 @@ async function undo(
 }
 
 /**
- * Returns whether the key change at `position` predates the command that crash recovery is rolling back.
- * `last` identifies the last change made before that command.
+ * Returns whether a key change was made before the partly written command that crash recovery is undoing.
+ * `position` identifies the change to test, and `last` identifies the last change before that command.
  */
 function existedAt<T extends RecordPosition>(position: T | undefined, last: RecordPosition): position is T {
   return position !== undefined && !isBefore(last, position);

@@ -19,7 +19,10 @@ import type { LoadedReads } from "./loaded-reads.ts";
 import type { RecordCache } from "./record-cache.ts";
 import { newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
 
-/** Maximum number of keys per database lookup. The size of the values is known only after the lookup. */
+/**
+ * Maximum number of keys in one batched database read. The limit is a key count because the size of the
+ * values is not known in advance.
+ */
 const LOOKUP_KEYS_MAX = 128;
 /**
  * Approximate maximum number of bytes that a large write, such as a range delete, loads from disk in one
@@ -28,8 +31,9 @@ const LOOKUP_KEYS_MAX = 128;
 const PAGE_BYTES_MAX = 1_048_576;
 
 /**
- * Prefetches keys, ranges and key counts for the disk engine, all as of one point in time and within a memory
- * limit. The data comes from the unwritten records in memory, the cache and the database.
+ * Loads the keys, ranges and key counts that a request needs into memory, within a memory limit. All data
+ * reflects one point in time. It comes from the cache, from RocksDB, and from recent writes that have not
+ * reached RocksDB yet.
  */
 export class ViewReader {
   readonly #cache: RecordCache;
@@ -37,8 +41,8 @@ export class ViewReader {
   readonly #appendCount: () => number;
 
   /**
-   * Creates the reader. `appendCount` returns how many times records have been written to the storage engine,
-   * which lets a read detect concurrent writes.
+   * Creates a reader that loads keys from disk into memory. The `appendCount` callback returns the number of
+   * writes to the store so far, so that a read can detect a concurrent write.
    */
   constructor(cache: RecordCache, counts: KeyCounts, appendCount: () => number) {
     this.#cache = cache;
@@ -47,13 +51,13 @@ export class ViewReader {
   }
 
   /**
-   * Loads the keys and ranges listed in `readSet` into `loaded`. The returned `count` says how many items of
-   * the list were loaded, starting from the first.
+   * Loads the keys and key ranges listed in `readSet` into memory, and stores them in `loaded`. The returned
+   * `count` is the number of leading list items that were loaded.
    *
-   * @param point - The storage engine's state when the read began. No write may occur between capturing it
-   *   and this call.
-   * @param isForCommands - True if the data is for Raft commands, which may modify it before they read it.
-   * @param areKeysBounded - True if single keys count against the memory limit, as ranges do.
+   * @param point - The state of the store to read from. The store must not be written between capturing that
+   *   state and calling this method.
+   * @param isForCommands - True if the data is for Raft commands, which may write keys before reading them.
+   * @param areKeysBounded - True if the memory limit applies to single keys as well as to ranges.
    */
   async read(
     point: ReadPoint,
@@ -85,9 +89,9 @@ export class ViewReader {
   }
 
   /**
-   * Prefetches the key ranges that a Raft command accesses without a limit on the number of keys. Returns an
-   * upper bound on how many keys the command could delete. A range read with a limit must prefetch that many
-   * extra keys, so that enough remain after the deletions.
+   * Loads the key ranges that a Raft command accesses in full, with no key limit. Returns the maximum number
+   * of keys that the command could delete. The caller loads that many extra keys for each range read that has
+   * a limit, so that enough keys remain after the deletions.
    */
   async #readUnlimitedRanges(
     point: ReadPoint,
@@ -104,8 +108,8 @@ export class ViewReader {
   }
 
   /**
-   * Prefetches single keys in order and returns how many were loaded. Stops when the memory limit is reached,
-   * but not before `keysLoadedMin` keys are loaded.
+   * Loads the requested keys into memory in order, and returns how many were loaded. Stops early if the
+   * memory limit is reached, but only after a fixed minimum number of keys.
    */
   async #readKeys(
     point: ReadPoint,
@@ -142,10 +146,10 @@ export class ViewReader {
   }
 
   /**
-   * Returns the record of a key at the requested revision.
+   * Returns the version that a key had at the requested revision.
    *
-   * @param value - The key's newest record, encoded as in the database.
-   * @param isCurrent - True if the store has not been written since the read began.
+   * @param value - The key's newest version, as raw bytes from the database.
+   * @param isCurrent - True if nothing has been written to the store since this read began.
    */
   #recordOf(
     point: ReadPoint,
@@ -233,12 +237,12 @@ export class ViewReader {
   }
 
   /**
-   * Starts counting the keys in a key range at `revision`, and returns two functions, one of which must be
-   * called. `drop` cancels the count. `end` completes it and returns the total. If the first records of the
-   * range are already loaded, pass them to `end` to avoid scanning them again.
+   * Starts counting the keys in a range at `revision`. The caller must call one of the two returned
+   * functions: `end` to get the total, or `drop` to cancel. `end` accepts the first records of the range, if
+   * already loaded, to avoid scanning them again.
    *
-   * @param point - The storage engine's state when the read began. No write may occur between capturing it
-   *   and this call.
+   * @param point - The state of the store to read from. The store must not be written between capturing that
+   *   state and calling this method.
    */
   #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
     const isNewest = revision >= point.revision;

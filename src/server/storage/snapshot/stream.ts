@@ -26,9 +26,9 @@ import {
 } from "./layout.ts";
 
 /**
- * Maximum size of one chunk of a snapshot, in bytes. A value is never split across chunks, so a chunk must
- * fit the largest possible value (the highest allowed --max-request-bytes) plus 8 MiB of other records. Peer
- * connections accept messages of this size (peer/limits.ts).
+ * Maximum size of one snapshot chunk, in bytes. Values are never split across chunks, so this is the size of
+ * the largest possible value, plus 8 MiB for other records in the same chunk. Peer connections accept
+ * messages of this size (peer/limits.ts).
  */
 export const snapshotChunkBytesMax = limits.proposalBytesInFlightMax / 2 + 8 * 1024 * 1024;
 
@@ -81,10 +81,13 @@ export async function* encodeSnapshot(
 }
 
 /**
- * Reads a snapshot from blocks of any size, and resolves once the header is verified. `name` appears in error
- * messages. `blocks` is closed on an error, and when an iteration of the chunks ends after it has started.
+ * Starts reading a snapshot from `blocks`, a stream of buffers of any size. Resolves with the verified header
+ * and an iterator over the data chunks. `name` identifies the snapshot in error messages.
  *
- * @throws StorageFailure if the header is corrupt or has an unsupported format. Errors of `blocks` propagate.
+ * The input stream is closed on an error, or when the caller has started and then ended the iteration.
+ *
+ * @throws StorageFailure if the header is corrupt or has an unsupported format. Errors from the input stream
+ *   propagate.
  */
 export async function readSnapshot(
   blocks: AsyncIterable<Uint8Array>,

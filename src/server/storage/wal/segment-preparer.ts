@@ -18,10 +18,11 @@ export interface PreparedFile {
 }
 
 /**
- * Preallocates the next segment file in the background, so that the log can switch segments without waiting.
+ * Creates the next file of the write-ahead log in the background, so that the log can switch files without
+ * waiting.
  *
- * The zeros are actually written. With blocks that are only reserved in the file system's metadata, every
- * later sync would need a journal write, and after a crash the file could be shorter than its header says.
+ * The file is filled by writing zeros. If its space were only reserved, every later sync would also have to
+ * write the file system's journal. A crash could then also leave the file shorter than its header says.
  */
 export class SegmentPreparer {
   readonly #fs: Fs;

@@ -41,8 +41,8 @@ export class Wal {
   readonly #segments: LiveSegment[];
   readonly #snapshots: SnapshotLocation[];
   /**
-   * The Raft hard state that was most recently passed to append(). It may not be on disk yet. The next two
-   * fields hold the latest hard state that was queued for writing and the latest that is durable.
+   * The Raft hard state that was most recently passed to append(). It may not yet be durable, or even queued
+   * for writing.
    */
   #hardState: HardState;
   #framedHardState: HardState;
@@ -132,9 +132,11 @@ export class Wal {
   }
 
   /**
-   * Records that a durable snapshot replaces the log up to its index, and resolves once the record is
-   * durable. For a snapshot from another member, call this before appending a hard state whose commit index
-   * depends on it. Rejects with StorageFailure.
+   * Appends a record saying that a durable snapshot now covers the log up to the snapshot's index. Resolves
+   * once the record is on disk, or rejects with StorageFailure.
+   *
+   * After receiving a snapshot from another member, call this before saving a commit index that relies on
+   * that snapshot.
    */
   async appendSnapshotRecord(metadata: SnapshotMetadata): Promise<void> {
     this.#assertUsable();
@@ -242,8 +244,8 @@ export class Wal {
   }
 
   /**
-   * Returns whether the current Raft term and vote have already been queued for writing. If so, only the
-   * commit index can still be unwritten.
+   * Returns whether the current Raft term and vote have already been queued for the write-ahead log. If so,
+   * the commit index is the only part of the hard state that may still need to be queued.
    */
   #isOnlyCommitNew(): boolean {
     const { term, vote } = this.#framedHardState;

@@ -52,8 +52,8 @@ export abstract class Http2Stream extends SendState {
   readonly declaredBytes: number;
   receivedBytes = 0;
   /**
-   * The number of streams that this HTTP/2 stream counts as in the process-wide limit on open streams. An
-   * open stream counts as 1, or as more if its request headers are large.
+   * How much this HTTP/2 stream counts toward the process-wide limit on open streams. An open stream counts
+   * as 1, or more if its request headers are large.
    */
   weight = 0;
   /**
@@ -92,9 +92,11 @@ export abstract class Http2Stream extends SendState {
   /** Called once the HTTP/2 stream has been opened. From then on, it may send its response. */
   abstract onOpen(): void;
   /**
-   * Receives the payload of a DATA frame, `source[start, end)`, which may be kept without copying. After
-   * processing it, the stream must call `host.consumed` with `frameBytes` (the size including padding) to
-   * give the client flow-control credit.
+   * Receives the payload of an HTTP/2 DATA frame: the bytes of `source` from `start` to `end`. The stream may
+   * keep them without copying.
+   *
+   * `frameBytes` is the frame's size including padding. After processing the payload, the stream must pass
+   * that size to `host.consumed`, so that the client gets flow-control credit.
    */
   abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;
   /**

@@ -91,9 +91,9 @@ export class GatewayCall implements CallContext {
   /**
    * Registers a listener that runs when this JSON gateway call is cancelled.
    *
-   * Registering a listener also makes a TCP half-close by the client cancel the call. Long-running calls such
-   * as Watch need this, because such a client has most likely gone. Ordinary requests register no listener,
-   * so they still get a response after a half-close.
+   * Once a listener is registered, the call is also cancelled if the client half-closes its TCP connection.
+   * This lets long-running calls such as Watch notice that the client has gone. Calls without a listener
+   * still get their response after a half-close.
    */
   onCancel(fn: () => void): void {
     if (this.#socket.readableEnded) this.#cancel();

@@ -37,11 +37,11 @@ export class JsonSplitter {
   #isEscaped = false;
 
   /**
-   * Creates a splitter for one request body.
+   * Creates a parser that splits one HTTP request body into JSON objects.
    *
    * @param bytesMax - Maximum number of bytes that are buffered for an incomplete JSON object.
-   * @param onEvicted - Called if an incomplete object is evicted from the process-wide memory budget for
-   *   request bodies.
+   * @param onEvicted - Called if the server discards the incomplete object because all buffered request
+   *   bodies together use too much memory.
    */
   constructor(bytesMax: number, onEvicted: () => void) {
     this.#bytesMax = bytesMax;

@@ -30,9 +30,9 @@ import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 /**
  * Encodes the KV responses that can contain many keys.
  *
- * Responses above about 1 MiB are normally queued and encoded one at a time, without blocking the event loop.
- * Smaller ones are encoded synchronously, unless the read itself was queued. While memory for unread
- * responses is exhausted, the threshold drops to 64 KiB.
+ * Responses above about 1 MiB are normally queued and encoded one at a time, so that they do not block the
+ * event loop. That threshold drops to 64 KiB while responses that clients have not yet read fill their memory
+ * limit.
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;

@@ -114,8 +114,8 @@ async function sendChunks(
 }
 
 /**
- * Reads the keys for one RangeStream message, up to the request's limit. Returns undefined if the data is too
- * large to load from disk in one read.
+ * Reads the keys for one message of a streamed range response, up to the request's key limit. Returns
+ * undefined if loading that many keys from disk would use too much memory.
  */
 function readChunk(
   request: RangeRequest,
