@@ -25,8 +25,8 @@ import { Output, wantsColor } from "./output/output.ts";
 type ClientLibrary = typeof import("../client/index.ts");
 
 /**
- * A connected client and the imported client library. CLI commands import the library only when they connect,
- * so that they start faster.
+ * A client that is connected to the cluster, together with the module of the client library. CLI commands
+ * import that module only when they connect, so that they start faster.
  */
 export interface Connected {
   readonly client: MetaStoreClient;
@@ -95,8 +95,8 @@ export abstract class BaseCommand extends Command {
   }
 
   /**
-   * Runs the command. Use this instead of oclif's static `Command.run`, which loads the package configuration
-   * again.
+   * Runs this CLI command. Use this instead of the oclif framework's static `Command.run`, because that
+   * method would load the package configuration a second time.
    */
   start(): Promise<void> {
     return this._run();
@@ -182,8 +182,9 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   /**
-   * Adds detail to a failure: whether an interrupted write may have been applied, or the result of probing a
-   * server that could not be reached.
+   * Rethrows a CLI command's error with more detail. If a signal interrupted a write, the error says whether
+   * the write may have been applied. If the server was unreachable, the error includes a diagnosis of the
+   * connection.
    */
   protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
     if (error instanceof ExitWith && this.work !== undefined) throw await interruptionError(error, this.work);

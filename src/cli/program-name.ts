@@ -3,16 +3,18 @@
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
- * Returns the command that the user should type to start this program.
+ * Returns the command that the user should type to start this program: `metastore`, or `npx metastore-kv` if
+ * npm started the program.
  *
- * If npm started the program, `metastore` is probably not on the user's PATH. The result then uses npx with this package's own name,
- * because on a host where it is not installed npx would download and run the unrelated npm package named `metastore`.
+ * It is never `npx metastore`, because that could download and run an unrelated npm package.
  */
 export function programName(environment: Environment = process.env): string {
   return environment["npm_command"] === undefined ? "metastore" : "npx metastore-kv";
 }
 
-/** Rewrites each `metastore ...` command in a message so that it begins with {@link programName}. */
+/**
+ * Rewrites each `metastore ...` command in a message as `npx metastore-kv ...` if npm started this program.
+ */
 export function withProgramName(text: string, environment?: Environment): string {
   return text.replace(/(?<![.\w/-])metastore (?=[a-z-])/g, `${programName(environment)} `);
 }

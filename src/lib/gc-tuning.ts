@@ -12,9 +12,9 @@ const TASK_FLAG = "--incremental-marking-task";
 export const heapGrowthPercentMax = 50;
 
 /**
- * Leaves garbage collection marking to V8's background threads. By default V8 also schedules marking tasks on
- * the event loop, where they delay requests. Does nothing if `execArgv` (`process.execArgv`) sets
- * --incremental-marking-task.
+ * Stops V8 from scheduling the garbage collector's marking tasks on the event loop, where they delay
+ * requests. V8's background threads still do marking. Does nothing if --incremental-marking-task was set on
+ * Node's command line.
  */
 export function disableMarkingTasks(execArgv: readonly string[]): void {
   if (!isGiven(TASK_FLAG, execArgv)) setFlagsFromString(TASK_FLAG.replace("--", "--no-"));

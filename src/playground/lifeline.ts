@@ -1,7 +1,7 @@
 /**
- * Stops a playground member when its parent dies. This module is preloaded into each member, and the
- * playground holds the other end of a pipe. When the pipe closes for any reason, the member shuts down and
- * removes its data.
+ * Stops a member of the local test cluster when the `metastore playground` process that started it dies. This
+ * module is preloaded into each member and watches a pipe from that parent process. When the pipe closes, the
+ * member shuts down and removes its data.
  */
 
 import { rmdirSync, rmSync } from "node:fs";

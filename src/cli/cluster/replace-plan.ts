@@ -6,9 +6,10 @@ import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { memberLabel } from "./members.ts";
 
 /**
- * Returns the learner that an interrupted run of `member replace` has already added. `text` is the name or id
- * of the member to replace. Returns undefined if that member is still in the cluster, or if no learner has
- * the new peer URLs.
+ * Returns the learner that an interrupted run of `metastore member replace` has already added. Returns
+ * undefined if the member being replaced is still in the cluster, or if no learner has the replacement's peer
+ * URLs.
+ * @param text - The name or id of the member being replaced.
  */
 export function findReplacement(
   members: readonly Member[],
@@ -27,12 +28,12 @@ interface Successor {
 }
 
 /**
- * Checks that the member `old` can be replaced now. It is removed before the new member is added, so the
+ * Checks that a member can be replaced now. The old member is removed before the new one is added, so the
  * remaining members must form a quorum.
  * @param isRunning - Returns whether a member responds to requests.
  * @throws CommandError if the cluster has no quorum or would lose it.
- * @throws UsageError if another member is a learner or uses one of the new peer URLs, or if `old` appears to
- *   be the result of an earlier replacement.
+ * @throws UsageError if another member is a learner or uses one of the new peer URLs, or if the replacement
+ *   appears to have been done already.
  */
 export function assertReplaceable(
   members: readonly Member[],
@@ -71,9 +72,9 @@ export function assertReplaceable(
 }
 
 /**
- * Throws UsageError if the member to replace appears to have been added by an earlier run of `member
- * replace`. This keeps an accidental second run from removing it. Call it only if that member is running at
- * the new peer URLs.
+ * Guards against running `metastore member replace` twice by accident. Throws UsageError if the member to be
+ * removed appears to be the one that the first run added. Call this only if that member is already running at
+ * the peer URLs given for the replacement.
  */
 function assertNotAlreadyReplaced(old: Member, name: string): void {
   const id = old.id.toString(16);

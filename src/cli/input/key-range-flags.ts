@@ -18,8 +18,8 @@ export const targetFlags = {
 };
 
 /**
- * The KEY argument. `ignoreStdin` stops oclif from reading a missing argument from stdin, where it would wait
- * 10 ms and trim the input.
+ * The KEY argument of CLI commands. By default the oclif framework reads a missing argument from stdin,
+ * waiting 10 ms and trimming the input. `ignoreStdin` turns that off.
  */
 export const keyArg = Args.string({
   required: true,

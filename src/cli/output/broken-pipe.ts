@@ -6,12 +6,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 const pollIntervalMs = 250;
 
 /**
- * Calls `onGone` once no process is reading the stdout pipe, so that `watch | head -1` exits with its reader
- * instead of at the next event. Node has no poll(2), and a test write would corrupt the output.
+ * Calls `onGone` when the process that reads this program's stdout pipe has exited. This lets `metastore
+ * watch KEY | head -1` end without waiting for another event.
  *
- * Resolves once the reader has been looked up in /proc. Await this before printing, because output may make
- * the reader exit before it is found. If no reader is found (no /proc, stdout is not a pipe, or the reader
- * belongs to another user or container), `onGone` is never called and the next write detects the closed pipe.
+ * The returned promise resolves once /proc has been searched for the reading process. Await it before
+ * printing, because the output may make that process exit. If no reading process is found, `onGone` is never
+ * called.
  */
 export async function watchForReaderGone(isOver: AbortSignal, onGone: () => void): Promise<void> {
   const pipe = await linkTarget("/proc/self/fd/1");

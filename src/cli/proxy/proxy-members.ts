@@ -42,10 +42,10 @@ export class ProxyMembers {
   }
 
   /**
-   * Fetches the member list and returns the client endpoints if they have changed. Learners and unstarted
-   * members are excluded, because they cannot serve requests.
-   * @param isProxy - Identifies the proxy's own address, which members may advertise and which the proxy must
-   *   not connect to.
+   * Fetches the cluster's member list for the gRPC proxy, and returns the members' client endpoints if they
+   * have changed. Learners and members that have not started are left out.
+   * @param isProxy - Returns true for the proxy's own address. Members may advertise that address, but the
+   *   proxy must not connect to itself.
    */
   async refreshEndpoints(
     isProxy: (endpoint: Endpoint) => Promise<boolean>,

@@ -39,8 +39,9 @@ export async function unlessAborted<T>(preparation: Promise<T>, signal: AbortSig
 }
 
 /**
- * Patches an AbortSignal so that `aborted` and `throwIfAborted()` first call `check`, which may abort the
- * signal. This keeps the signal accurate while the event loop is blocked and timers cannot fire.
+ * Patches an AbortSignal so that reading `aborted` or calling `throwIfAborted()` first runs the `check`
+ * callback. The callback may abort the signal, for example if a deadline has passed while a blocked event
+ * loop kept timers from firing.
  */
 export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal {
   const { get } = Object.getOwnPropertyDescriptor(AbortSignal.prototype, "aborted")!;

@@ -7,7 +7,10 @@ import { connect, type NetConnectOpts, type Socket } from "node:net";
 import type { ChannelOptions } from "@grpc/grpc-js";
 import { Http2SubchannelConnector } from "@grpc/grpc-js/build/src/transport.js";
 
-/** The private methods of grpc-js that open connections. Its version is pinned in package.json. */
+/**
+ * The private methods of grpc-js that open connections. The grpc-js version is pinned in package.json,
+ * because private methods can change in any release.
+ */
 interface Connector {
   /** Resolves when the HTTP/2 session is established. */
   connect(address: NetConnectOpts, secureConnector: unknown, options: ChannelOptions): Promise<unknown>;
@@ -74,7 +77,7 @@ function dial(address: NetConnectOpts, sockets: Set<Socket>): Promise<Socket> {
   });
 }
 
-/** Returns the channel option that applies `settings` to a channel. */
+/** Wraps the client's connection settings, such as the connect timeout, in a grpc-js channel option. */
 export function toChannelOptions(settings: DialSettings): ChannelOptions {
   return { [dialSettingsOption]: settings };
 }

@@ -12,9 +12,9 @@ interface NamingConnector {
 }
 
 /**
- * Returns channel credentials for TLS. grpc-js sends the host as the server name (SNI) even if it is an IP
- * address, which RFC 6066 forbids and Node warns about. These credentials omit the server name in that case.
- * The certificate is still verified against the address.
+ * Returns TLS credentials for a gRPC channel. Unlike the default credentials of grpc-js, they omit the server
+ * name (SNI) if the host is an IP address, as RFC 6066 requires. The server's certificate is still verified
+ * against that address.
  */
 export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials {
   const made = createCredentials(tls ?? {});

@@ -32,8 +32,8 @@ export class EventQueue {
   }
 
   /**
-   * Queues a progress notification. If the last entry is also a progress notification, replaces that entry,
-   * so that an unread queue does not grow forever.
+   * Adds a watch progress notification to the watcher's event queue. It replaces a progress notification at
+   * the end of the queue, so that they do not pile up while nobody reads.
    */
   pushProgress(revision: number): void {
     const isAfterProgress = !this.isEmpty && this.#entries.at(-1)!.type === "progress";

@@ -14,8 +14,8 @@ import { fieldsOf, readValue, toJson } from "./json-codec.ts";
 const SINGLE_CHUNK_BYTES_MAX = 1 << 13;
 
 /**
- * Yields the JSON text of an encoded message in chunks. The elements of each repeated field must be adjacent
- * in `bytes`, as this module's encoders write them.
+ * Converts an encoded protobuf message to JSON, and yields the text in chunks. The elements of each repeated
+ * field must be adjacent in the input. MetaStore's own protobuf encoders guarantee that.
  *
  * @throws DecodeError if the bytes are malformed.
  */

@@ -24,8 +24,8 @@ import { NodeFs } from "../../lib/fs/fs.ts";
 import type { RestoredMember } from "../../server/index.ts";
 
 /**
- * Default for --bump-revision. It is more than a busy cluster writes in weeks, so new revisions exceed any
- * that clients saw after the backup.
+ * Default for --bump-revision, the amount added to the revision when a backup is restored. It exceeds the
+ * number of writes that a busy cluster makes in weeks, so that clients do not see the revision go backwards.
  */
 const defaultRevisionBump = 1_000_000_000;
 
@@ -175,8 +175,8 @@ Clients may have seen revisions newer than the snapshot. To avoid reusing those,
 }
 
 /**
- * Returns the command that starts the restored member. It uses the config file if there is one. A single
- * member needs no cluster flags.
+ * Returns the `metastore serve` command line that starts a member restored from a backup. If the member has a
+ * config file, the command only names that file.
  */
 function startCommand(dataDir: string, { self, members, engine, configFile }: RestoredMember): string {
   if (configFile !== undefined) return `${programName()} serve --config-file ${shellWord(configFile.path)}`;

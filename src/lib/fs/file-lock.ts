@@ -1,11 +1,11 @@
 /**
- * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a lock
- * entry (a file with a unique name) and then lists the directory. The process holds the lock if no other
- * entry belongs to a live process.
+ * An exclusive lock on a directory. Node has no flock(2), so each process that wants the lock creates a
+ * uniquely named lock file and then lists the directory. The process holds the lock if no other lock file
+ * belongs to a live process.
  *
- * An entry is a Unix socket on which its owner listens, so a successful connection shows that the owner is
- * alive, even in another container. If the file system does not support sockets, the entry is an empty file.
- * The owner is then looked up by the process id and start time in the file's name.
+ * A lock file is a Unix socket on which its owner listens. A successful connection shows that the owner is
+ * alive, even in another container. If the file system does not support sockets, an empty file is used. The
+ * owner is then looked up by the process id and start time in the file's name.
  */
 
 import { mkdtemp, open, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
@@ -23,9 +23,8 @@ const POLL_INTERVAL_MS = 10;
  */
 const POLLS_MAX = 200;
 /**
- * Matches the part of a lock file's name that follows the common prefix. That part holds the file's creation
- * time, a random number, the owner's process id, a hash of the owner's start time, and an id of the locked
- * directory.
+ * Matches a lock file's name without its prefix. The five fields are the file's creation time, a random
+ * number, the owner's process id, a hash of the owner's start time, and an id of the locked directory.
  */
 const ENTRY_NAME = /^[0-9a-f]{12}-[0-9a-f]{8}-(\d+)-([0-9a-f]+)-([0-9a-f]+)$/;
 const UNKNOWN_START = "0";
@@ -44,8 +43,8 @@ export class DirectoryLocked extends Error {
 /** A lock that this process has taken. */
 export interface HeldLock {
   /**
-   * Returns false if this process's lock file has been deleted. That can happen if a process on another host,
-   * which cannot tell that this one is alive, takes the file for stale.
+   * Returns false if this process's lock file has been deleted. On a shared file system, a process on another
+   * host may wrongly consider the file stale and delete it.
    */
   isHeld(): Promise<boolean>;
   release(): Promise<void>;
@@ -219,8 +218,8 @@ function processExists(pid: number): boolean {
 }
 
 /**
- * Returns a hash of the boot id and the start time of a process, which distinguishes processes with the same
- * id. Returns "zombie" for a zombie process, and `UNKNOWN_START` if /proc cannot be read.
+ * Returns a hash of the system's boot id and a process's start time. The hash tells apart two processes that
+ * had the same process id. Returns "zombie" for a zombie process, and a placeholder if /proc cannot be read.
  */
 async function processStart(pid: number): Promise<string> {
   try {

@@ -7,17 +7,17 @@ import * as zlib from "node:zlib";
 import { createCrc } from "./crc.ts";
 
 /**
- * Minimum input size for the native implementation, in bytes. For smaller inputs, the native call costs more
- * than the JavaScript loop.
+ * Minimum input size, in bytes, for computing a CRC-32 with Node's native zlib. For smaller inputs, a
+ * JavaScript loop is faster than the native call.
  */
 const NATIVE_BYTES_MIN = 256;
 
 const crc32InJs = createCrc(0xedb8_8320);
 
 /**
- * Returns the CRC-32 (ISO 3309, as in zlib) of bytes [start, end). It protects MetaStore's WAL, files and
- * frames. Like CRC-32C, it detects every burst error of up to 32 bits, but Node computes it natively, in a
- * third of the time for a WAL frame.
+ * Returns the CRC-32 checksum (ISO 3309, as in zlib) of bytes [start, end). MetaStore uses CRC-32 rather than
+ * CRC-32C because Node computes it natively and therefore faster. Both detect every burst error of up to 32
+ * bits.
  */
 export function crc32(bytes: Uint8Array, initial = 0, start = 0, end = bytes.length): number {
   if (end - start < NATIVE_BYTES_MIN) return crc32InJs(bytes, initial, start, end);

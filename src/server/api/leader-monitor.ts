@@ -13,9 +13,9 @@ import type { ServerNode } from "../node/index.ts";
 const CHECKS_WITHOUT_LEADER_MAX = 3;
 
 /**
- * Cancels the Watch and LeaseKeepAlive streams that carry the metadata `hasleader: true` when the member has
- * had no leader at three consecutive checks, one election timeout apart. The timer runs only while such
- * streams exist.
+ * Cancels Watch and LeaseKeepAlive streams when this member has had no leader for three checks in a row. The
+ * checks are one election timeout apart. Only streams that the client opened with etcd's "require leader"
+ * option are cancelled.
  */
 export class LeaderMonitor {
   readonly #node: Pick<ServerNode, "leaderId">;

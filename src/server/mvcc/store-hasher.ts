@@ -64,7 +64,10 @@ export class StoreHasher {
     this.#observed = options.observed;
   }
 
-  /** Returns the hash of the history up to `revision` (see KvReader.hashKv). */
+  /**
+   * Returns the hash of the key-value history up to `revision`, as etcd's HashKV does. Revision 0 means the
+   * current revision.
+   */
   async hashKv(revision: number): Promise<ContentHash> {
     for (;;) {
       const remembered = revision === 0 ? undefined : this.#compactor.hashOf(revision);

@@ -29,8 +29,8 @@ export class FairQueue<T> {
   }
 
   /**
-   * Removes and returns the next item of the round-robin queue. The item's group keeps its turn until
-   * `endTurn` is called or the group is empty.
+   * Removes and returns the next item of a queue that serves groups of items in round-robin order. Items keep
+   * coming from the same group until that group is empty or `endTurn` is called.
    */
   take(): T | undefined {
     for (const [key, group] of this.#groups) {

@@ -48,12 +48,13 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   #isDecompressing = false;
   #isWaitingUntilWritable = false;
   #isHalfClosed = false;
-  /** True if further request data is discarded. */
+  /** True if this gRPC call discards any further request data from the client. */
   #isDiscardingInput = false;
   /** Bytes that this call has reserved in the process-wide memory budget for decompressed requests. */
   #decompressedBytes = 0;
   /**
-   * Bytes of DATA received while paused. The client gets flow-control credit for them when the call resumes.
+   * Bytes of HTTP/2 DATA frames that arrived while this gRPC call had paused reading. The client gets
+   * flow-control credit for them when reading resumes.
    */
   #withheldCreditBytes = 0;
 
@@ -212,7 +213,9 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.finish(toStatus(error, this.options.log));
   }
 
-  /** Ends the call with a status on behalf of the handler. */
+  /**
+   * Ends the gRPC call with the status that its handler produced. Does nothing if the call has already ended.
+   */
   protected finish(status: CallStatus): void {
     if (this.isFinished) return;
     this.#isEndedByHandler = true;
@@ -355,7 +358,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     }
   }
 
-  /** Ends the call with a status that did not come from the handler. The handler sees a cancellation. */
+  /**
+   * Ends the gRPC call with a status that the transport chose, rather than the call's handler. To the
+   * handler, the call appears cancelled.
+   */
   protected endByTransport(status: CallStatus): void {
     if (this.isFinished) return;
     this.#sendStatus(status);

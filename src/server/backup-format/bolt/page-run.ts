@@ -15,7 +15,7 @@ import {
 /** A key and its value, to be written to a leaf page of a bbolt file. */
 export interface BoltEntry {
   readonly keyBytes: number;
-  /** Upper bound on the combined size of the key and its value, in bytes. */
+  /** Upper bound on the combined size of this bbolt entry's key and value, in bytes. */
   readonly bytesMax: number;
   /**
    * Copies the key and then the value into a buffer at offset `at`. Returns the offset just past the value.
@@ -36,17 +36,16 @@ export interface BoltChild {
 const SPARE_BYTES = 1 << 12;
 
 /**
- * A leaf or branch node of a bbolt B+ tree, while elements are being added to it. The node occupies as many
- * consecutive pages as it needs. Large nodes leave a smaller share of their pages unused, which makes the
- * file size easier to predict.
+ * Builds one leaf or branch node of a bbolt B+ tree, element by element. The node occupies as many
+ * consecutive pages as it needs.
  */
 export class PageRun {
   readonly #bytesMin: number;
   #data: Buffer = Buffer.alloc(0);
   #filled = 0;
   /**
-   * Three parallel arrays that describe each element of this B+ tree node: its end offset, its key length,
-   * and either its child page id (in a branch) or its flags (in a leaf).
+   * The end offset of each element of this B+ tree node. The next two arrays hold each element's key length,
+   * and its child page id (in a branch) or flags (in a leaf).
    */
   readonly #ends: number[] = [];
   readonly #keyLengths: number[] = [];

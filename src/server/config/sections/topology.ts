@@ -87,8 +87,8 @@ function clientListenersOf(settings: Settings): ListenAddress[] {
 }
 
 /**
- * Enables TLS for an address without a scheme (--grpc-addr, --port) if the member has a certificate for
- * clients.
+ * Enables TLS on a client listen address if --cert-file or --auto-tls is set. Used for --grpc-addr and
+ * --port, whose values have no http:// or https:// scheme.
  */
 function withClientTls(address: ListenAddress, settings: Settings): ListenAddress {
   const secured = { ...address, isTls: settings.text("cert-file") !== "" || settings.boolean("auto-tls") };
@@ -96,9 +96,9 @@ function withClientTls(address: ListenAddress, settings: Settings): ListenAddres
 }
 
 /**
- * Returns the client URLs to advertise. Unlike etcd, which requires --advertise-client-urls with
- * --listen-client-urls, MetaStore defaults to the listen URLs. The flag is required only if all of those are
- * wildcard addresses, which clients cannot connect to.
+ * Returns the client URLs that this member advertises. Without --advertise-client-urls, they are derived from
+ * the listen addresses, whereas etcd would require the flag. Throws UsageError if the flag is missing and
+ * --listen-client-urls has only wildcard addresses such as 0.0.0.0.
  */
 function advertisedClientUrls(
   settings: Settings,

@@ -30,8 +30,8 @@ export interface NoQuorumWarningOptions {
 export class NoQuorumWarning {
   readonly #options: NoQuorumWarningOptions;
   /**
-   * Start of the wait for the next "no quorum" warning. It is reset whenever this member has a leader or
-   * counts the reachable voters.
+   * Time from which the delay until the next "no quorum" warning is measured. It is set to the current time
+   * whenever this member has a leader or the delay has elapsed.
    */
   #sinceMs: number;
 

@@ -127,8 +127,8 @@ export class CorruptionCheck {
   }
 
   /**
-   * Retries `work` after any RequestError except `stopped`. A leader change or a concurrent compaction must
-   * not prevent startup.
+   * Runs `work`, and retries it after any RequestError unless the member has stopped. This keeps a leader
+   * change or a compaction from failing the corruption check at startup.
    */
   async #retryUntilDone<T>(work: () => Promise<T>): Promise<T> {
     for (;;) {
@@ -153,9 +153,9 @@ export class CorruptionCheck {
   }
 
   /**
-   * Returns this member's hash of the data at `revision`, and the hashes of the peers that have the same
-   * compaction revision. If a compaction reaches `revision` during the check, the peers are left out, because
-   * that compaction can change the hash.
+   * Collects the members' hashes of the key-value data at `revision`, including this member's. A peer with a
+   * different compaction revision is left out. All peers are left out if `revision` is compacted in the
+   * meantime, because compaction can change the hash.
    */
   async #hashes(revision: number, timeoutMs: number): Promise<{ compared: Compared[]; memberCount: number }> {
     const { memberId, kv } = this.#node;

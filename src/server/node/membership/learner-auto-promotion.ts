@@ -16,12 +16,12 @@ export interface LearnerAutoPromotionOptions {
 }
 
 /**
- * Runs on the leader and promotes members that were added as voters but had to join as learners.
+ * Promotes the second member of a cluster from learner to voter once it has caught up. Runs on the leader.
  *
- * A cluster of two voters needs both for a quorum. Adding an unreachable second voter (for example with a
- * mistyped URL) would stop the cluster permanently, so the second voter joins as a learner. The leader checks
- * this learner periodically. It promotes the learner once the learner serves clients and has every entry that
- * was committed at the time of the previous check.
+ * A cluster of two voters needs both for a quorum, so adding an unreachable second voter would stop the
+ * cluster permanently. A member that is added as the second voter therefore starts as a learner. The leader
+ * checks the learner periodically. The learner is promoted when it serves clients and has every entry that
+ * was committed at the previous check.
  */
 export class LearnerAutoPromotion {
   readonly #options: LearnerAutoPromotionOptions;
@@ -47,8 +47,8 @@ export class LearnerAutoPromotion {
   }
 
   /**
-   * Returns whether the member is connected and has published its name, which it does once clients can reach
-   * it. Before that, its startup may still fail.
+   * Returns whether the given member is connected and has finished starting. A member signals this by
+   * publishing its name to the cluster once clients can reach it.
    */
   #isServing(id: bigint): boolean {
     const { membership, isConnected } = this.#options;

@@ -31,8 +31,8 @@ const PING_BYTES = 8;
 const SETTING_BYTES = 6;
 
 /**
- * A marker that is passed instead of a header list to send the standard headers or trailers of a successful
- * gRPC call. Their encoding is precomputed.
+ * A constant that stands for the standard HTTP/2 headers or trailers of a successful gRPC call. Passing it
+ * instead of a header list sends a precomputed encoding.
  */
 export const grpcOkFields = "grpcOk";
 export type HeaderFields = readonly string[] | typeof grpcOkFields;
@@ -70,7 +70,10 @@ export abstract class SendState {
     this.windowBytes = windowBytes;
   }
 
-  /** Called when a queued message of this length has been moved to the write buffer. */
+  /**
+   * Called when a queued gRPC message has been moved to the connection's write buffer. The argument is the
+   * message's length in bytes.
+   */
   abstract onMessageSent(messageBytes: number): void;
   /** Called when the last frame of the response, which has the HTTP/2 END_STREAM flag, has been written. */
   abstract onSendEnded(): void;
@@ -90,7 +93,10 @@ export class Sender {
    * as PING. It shows whether the connection is making progress.
    */
   workFrames = 0;
-  /** Bytes that wait for flow-control credit or for the socket, over all streams. */
+  /**
+   * Total bytes of response data queued on all streams of this HTTP/2 connection. Data is queued while it
+   * waits for flow-control credit or for a congested socket.
+   */
   queuedBytes = 0;
 
   readonly #output: WriteBuffer;
@@ -98,9 +104,9 @@ export class Sender {
   readonly #encoder = new ResponseHeaderEncoder();
   #windowBytes = WINDOW_BYTES_INITIAL;
   /**
-   * Streams that have queued data and an open window, in round-robin order. This is a Set so that a reset
-   * stream can be removed immediately. Otherwise a client that grants no credit and resets its calls could
-   * exhaust memory.
+   * The HTTP/2 streams that have queued data and flow-control credit to send it, in round-robin order. A Set
+   * allows a stream to be removed as soon as the client resets it, so that reset streams cannot pile up in
+   * memory.
    */
   readonly #readyStreams = new Set<SendState>();
 
@@ -110,8 +116,8 @@ export class Sender {
   }
 
   /**
-   * Writes the server's connection preface and enlarges the connection's receive window. `settings` holds
-   * alternating ids and values.
+   * Writes the server's initial HTTP/2 SETTINGS frame, and enlarges the connection's receive window.
+   * @param settings - A flat list in which each setting's id is followed by its value.
    */
   settings(settings: readonly number[], connectionWindowBytes: number): void {
     const payloadBytes = (settings.length / 2) * SETTING_BYTES;
@@ -173,7 +179,10 @@ export class Sender {
     this.#readyStreams.delete(state);
   }
 
-  /** Writes the response headers, which must precede the body. A list holds alternating names and values. */
+  /**
+   * Writes the response headers of an HTTP/2 stream. Call this before writing the body. In a header list,
+   * each name is followed by its value.
+   */
   sendHeaders(state: SendState, fields: HeaderFields): void {
     if (!state.isSendClosed) this.#writeHeaders(state, fields, false);
   }
@@ -467,10 +476,10 @@ export class Sender {
   /**
    * Writes an HTTP/2 frame header into the write buffer and returns the offset at which the payload starts.
    *
-   * For a control frame, buffer space is reserved for the whole payload. For a data or header frame, space is
-   * reserved for a gRPC length prefix.
-   * @param copied - Number of payload bytes that the caller wants to copy into the buffer. Space is reserved
-   *   for them too, unless they exceed the size limit for copying.
+   * It also reserves buffer space for the payload of a control frame. Data and header frames get space only
+   * for a 5-byte gRPC message prefix and for `copied` bytes.
+   * @param copied - Number of payload bytes to be copied into the buffer. Ignored if the payload is too large
+   *   to copy.
    */
   #beginFrame(payloadBytes: number, type: number, flags: number, streamId: number, copied = 0): number {
     const reservedBytes =

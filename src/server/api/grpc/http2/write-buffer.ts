@@ -17,11 +17,11 @@ const freeChunks: Buffer[] = [];
 const noBytes = Buffer.alloc(0);
 
 /**
- * Collects the outgoing frames of one connection until the end of the event-loop iteration, and writes them
- * to the socket together.
+ * Collects the outgoing HTTP/2 frames of one connection until the end of the event-loop iteration, and writes
+ * them to the socket together.
  *
- * Small frames are written into a shared chunk, and large payloads are passed by reference. Chunks are pooled
- * because allocating one per write would cost more than the rest of the write.
+ * Small frames are copied into pooled buffers, to avoid an allocation for each write. Large payloads are
+ * passed to the socket without copying.
  */
 export class WriteBuffer {
   /**
@@ -30,7 +30,8 @@ export class WriteBuffer {
    */
   chunk: Buffer = noBytes;
   /**
-   * Offset in the current write buffer at which the next byte goes. Code that writes a frame must advance it.
+   * Offset of the next free byte in the buffer that collects outgoing HTTP/2 frames. Code that writes a frame
+   * must advance this offset.
    */
   offset = 0;
 
@@ -63,7 +64,10 @@ export class WriteBuffer {
     return this.offset;
   }
 
-  /** Appends a large payload without copying it. The payload must not be modified afterwards. */
+  /**
+   * Adds a large HTTP/2 frame payload to the connection's output without copying it. The payload must not be
+   * modified afterwards.
+   */
   reference(payload: Buffer): void {
     this.#closePart();
     this.#parts ??= [];

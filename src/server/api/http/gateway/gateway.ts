@@ -39,8 +39,8 @@ const COMMON_NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
 /**
- * For the response types of Put, DeleteRange and Txn, a function that tells whether a given response is the
- * result of a write. Other response types have no entry.
+ * Maps the response types of Put, DeleteRange and Txn to a function that returns whether a response came from
+ * a write rather than a read.
  */
 const isWriteResponse: Readonly<Record<string, (message: Buffer) => boolean>> = {
   "etcdserverpb.PutResponse": () => true,
@@ -126,11 +126,11 @@ function invoke(
 }
 
 /**
- * Converts a unary gRPC response to JSON. Rejects with StatusError if the response is too large.
+ * Converts a unary gRPC response to JSON. Rejects with StatusError if the response to a read is too large.
  *
- * The response to a put, a delete or a transaction that wrote is converted whatever its size, because the
- * client cannot repeat the write in smaller parts. During the conversion, that response is charged to the
- * memory budget for unread responses.
+ * The response to a write has no size limit, because the client cannot repeat the write in smaller parts.
+ * While it is being converted, it counts towards the server's memory limit for responses that clients have
+ * not read yet.
  */
 async function jsonOf(
   type: string,

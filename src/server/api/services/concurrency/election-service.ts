@@ -115,9 +115,9 @@ class Observer {
   }
 
   /**
-   * Sends the leaders of the election to the observing client. Follows the store's history revision by
-   * revision, so even a leader that resigned at once is reported, unless that history has been compacted.
-   * Rejects when the call is cancelled or a read fails.
+   * Serves an Observe call of the Election service by sending each successive leader to the client. Even a
+   * short-lived leader is reported, unless its revisions have been compacted. Rejects when the call is
+   * cancelled or a read fails.
    */
   async run(name: ByteString): Promise<never> {
     const { node, guard, credentials } = this.#context;
@@ -136,9 +136,9 @@ class Observer {
   }
 
   /**
-   * Sends the client the election's leader at `revision`, and then every new value that this leader
-   * proclaims. Returns the revision at which the leader changes. Returns 0, meaning the current revision, if
-   * the history has been compacted.
+   * Sends an Observe client the leader that the election had at `revision`, followed by each new value that
+   * this leader proclaims. Returns the revision at which the leader changes. If the history has been
+   * compacted, returns 0 so that the caller resumes at the current revision.
    */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
     const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);

@@ -10,14 +10,14 @@ import { limits } from "../../../../lib/limits.ts";
 /** Once this many bytes of a backup are buffered in memory, reading the store waits for the client. */
 const MEMORY_BYTES = 1 << 20;
 /**
- * Number of backup bytes that are collected before each durable write to the temporary file. Small writes
- * keep the WAL from waiting behind the flush of a whole backup.
+ * Size of each synced write when a backup is buffered in a temporary file, in bytes. The writes are small so
+ * that they do not hold up writes to the write-ahead log.
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
 /**
- * Ratio of pause time to working time while a backup is written to a temporary file. With a ratio of 1,
- * producing and writing data for 10 ms is followed by a 10 ms pause. No pause is longer than `PAUSE_MS_MAX`.
+ * Throttles the writing of a backup to a temporary file. After each write, the writer pauses for the time
+ * that it has just worked, multiplied by this factor. The pause is capped at `PAUSE_MS_MAX` milliseconds.
  */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;
@@ -43,16 +43,16 @@ export class BackupBuffer {
   #failure: unknown;
   #isClosed = false;
   /**
-   * Resolves when backup data is added to the buffer or taken from it, or when the backup ends. It is then
-   * replaced with a new promise.
+   * Wakes up code that waits on the backup buffer. The promise resolves when data is added or removed, or
+   * when the backup ends. A new promise then takes its place.
    */
   #changed: Deferred<void> = createDeferred();
 
   /**
-   * Creates an empty backup buffer.
+   * Creates an empty buffer for a backup that a client is downloading.
    *
-   * @param openFile - Opens the spill file and is called at most once. If it returns undefined, for example
-   *   because the disk is too full, the producer keeps waiting for the client.
+   * @param openFile - Opens a temporary file for data that the client is too slow to read. Called at most
+   *   once. If it returns undefined, the backup proceeds at the client's speed.
    */
   constructor(openFile: () => Promise<FsFile | undefined>, clock: Clock) {
     this.#openFile = openFile;

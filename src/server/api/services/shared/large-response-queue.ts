@@ -14,9 +14,9 @@ const NOTHING = Buffer.alloc(0);
 export type Call = Pick<CallContext, "isCancelled">;
 
 /**
- * Builds large responses one at a time, yielding to the event loop between batches. Encoding a million keys
- * synchronously would delay Raft heartbeats for most of a second. No response is started while the budget for
- * unread responses is exhausted.
+ * Builds large gRPC responses one at a time, and yields to the event loop regularly so that Raft heartbeats
+ * are not delayed. No new response is started while the responses that clients have not read yet take too
+ * much memory.
  */
 export class LargeResponseQueue {
   readonly #clock: Clock;
