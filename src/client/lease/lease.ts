@@ -166,10 +166,11 @@ export class LeaseClient {
   }
 
   /**
-   * Keeps a lease alive, even across lost connections and leader changes. The first renewal is immediate, and later ones follow at intervals of one third of the TTL.
+   * Keeps a lease alive, even across lost connections and leader changes. The first renewal is immediate,
+   * and later ones follow at intervals of one third of the TTL.
    *
-   * If this client last saw the lease so long ago that it may have expired, a `signal` that is read before
-   * the first `renewed` event is aborted. Wait for that event first in such a case.
+   * If the lease may have expired since this client last saw it, wait for the first `renewed` event before
+   * using the returned object's `signal`. Until then, that property returns an aborted signal.
    *
    * @param id - The id of the lease.
    * @returns The keep-alive, which reports a lost lease through its `signal` and its `lost` event.
