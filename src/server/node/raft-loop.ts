@@ -22,9 +22,9 @@ import {
 import { LogRetention } from "./snapshots/log-retention.ts";
 
 /**
- * The part of the write-ahead log that the Raft loop uses. `done` is called once the batch is durable, in the
- * order of the appends. For a batch that changes only the commit index, `done` waits for the disk only if
- * `isCommitAwaited` is set.
+ * The interface through which the Raft loop appends to the write-ahead log. Each append's `done` callback
+ * runs, in order, once the data is on disk. An append that changes only the commit index does not wait for
+ * the disk, unless it sets `isCommitAwaited`.
  */
 export interface LogWriter {
   append(
@@ -121,8 +121,8 @@ export class RaftLoop {
   #messagesHeld: Message[] = [];
   #appliesHeld: Message[] = [];
   /**
-   * Settles when the committed entries that are currently being applied asynchronously are done. Later
-   * entries wait for it.
+   * A promise for the batch of committed entries that the state machine is applying asynchronously, if any.
+   * Later batches wait until it settles.
    */
   #applying: Promise<void> | undefined;
   #appliesWaiting: Message[] = [];
@@ -259,12 +259,13 @@ export class RaftLoop {
   }
 
   /**
-   * Sends, persists and applies the messages of one Ready.
+   * Dispatches the messages of one Raft Ready to peers, to the write-ahead log (WAL) and to the state
+   * machine.
    *
    * Most messages to peers are sent before the local WAL write starts, so that all disks work in parallel
-   * (Raft dissertation, section 10.2.1). Vote requests wait until the candidate's own vote is durable,
-   * because a candidate that lost that vote in a crash could lead the same term twice. Messages that announce
-   * a committed membership change wait until that commit index is durable.
+   * (Raft dissertation, section 10.2.1). There are two exceptions. Vote requests wait until the candidate's
+   * own vote is on disk, so that it cannot lead the same term twice after a crash. Messages that announce a
+   * committed membership change wait until that commit index is on disk.
    */
   #handleReadyMessages(messages: readonly Message[]): void {
     for (const message of messages) if (message.to === LOCAL_APPEND) this.#trackAppend(message);
@@ -307,9 +308,9 @@ export class RaftLoop {
   }
 
   /**
-   * Returns whether a membership change is committed, but the commit index on disk does not cover it yet.
-   * Until it does, this member neither applies the change nor tells peers that it is committed. Otherwise, a
-   * crash could make this member restart with the old membership and request a removed member's vote.
+   * Returns true if a membership change is committed, but the commit index saved on disk is still below the
+   * change's index. In that state, this member must neither apply the change nor tell peers that it is
+   * committed. Otherwise a crash could make this member restart with the old membership.
    */
   #isChangeCommitVolatile(): boolean {
     const committed = this.#lastHardState?.commit ?? 0;
@@ -442,11 +443,11 @@ export class RaftLoop {
   }
 
   /**
-   * Installs a snapshot from the leader. Then persists the entries and hard state that Raft delivered
-   * together with the snapshot, followed by any WAL writes that Raft requested during the installation.
+   * Installs a snapshot from the leader. Afterwards, writes the entries and hard state that came with the
+   * snapshot or arrived during the installation to the write-ahead log.
    *
-   * Committed entries that were still waiting to be applied are reported to Raft as applied, because the
-   * snapshot includes them.
+   * Committed entries that were waiting to be applied are skipped and reported to Raft as applied, because
+   * the snapshot includes them.
    */
   #install(message: Message, metadata: SnapshotMetadata): void {
     this.#writesAfterSnapshot = [];
@@ -516,8 +517,8 @@ export class RaftLoop {
 }
 
 /**
- * Number of applied entries that accumulate before they are dropped from the in-memory Raft log. Applies only
- * if the member retains no entries for lagging followers. The number is small because short-lived objects are
- * cheap to garbage-collect.
+ * Applied entries are dropped from the in-memory Raft log once more than this many have accumulated. This
+ * threshold is used only if the member keeps no entries for lagging followers. It is low because short-lived
+ * objects are cheap to garbage-collect.
  */
 const COMPACT_ENTRIES_MIN = 100;

@@ -31,8 +31,8 @@ import type { UpgradedSocket } from "./stream/connection.ts";
 import { channels, type PeerIdentity, type PeerListenAddress, type PeerStatus } from "./types.ts";
 
 /**
- * The result of checking a peer's request: the accepted sender with the handshake headers for the response,
- * or the response that rejects the request.
+ * The decision on whether to accept a peer's HTTP request. If accepted, it holds the peer's member id and the
+ * headers to respond with. If rejected, it holds the error response.
  */
 export type AdmissionResult =
   | { readonly from: bigint; readonly headers: Readonly<Record<string, string>> }
@@ -223,8 +223,9 @@ export class PeerServer {
   }
 
   /**
-   * Returns an error message if the Host header of a plain-text request names a host that is not allowed (see
-   * --host-whitelist). Raft streams are exempt, because a browser cannot request their upgrade.
+   * Returns an error message if a request without TLS has a Host header that --host-whitelist does not allow.
+   * The check protects against requests from web browsers. It is skipped for Raft message streams, because
+   * browsers cannot open those.
    */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
     const { hostWhitelist } = this.#options;

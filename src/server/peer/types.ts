@@ -39,8 +39,8 @@ export interface PeerStatus {
   /** Returns true if the member with this id was removed from the cluster. A removed id is never reused. */
   isRemoved(id: bigint): boolean;
   /**
-   * The number of the current cluster version (see `state/cluster-version.ts`). Peers that do not support it
-   * are rejected.
+   * The cluster version: a number that determines which features the members may use during and after a
+   * rolling upgrade. Peers that do not support this version are rejected.
    */
   readonly clusterVersion: number;
   readonly identityInfo: IdentityInfo;
@@ -58,9 +58,9 @@ export interface PeerNetworkOptions {
    */
   readonly listen: readonly PeerListenAddress[];
   /**
-   * True if bootstrapping a new cluster with the current command-line flags would give this member the id
-   * that it has now. In that case, the member might have lost its disk and been bootstrapped a second time.
-   * False after a restore from a backup, which assigns a different id.
+   * True if this member's id equals the id that its command-line flags would produce in a new cluster. Such a
+   * member might have lost its disk and started again from scratch under the same id. False for a member
+   * restored from a backup, because a restore assigns a different id.
    */
   readonly isIdFromFlags: boolean;
   /**
@@ -69,8 +69,8 @@ export interface PeerNetworkOptions {
    */
   readonly markSuperseded?: () => Promise<void>;
   /**
-   * The value of --initial-advertise-peer-urls. It can differ from the URLs in the membership while a member
-   * is being moved.
+   * The value of --initial-advertise-peer-urls. While this member is moving to a new address, it can differ
+   * from the peer URLs in the cluster's member list.
    */
   readonly ownUrls: readonly string[];
   /**
@@ -79,8 +79,8 @@ export interface PeerNetworkOptions {
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   /**
-   * Peer TLS settings, required if a listener uses TLS. Without them, https peers are verified against Node's
-   * default CAs.
+   * TLS settings for connections between members. Required if a peer listener uses TLS. If undefined,
+   * outgoing https connections verify the peer against Node's default CAs.
    */
   readonly tls: TlsSource | undefined;
   readonly clock: Clock;
@@ -91,11 +91,14 @@ export interface PeerNetworkOptions {
    * rejected.
    */
   readonly serverVersion: string;
-  /** The newest cluster version that this member supports. Outside tests this is `clusterVersionKnown`. */
+  /**
+   * The newest cluster version that this member supports. Only tests override the value that is built into
+   * the program.
+   */
   readonly versionKnown: number;
   readonly status: () => PeerStatus;
   readonly observer: PeerObserver;
-  /** Overrides of `peerLimits`, for tests. */
+  /** Lets tests override the default limits and timeouts of connections between members. */
   readonly limits?: Partial<PeerLimits>;
 }
 
@@ -104,8 +107,8 @@ export interface PeerObserver {
   /** Reports the current set of peers. */
   known(peers: readonly bigint[]): void;
   /**
-   * Reports that both the urgent and the bulk channel to the peer are connected. `disconnected` follows when
-   * either is lost or the peer is removed.
+   * Reports that both streams to the peer are connected: the one for small urgent messages and the one for
+   * log entries. `disconnected` is called when either is lost or the peer is removed.
    */
   connected(peer: bigint): void;
   disconnected(peer: bigint): void;

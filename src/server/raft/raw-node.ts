@@ -181,9 +181,9 @@ export class RawNode {
   }
 
   /**
-   * Proposes a configuration change, and returns false if the proposal was dropped. Even after a result of
-   * true, the leader replaces the change with an empty entry if another change is still pending. An empty V2
-   * change leaves a joint configuration.
+   * Proposes a Raft configuration change, and returns false if the proposal was dropped. A result of true is
+   * no guarantee: if another change is still pending, the leader appends an empty entry instead. To exit
+   * joint consensus, propose an empty ConfChangeV2.
    */
   proposeConfChange(change: ConfChange | ConfChangeV2): boolean {
     if (isV2(change)) {
@@ -379,11 +379,11 @@ export class RawNode {
   }
 
   /**
-   * Returns the Raft messages that this member must deliver to itself once the current Ready is processed.
-   * Used only with synchronous storage writes.
+   * Returns the Raft messages that this member must deliver to itself after the current Ready has been
+   * processed. Used only with synchronous storage writes.
    *
-   * Also adds the responses for peers to `messages`. This is safe because the caller persists a Ready before
-   * it sends the Ready's messages.
+   * Responses addressed to peers are appended to the `messages` array instead. They cannot be sent too early,
+   * because in this mode the caller writes to disk before it sends anything.
    */
   #collectStepsOnAdvance(
     messages: Message[],
@@ -425,11 +425,11 @@ export class RawNode {
   }
 
   /**
-   * Builds the message that tells Raft that a log write is durable. Returns undefined if no entries and no
-   * snapshot are waiting to become durable.
+   * Builds the message that tells Raft that a log write has reached the disk. Returns undefined if no entries
+   * and no snapshot are waiting to be written.
    *
-   * If entries are waiting, the message confirms the whole log up to its last entry. This also covers earlier
-   * writes, whose confirmations Raft may have ignored after a term change.
+   * If entries are waiting, the message confirms the whole log rather than only the latest write. This is
+   * needed because Raft may have ignored earlier confirmations after a term change.
    */
   #storageAppendResp(snapshot: Snapshot | undefined): Message | undefined {
     const { log, id, term } = this.state;

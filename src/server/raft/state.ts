@@ -100,14 +100,13 @@ export class RaftState {
   /** Read index requests that are postponed until this leader has committed an entry in its current term. */
   pendingReads: Message[] = [];
   /**
-   * True if the leader has appended entries but has not yet acknowledged them to itself. Used only when
-   * appends are batched, which delays the acknowledgement until Raft produces its next batch of output
-   * (`Ready`).
+   * True if the leader has appended entries but has not yet queued its own acknowledgement of them. When
+   * appends are batched, one acknowledgement is queued for all of them in the next Raft Ready.
    */
   isSelfAckDue = false;
   /**
-   * True if the leader still has to send new entries or a new commit index to its followers. Used only when
-   * appends are batched, which delays sending until Raft produces its next batch of output (`Ready`).
+   * True if the leader still has to send new entries or a new commit index to its followers. When appends are
+   * batched, they are sent together in the next Raft Ready.
    */
   isBroadcastDue = false;
 

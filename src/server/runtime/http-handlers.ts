@@ -20,7 +20,10 @@ import {
 import type { Config, ListenAddress } from "../config/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
 
-/** What a port serves over HTTP: etcd's HTTP endpoints, the key API, or only metrics and health checks. */
+/**
+ * What a port serves over HTTP: etcd's HTTP endpoints, MetaStore's own REST API for keys, or only metrics and
+ * health checks.
+ */
 export type HttpSurface = "client" | "keys" | "metrics";
 
 export interface HttpHandlersOptions {

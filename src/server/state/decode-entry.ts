@@ -15,9 +15,9 @@ import { decodeMemberChange } from "./member-change.ts";
 import { UnknownFieldError } from "./unknown-field.ts";
 
 /**
- * Returns the command in an entry, or undefined if the entry is malformed.
- * @throws DecodeError if the entry is well formed but decoding fails on an unknown field, which suggests a
- *   newer build.
+ * Decodes the state machine command in a Raft log entry. Returns undefined if the entry is malformed.
+ * @throws DecodeError if the entry is well formed but cannot be decoded because of an unknown field. A newer
+ *   version of MetaStore probably wrote it.
  */
 export function decodeCommandEntry(data: Uint8Array): ProposedCommand | undefined {
   return decodeOrIgnore(decodeValidCommand, data, data);

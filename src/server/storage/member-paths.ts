@@ -6,13 +6,16 @@ import { parseSegmentName } from "./wal/index.ts";
 
 /** The paths of a member's files within its data directory. */
 export interface MemberPaths {
-  /** The `member` directory, which contains all the other paths. */
+  /**
+   * The `member` folder in the data directory. It contains the write-ahead log, the snapshots, the database
+   * and the marker files.
+   */
   readonly member: string;
   readonly wal: string;
   readonly snapshots: string;
   /** The RocksDB directory. It exists only with the disk engine. */
   readonly database: string;
-  /** Marker file that exists while the storage quota counts as exceeded (server/runtime/quota-marker.ts). */
+  /** Path of a marker file that exists while this member considers its storage quota exceeded. */
   readonly quotaMarker: string;
   /**
    * Marker file that a member writes if it started as a single-member cluster and then learned from a peer
@@ -33,9 +36,9 @@ export function pathsIn(member: string): MemberPaths {
 }
 
 /**
- * Returns whether a member's directory contains files that MetaStore did not create. Check this before
- * removing the directory. It is meant for members that have no snapshots, so any snapshot file counts as
- * foreign. The RocksDB directory is not inspected.
+ * Returns whether a member's directory may contain files that MetaStore did not create, and is therefore
+ * unsafe to remove. Call this only for a member that has never had a snapshot, because any file in the
+ * snapshot folder makes the result true. The RocksDB folder is not inspected.
  */
 export async function holdsForeignFiles(fs: Fs, paths: MemberPaths): Promise<boolean> {
   const own = new Set(["metadata", ...Object.values(paths).map((path: string) => basename(path))]);

@@ -32,7 +32,10 @@ export interface LogRetentionOptions {
  */
 export class LogRetention {
   readonly #options: LogRetentionOptions;
-  /** The snapshots for which log entries are being retained, by the receiver's id, oldest first. */
+  /**
+   * Maps the id of each follower that is catching up from a snapshot to that snapshot's index and the time
+   * when its transfer began. The oldest transfer comes first.
+   */
   readonly #retained = new Map<bigint, RetainedSnapshot>();
 
   constructor(options: LogRetentionOptions) {
@@ -48,9 +51,9 @@ export class LogRetention {
   }
 
   /**
-   * Returns the index up to which the leader may truncate its log. This is the requested `index`, or a lower
-   * one if a follower that was sent a snapshot still needs the entries. A follower stops holding back
-   * truncation once it has caught up, has taken too long, or needs too much of the log.
+   * Returns the index up to which the leader may discard old log entries. The result is `index`, or lower if
+   * a follower that is catching up from a snapshot still needs the entries. Such a follower is ignored once
+   * it exceeds a time limit or the log exceeds a memory limit.
    */
   droppable(index: number): number {
     const { clock, log, bytesMax, matchIndexOf } = this.#options;

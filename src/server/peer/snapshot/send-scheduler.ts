@@ -45,11 +45,11 @@ export class SendScheduler {
   }
 
   /**
-   * Starts sending a snapshot to a peer. If that is not possible now, closes the snapshot `state` and reports
-   * a failure. During the backoff after a failed transfer to this peer, the report is delayed until the
-   * backoff ends.
+   * Starts sending a snapshot to a peer. If the transfer cannot start, closes the snapshot and reports a
+   * failure. If a retry delay from an earlier failed transfer is still running, the failure is reported when
+   * that delay ends.
    * @param contentBytes approximate lower bound for the snapshot's size.
-   * @param urls the peer's URLs. Pass undefined to fail the transfer without waiting for the backoff.
+   * @param urls the peer's URLs. If undefined, the transfer fails regardless of any retry delay.
    */
   send(
     message: Message,

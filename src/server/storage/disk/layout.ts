@@ -9,18 +9,20 @@ import type { VersionedRecord } from "../engine.ts";
 import { recoveryHint } from "../recovery-hint.ts";
 
 /**
- * The key spaces of the disk engine's database. This file defines the encoding of all keys and values.
+ * The kinds of entry in the RocksDB database, each identified by a letter. A "record" below is one put or
+ * delete of a key, and `sub` is its position within its revision.
  *
- * Each key except `rootKey` starts with a 4-byte generation number, so that an incoming snapshot can be
- * stored alongside the data that it will replace. The letter of the key space follows:
+ * Each RocksDB key except `rootKey` starts with a 4-byte number that identifies one copy of the data. This
+ * lets an incoming snapshot be stored alongside the data that it will replace. The letter and these fields
+ * follow:
  *
  * - `N key`: the newest record of each live key, with its value
  * - `R modRevision sub`: every record, with its key and value
  * - `P key modRevision sub`: an index of superseded records and tombstones, for reads at past revisions
  * - `G modRevision sub kind`: records that become removable when the compact revision reaches modRevision
- * - `A lease key`: the lease attachments of live keys
+ * - `A lease key`: the live keys attached to each lease
  * - `C key`: the number of live keys from this key up to the key of the next C entry
- * - `S name`: the state machine's side data
+ * - `S name`: state machine data other than the key-value history
  *
  * Numbers are big-endian. `modRevision` and `lease` take 8 bytes, `sub` 4 and `kind` 1. In P, a zero byte in
  * the key is escaped as 00 01 and the key ends with 00 00, so that no encoded key is a prefix of another.
@@ -43,8 +45,8 @@ export type Space = (typeof space)[keyof typeof space];
 export const rootKey = Buffer.from("\xff\xff\xff\xffroot", "latin1");
 
 /**
- * Why a record becomes removable: a newer record superseded it, or it is a tombstone older than the compact
- * revision.
+ * The reasons why compaction may remove a stored version of a key: a newer version superseded it, or it is a
+ * tombstone older than the compact revision.
  */
 export const garbageKind = { superseded: 0, removal: 1 } as const;
 
@@ -157,8 +159,8 @@ export class DiskLayout {
   }
 
   /**
-   * Returns a database key without its prefix, which consists of a 4-byte generation number and one letter
-   * for the kind of entry.
+   * Returns a RocksDB key without its 5-byte prefix. The prefix says which copy of the data the entry belongs
+   * to and what kind of entry it is.
    */
   nameOf(bytes: Buffer): Buffer {
     return bytes.subarray(PREFIX_BYTES);
@@ -336,16 +338,15 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * The format numbers that the database's top-level metadata can contain. `whole` is the normal format.
- * `inParts` marks a database in which a large command is only partly written, so crash recovery must roll
- * that command back.
+ * The format numbers of the RocksDB database. `whole` is the normal format. `inParts` means that the changes
+ * of one large Raft log entry are only partly written, so crash recovery must roll them back.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
 
 /**
- * Totals for the MVCC history on disk: the number of stored key versions, their total size and size in use in
- * bytes, and the revision and sub-revision of the newest version.
+ * Statistics of the MVCC history on disk: the number of stored key versions, the total bytes, the bytes still
+ * in use, and the position of the newest version.
  */
 export interface StoreTotals {
   readonly records: number;
@@ -372,8 +373,8 @@ export interface DiskRoot {
   readonly sizeBytes: number;
   readonly sizeInUseBytes: number;
   /**
-   * Revision and sub-revision of the newest key change whose Raft command has been written to the database in
-   * full.
+   * Revision and sub-revision of the newest key change in the database. Changes from a Raft log entry that is
+   * only partly written do not count.
    */
   readonly last: RecordPosition;
   /** Metadata that the state machine saves in the database along with the key-value data, in base64. */
@@ -381,8 +382,8 @@ export interface DiskRoot {
 }
 
 /**
- * The database's top-level metadata as it is stored in JSON. It differs from the in-memory form only in that
- * `last.modRevision` is named `last.main`.
+ * The JSON form of the metadata that describes the whole RocksDB database. The field that is called
+ * `last.modRevision` in memory is stored as `last.main`.
  */
 interface StoredRoot extends Omit<DiskRoot, "last"> {
   readonly last: { readonly main: number; readonly sub: number };

@@ -25,7 +25,10 @@ const ENTRY_HEADER_BYTES = 4;
 const SNAPSHOT_HEADER_BYTES = 24;
 const ID_LISTS = ["voters", "learners", "votersOutgoing", "learnersNext"] as const;
 
-/** Receives decoded records in the order they were written. */
+/**
+ * Callbacks that receive the records decoded from the write-ahead log, in the order in which they were
+ * written.
+ */
 export interface RecordSink {
   hardState(state: HardState): void;
   /**
