@@ -61,9 +61,11 @@ export interface SecureOptions {
 }
 
 /**
- * Makes a server use the current certificates of `source` for each new connection, start one handshake per
- * event-loop iteration (handshake-queue.ts), and emit "secureConnection" only for accepted connections.
- * Rejected connections are logged and closed. Call this before the server listens.
+ * Prepares a TLS server. Call this before the server listens. The server then:
+ *
+ * - uses the latest certificates for each new connection;
+ * - starts only one handshake per event-loop iteration;
+ * - logs and closes rejected connections, without emitting "secureConnection" for them.
  */
 export function secureServer<S extends Server>(server: S, options: SecureOptions): S {
   const { source, endpoint, sendRejection = (socket) => socket.destroy(), clock, log } = options;

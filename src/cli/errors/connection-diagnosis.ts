@@ -32,7 +32,10 @@ export async function causeText(error: MetaStoreError, context: CallContext): Pr
   return why ?? callReport(error).message;
 }
 
-/** The connection options and client library that the failed call used. */
+/**
+ * What is needed to diagnose a failed client call: its connection options and the function that parses
+ * endpoints.
+ */
 export interface CallContext {
   readonly options: ConnectOptions;
   readonly library: Pick<typeof import("../../client/index.ts"), "parseEndpoints">;
@@ -69,8 +72,8 @@ export async function diagnoseConnection(
 }
 
 /**
- * Returns the endpoint as the user specified it. An endpoint learned from the cluster is not in the options
- * and is parsed from its name.
+ * Looks up the endpoint called `name` among those that the user specified. If it is not among them, for
+ * example because it was learned from the cluster, `name` itself is parsed as an endpoint.
  */
 function endpointOf(
   name: string,

@@ -87,8 +87,8 @@ export function startCertificateReload(
 }
 
 /**
- * Rejects an upstream certificate that has a common name. Members that authenticate users by certificate
- * would treat every client of the proxy as that user.
+ * Throws UsageError if the proxy's client certificate has a common name (CN). Members can treat the CN as a
+ * user name, so every client of the proxy would be authenticated as that user.
  */
 export function assertNoCommonName({ tls }: ConnectOptions): void {
   if (tls?.cert === undefined || !hasCommonName(tls.cert)) return;

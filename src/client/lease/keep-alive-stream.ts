@@ -91,14 +91,13 @@ export class KeepAliveStream {
    */
   #pending: Renewal[] = [];
   /**
-   * Maximum number of lease renewals that may await a response, normally unlimited. The server can end the
-   * gRPC stream that all leases share with "permission denied". The client then lowers this limit to find out
-   * which lease caused the error.
+   * Maximum number of lease renewals that may await a response at once. It is normally unlimited. After a
+   * "permission denied" error, the client lowers it to 1 to find out which lease caused the error.
    */
   #pendingMax = Number.POSITIVE_INFINITY;
   /**
-   * True if a lease renewal has been sent since the server last ended the LeaseKeepAlive stream with an
-   * error. If none has been sent, the next such error cannot be blamed on any one lease.
+   * True if the client has sent a lease renewal since the LeaseKeepAlive stream last failed. A "permission
+   * denied" error is attributed to a particular lease only if this is true.
    */
   #hasSentRenewal = false;
   /** Leases whose renewal has not been sent yet, because too many other renewals await a response. */
@@ -195,9 +194,9 @@ export class KeepAliveStream {
   }
 
   /**
-   * Handles an error that ends the LeaseKeepAlive stream, which all leases share. One lease can cause the
-   * error by having a key that the user may not write. To identify that lease, the client reopens the stream
-   * and sends one renewal at a time. Each response then doubles the number of renewals allowed in flight.
+   * Handles an error that ends the LeaseKeepAlive stream, which all leases share. Most errors stop every
+   * keep-alive. A "permission denied" error for a renewal stops only the keep-alives of that lease. If
+   * several leases could be the cause, the client retries their renewals one at a time.
    */
   #handleRejection(error: MetaStoreError): void {
     const [suspect, ...others] = new Set(this.#pending.map(({ lease }) => lease.id));

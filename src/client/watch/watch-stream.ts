@@ -28,12 +28,15 @@ import { Watcher, type WatchOptions } from "./watcher.ts";
 const streamWatchId = -1;
 
 /**
- * Sets the delay before retrying a watch that a member was temporarily unable to create. The value is an
- * attempt number for the client's exponential backoff, and gives a delay of up to 500 ms.
+ * Attempt number passed to the client's exponential backoff when a member is temporarily unable to create a
+ * watch. This number gives a retry delay of up to 500 ms.
  */
 const retryBackoffRound = 5;
 
-/** Manages the shared Watch call. It is opened for the first watch and closed after the last. */
+/**
+ * Manages the gRPC stream that all watches of a client share. The stream is opened when the first watch
+ * starts and closed when the last one ends.
+ */
 export class WatchStream {
   readonly #openStream: (handlers: StreamHandlers) => ResumingStream;
   readonly #readRevision: (key: ByteString) => Promise<number>;
@@ -53,10 +56,11 @@ export class WatchStream {
   #stream: ResumingStream | undefined;
 
   /**
-   * Creates the multiplexer for a client's watches, without opening the Watch call.
+   * Creates the object that runs all of a client's watches over one gRPC stream. The stream is not opened
+   * yet.
    *
-   * @param readRevision - Returns the store's current revision by a linearizable read of `key`. Rejects with
-   *   a MetaStoreError.
+   * @param readRevision - Gets the store's current revision by making a linearizable read of the given key.
+   *   Rejects with a MetaStoreError.
    */
   constructor(
     openStream: (handlers: StreamHandlers) => ResumingStream,

@@ -103,8 +103,8 @@ export class SortedMap<V> {
   #height = 0;
   #size = 0;
   /**
-   * The inner nodes on the path from the root to the leaf of the latest insertion or removal. The array is
-   * reused to avoid allocations.
+   * The inner B+tree nodes that the latest insertion or removal passed on its way from the root to a leaf.
+   * The array is reused to avoid allocations.
    */
   readonly #pathNodes: Inner<V>[] = [];
   readonly #pathIndexes: number[] = [];

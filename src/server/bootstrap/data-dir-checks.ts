@@ -11,8 +11,8 @@ import type { recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
 /**
- * The name and peer URL that a member has when no flags set them. These defaults are no evidence of which
- * member the operator meant to start.
+ * The default name and peer URL of a member. The check that a data directory belongs to the starting member
+ * ignores these values, because the operator may simply have omitted the flags.
  */
 const defaultMember: InitialMember = { name: "default", peerUrls: ["http://localhost:2380"] };
 

@@ -7,15 +7,14 @@ import type { Lease, LeaseRecord, LeaseSnapshot } from "./lease-record.ts";
 import { recordOf } from "./lease-record.ts";
 
 /**
- * A point-in-time view of all leases that can be read incrementally while they change. There may be a million
- * leases, so they are copied on write: a lease is saved just before it changes, unless it has already been
- * read.
+ * A snapshot of all leases that can be read gradually while the leases continue to change. To avoid copying
+ * every lease up front, an unread lease is copied only just before it changes.
  *
- * The view must be closed, or it keeps saving leases.
+ * Close the snapshot after use to stop this copying.
  */
 export class LeaseView implements LeaseSnapshot {
   readonly leaseTimeMs: number;
-  /** Number of leases that existed when this point-in-time view was opened. */
+  /** Number of leases that existed when this snapshot of the leases was taken. */
   readonly count: number;
   /**
    * The leases as they were when this lease snapshot was taken. They can be iterated only once. Iteration
@@ -26,12 +25,13 @@ export class LeaseView implements LeaseSnapshot {
   readonly #lastSerial: number;
   readonly #onClose: (view: LeaseView) => void;
   /**
-   * How far this lease snapshot has been read, as the serial number of the last lease reached. Leases are
-   * numbered and read in order of creation.
+   * Serial number of the last lease that iteration over this snapshot has reached. Leases are numbered and
+   * iterated in order of creation.
    */
   #readSerial = 0;
   /**
-   * Copies of the leases that were changed or revoked before the reader reached them, by lease serial number.
+   * The original state of leases that were changed or revoked after this snapshot was taken but before they
+   * were read from it. Keyed by the lease's serial number (its position in creation order).
    */
   readonly #saved = new Map<number, LeaseRecord>();
   #isReplaced = false;
@@ -40,8 +40,8 @@ export class LeaseView implements LeaseSnapshot {
    * Takes a copy-on-write snapshot of the leases.
    *
    * @param leases - The member's current leases, in order of creation.
-   * @param moment - The current time on the clock for lease deadlines, and the serial number of the newest
-   *   lease.
+   * @param moment - The current time as used for lease deadlines, and the number of the newest lease. Leases
+   *   are numbered in order of creation.
    */
   constructor(
     leases: ReadonlyMap<bigint, Lease>,

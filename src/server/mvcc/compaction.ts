@@ -13,16 +13,15 @@ import { hashRecords } from "./hash.ts";
 /** Default number of records that one batch of a compaction examines in the memory engine. */
 const BATCH_RECORDS = 500;
 /**
- * Default number of records that one batch of a compaction removes in the disk engine. With 1,000, the p99
- * latency of writes was 20 ms higher.
+ * Default number of key versions that the disk engine removes in one compaction batch. A batch size of 1,000
+ * raised the p99 write latency by 20 ms.
  */
 const DISK_BATCH_RECORDS = 200;
 const REMEMBERED_HASHES_MAX = 10;
 /**
- * A compaction computes a hash only if the store has at most this many records. Hashing scans all records,
- * while removal examines only those written since the last compaction, so in a large store the hash would be
- * most of the work. The limit is the same for both engines, so that members with different engines respond
- * alike.
+ * Maximum number of stored key versions for which a compaction also computes the hash used in corruption
+ * checks. Hashing reads every version, so in a larger store it would take longer than the compaction itself.
+ * Both storage engines use this limit, so that all members behave alike.
  */
 const HASHED_RECORDS_MAX = 10_000;
 
@@ -32,7 +31,7 @@ const HASHED_RECORDS_MAX = 10_000;
  */
 export interface CompactionHash {
   readonly hash: number;
-  /** The compact revision before this compaction. */
+  /** The revision of the previous compaction. */
   readonly compactRevision: number;
   /** The revision of this compaction. */
   readonly revision: number;
@@ -67,9 +66,8 @@ export interface CompactorOptions {
    * Pauses between two batches of a compaction.
    *
    * @param batchMs - How long the last batch took, or 0 if batches are not timed.
-   * @param isBehind - True if compaction is falling behind, so that long pauses should be avoided. This means
-   *   that the next scheduled compaction is already more than half the size of the running one, counted in
-   *   revisions.
+   * @param isBehind - True if compaction is falling behind and should avoid long pauses. That is the case
+   *   when the next compaction already covers more than half as many revisions as the running one.
    */
   readonly pause: (batchMs: number, isBehind: boolean) => Promise<void>;
   /**
@@ -92,16 +90,22 @@ export class Compactor {
   #scheduledRevision: number;
   #finishedRevision: number;
   /**
-   * False if a restart or snapshot restore may have interrupted a compaction. Some old key versions may then
-   * be missing, so the next compaction does not compute the hash used for corruption checks.
+   * False if a restart or snapshot restore may have interrupted a compaction. The key history may then be
+   * partly removed, so the next compaction skips hashing it for corruption checks.
    */
   #isHistoryIntact = true;
-  /** Incremented when the store is restored, which cancels work on the previous contents. */
+  /**
+   * Counts how often a snapshot has replaced the store's contents. A running compaction stops when this
+   * number changes.
+   */
   #epoch = 0;
   #isRunning = false;
   #finished: Deferred<void> | undefined = undefined;
   #unpinned: Deferred<void> | undefined = undefined;
-  /** Number of readers that currently keep compaction from removing any record. */
+  /**
+   * Number of callers that have paused compaction in order to copy the stored data. Compaction removes
+   * nothing while this is above 0.
+   */
   #holds = 0;
   /** Resolves when the most recently started compaction batch has ended. Never rejects. */
   #lastBatch: Promise<void> = Promise.resolve();
@@ -133,8 +137,9 @@ export class Compactor {
   }
 
   /**
-   * Delays compactions at revisions above `compactRevision` until the returned function is called. Use this
-   * when a read of the history yields to the event loop.
+   * Keeps the key history from `compactRevision` onward readable, by delaying compactions at higher
+   * revisions. Returns a function that lets them proceed. Use this for a read that spans several event-loop
+   * iterations.
    */
   pin(compactRevision: number): () => void {
     const pin = { compactRevision };
@@ -147,11 +152,11 @@ export class Compactor {
   }
 
   /**
-   * Pauses the removal of old key versions by compaction, so that the caller can copy the stored data. Call
-   * the returned `release` to resume.
+   * Pauses compaction so that the caller can copy the stored data.
    *
-   * Await the returned `begun` before copying. It resolves when the compaction batch in progress has ended.
-   * Without that wait, the copy could contain a key's put but miss its later deletion.
+   * @returns A promise `begun` that resolves once compaction has paused, and a function `release` that
+   *   resumes it. Await `begun` before copying, or the copy could contain a key's put but miss its later
+   *   deletion.
    */
   hold(): { readonly begun: Promise<void>; readonly release: () => void } {
     this.#holds++;
@@ -264,8 +269,8 @@ export class Compactor {
   }
 
   /**
-   * The current number of stored records minus the number of records ever written. Only compaction changes
-   * this value, so its decrease is the number of records that compaction has removed.
+   * The number of key versions stored now minus the number ever written. Writes do not change this value, so
+   * the amount by which it falls during a compaction is the number of versions removed.
    */
   get #unremoved(): number {
     const { engine, recordsWritten } = this.#options;

@@ -49,7 +49,10 @@ export interface NodeOptions {
   readonly catchUpEntries: number;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The logger for Raft's own messages, such as the steps of an election. The default is `log`. */
+  /**
+   * The logger for Raft's own messages, such as the steps of an election. Defaults to the member's general
+   * logger.
+   */
   readonly raftLog?: Logger;
   readonly prng: Prng;
   readonly state: StateMachine;
@@ -63,7 +66,10 @@ export interface NodeOptions {
   readonly onRestored: () => void;
   readonly wal: LogWriter & SnapshotLog;
   readonly snapshots: SnapshotStore;
-  /** The log as it was recovered from disk. `entries` are those after `snapshot`. */
+  /**
+   * The Raft state recovered from disk at startup: the hard state, the newest snapshot and the log entries
+   * after that snapshot.
+   */
   readonly recovered: {
     readonly hardState: HardState;
     readonly entries: readonly Entry[];
@@ -85,8 +91,8 @@ export interface NodeOptions {
   /** Maximum size of the entries in one Raft append message, in bytes. The default is 1 MiB. A single larger entry is still sent. */
   readonly appendBytesMax?: number;
   /**
-   * Size in bytes above which applied entries are dropped from the in-memory log, unless a follower needs
-   * them after a snapshot. The default is `limits.appliedLogBytesMax`.
+   * Maximum size in bytes of the applied Raft log entries that are kept in memory. More are kept if a
+   * follower needs them to catch up after receiving a snapshot. Defaults to `limits.appliedLogBytesMax`.
    */
   readonly appliedLogBytesMax?: number;
   /**

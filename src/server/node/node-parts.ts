@@ -105,8 +105,8 @@ export class NodeParts {
   readonly #readNonce: number;
 
   /**
-   * Creates the member's components. No closure may capture `recovered`, the log read at startup, because
-   * that would keep megabytes of log entries in memory.
+   * Creates the member's components. The argument `recovered` holds the Raft log that was read at startup. Do
+   * not capture it in a closure, because that would keep megabytes of entries in memory.
    */
   constructor(options: Omit<NodeOptions, "recovered">, recovered: NodeOptions["recovered"], host: NodeHost) {
     const { memberId, clock, log, state } = options;
@@ -370,11 +370,11 @@ export class NodeParts {
   }
 
   /**
-   * Picks a new, higher id for this process to put in the Raft commands that it proposes.
+   * Picks a new, higher id for this run of the member's process.
    *
-   * The id is normally the process's start time. If the system clock was set back, that id is lower than the
-   * one used before the restart, and the state machine skips the commands as outdated. The new id includes a
-   * random offset, so that the next restart does not pick it again.
+   * Every proposed command carries this id, and commands with a lower id than the member used before are
+   * skipped. The id is normally the process's start time, so it can be too low if the system clock was set
+   * back. A random offset keeps the next restart from picking the same id.
    */
   #beginIncarnation(): void {
     const incarnationId =

@@ -14,13 +14,13 @@ import type { Command } from "./command.ts";
 /** Maximum number of leases in the permission cache. The cache is cleared when it is full. */
 const CACHED_LEASES_MAX = 10_000;
 /**
- * The check whether a user may write all keys of a lease is cached per set of write permissions. This is the
- * maximum number of cached results for one lease.
+ * Maximum number of cached answers, per lease, to the question "may this user write all keys attached to the
+ * lease?".
  */
 const WRITERS_PER_LEASE_MAX = 100;
 /**
- * Number of keys whose permissions are checked before yielding to the event loop, which takes one or two
- * milliseconds.
+ * Number of keys whose permissions are checked before yielding to the event loop. Checking this many keys
+ * takes one or two milliseconds.
  */
 const KEYS_PER_SLICE = 5_000;
 
@@ -32,13 +32,13 @@ const KEYS_PER_SLICE = 5_000;
 interface LeaseCacheEntry {
   readonly authRevision: number;
   /**
-   * A counter that changes whenever a key is attached to the lease, as it was when write permission for the
-   * lease's keys was last checked. If the counter has changed since, the check must be repeated.
+   * Detects that this cached permission check is stale. Each lease has a counter that changes whenever a key
+   * is attached to it, and this is the counter's value at the time of the check.
    */
   attachment: number;
   /**
-   * Cached answers to "may this user write all keys of the lease?". Maps a user's writable key ranges to a
-   * key of the lease that the user may not write, or to undefined if the user may write them all.
+   * Caches whether users may write all keys attached to the lease. Each map key is the set of key ranges that
+   * a user may write. The map value is an attached key outside those ranges, or undefined if there is none.
    */
   readonly unwritable: Map<KeyRanges, ByteString | undefined>;
 }

@@ -7,9 +7,9 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Derives the cluster's fingerprint from the id of the first command in its log. The fingerprint tells apart
- * clusters that share a cluster id, because it includes the start time of the process that proposed the
- * command.
+ * Returns an identifier that tells apart clusters with the same cluster id. It is built from the first
+ * command in the Raft log: the id of the member that proposed it, and the start time of that member's
+ * process.
  */
 export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): string {
   return `${proposer.toString(16)}-${incarnationId.toString(36)}`;
@@ -37,8 +37,8 @@ export class ClusterFingerprint {
   }
 
   /**
-   * Restores the cluster fingerprint (a value that tells apart clusters with the same ids) from a snapshot.
-   * `text` is empty if the cluster is new or was just restored from a backup.
+   * Restores from a snapshot the identifier that tells this cluster apart from others with the same cluster
+   * id. The identifier (`text`) is empty if the cluster is new or was just restored from a backup.
    */
   restore(text: string): void {
     this.#text = text;

@@ -1,6 +1,6 @@
 /**
- * Makes it safe for a member to retry a Raft proposal. The state machine consults this module before it
- * applies a command.
+ * Detects commands that appear in the Raft log more than once, so that a member can safely retry a proposal
+ * without it being applied twice.
  */
 
 import type { CommandId } from "./command-codec.ts";
@@ -13,18 +13,18 @@ import type { CommandId } from "./command-codec.ts";
 const MISSING_RANGES_MAX = 1_000;
 
 /**
- * Records which commands from a member's latest process have been applied, so that duplicates can be skipped.
- * All sequence numbers up to `last` count as applied, except those in `missing`. Snapshots store this as the
- * `Session` message.
+ * Records which of a member's commands have been applied, so that duplicates can be skipped. A member numbers
+ * its commands anew after each restart, and only the latest run is tracked. All numbers up to `last` count as
+ * applied, except those in `missing`.
  */
 export interface AppliedSequences {
   readonly proposer: bigint;
   readonly incarnationId: number;
   readonly last: number;
   /**
-   * Sequence numbers of this member's commands that were overtaken by a later command and have not been
-   * applied yet. They are stored as ascending ranges: [from, to, from, to, ...]. Only about the newest 1,000
-   * ranges are kept.
+   * Gaps in the sequence numbers of this member's applied commands. A gap arises when a command is applied
+   * before an earlier one. The gaps are stored in ascending order as [from, to, from, to, ...], and only
+   * about the newest 1,000 are kept.
    */
   readonly missing: readonly number[];
 }
@@ -56,7 +56,10 @@ interface MutableSequences {
 export class CommandDedup {
   readonly #byMember = new Map<bigint, MutableSequences>();
 
-  /** Records a command that is about to be applied, and returns whether to apply it. */
+  /**
+   * Checks whether a committed command is a duplicate or outdated. If it is neither, records it as applied
+   * and returns "first".
+   */
   record(proposer: bigint, incarnationId: number, sequence: number): DedupVerdict {
     const applied = this.#byMember.get(proposer);
     if (applied === undefined || incarnationId > applied.incarnationId) {
@@ -79,8 +82,8 @@ export class CommandDedup {
   }
 
   /**
-   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied.
-   * Returns 0 if there is none or the member was removed.
+   * Returns the id of the latest run of a member's process from which a command has been applied. Returns 0
+   * if there is no such run or the member was removed.
    */
   incarnationOf(proposer: bigint): number {
     return this.#byMember.get(proposer)?.incarnationId ?? 0;

@@ -1,6 +1,6 @@
 /**
- * Derives the membership and the cluster fingerprint from log entries that have not been applied yet. A
- * starting member needs both for its identity checks, before it has replayed its log.
+ * Works out from the Raft log, without applying it, which cluster a starting member belongs to and who the
+ * members are. The member needs this to check its identity before it replays the log.
  */
 
 import type { Member } from "../../codec/index.ts";
@@ -21,8 +21,8 @@ export interface RecoveredMembership {
    */
   readonly members: readonly Member[];
   /**
-   * A value that tells apart clusters with the same ids. It is derived from the first committed command, and
-   * is empty if there is none.
+   * An identifier that tells this cluster apart from others with the same cluster id. It is derived from the
+   * first committed command in the Raft log, and is empty if there is none.
    */
   readonly clusterFingerprint: string;
 }

@@ -8,9 +8,9 @@ import type { Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, OPEN_END } from "../../lib/bytes.ts";
 
 /**
- * One change to one key. etcd stores such a record under the revision (main, sub), where main is
- * `modRevision`. A tombstone has no value, version, createRevision or lease. Records are immutable, so
- * responses use them as KeyValues without copying.
+ * One change to one key: a put or a deletion (tombstone). `modRevision` is the revision of the change, and
+ * `sub` is its position within that revision. A tombstone has no value, version, createRevision or lease.
+ * Records are immutable, so responses can use them without copying.
  */
 export interface VersionedRecord {
   readonly key: ByteString;
@@ -25,7 +25,7 @@ export interface VersionedRecord {
 
 /**
  * Result of a range read: the records in key order, and the total number of keys in the range regardless of
- * the limit. The total may be too low if the read was requested with `isCounted` set to false.
+ * the limit. The total may be too low if the caller said that it does not need it.
  */
 export interface RangeRead {
   readonly records: VersionedRecord[];
@@ -61,9 +61,12 @@ export function isBeforeEnd(key: ByteString, end: ByteString): boolean {
  */
 export const keysPerSliceMax = 10_000;
 
-/** Synchronous reads from an engine, or from data that was prefetched from it. */
+/**
+ * Reads keys synchronously, either directly from a storage engine or from data that was loaded from disk in
+ * advance.
+ */
 export interface EngineView {
-  /** Number of keys that a long range read processes in one time slice before it yields to the event loop. */
+  /** Number of keys that a long range read processes before it yields to the event loop. */
   readonly keysPerSlice: number;
   /** Returns the newest record of `key`, or undefined if the key does not exist. */
   latest(key: ByteString): VersionedRecord | undefined;
@@ -79,23 +82,21 @@ export interface EngineView {
   /** Returns the number of live keys in the interval at `revision`. */
   count(interval: KeyInterval, revision: number): number;
   /**
-   * Reads or counts the keys in a range, and yields to the event loop periodically. Records appended in the
-   * meantime are ignored.
+   * Reads the keys in a range, yielding to the event loop periodically. Writes made in the meantime are
+   * ignored. Only the memory engine has this method and its counterpart for counting keys.
    *
    * The caller must prevent compactions above `revision` until the read finishes. Pass false as `isCounted`
-   * if the total key count is not needed. Only the memory engine has these methods, because the disk engine
-   * already limits the size of a read.
+   * if the total key count is not needed.
    */
   rangeSliced?(interval: KeyInterval, revision: number, limit: number, isCounted?: boolean): Steps<RangeRead>;
   countSliced?(interval: KeyInterval, revision: number): Steps<number>;
 }
 
 /**
- * Describes a key or range that will be read, so that the storage engine can load it from disk in advance. A
- * list of these is called a read set.
+ * Describes a key or range that the storage engine should load from disk before it is read.
  *
- * If `revision` is undefined, the current state is read, and the engine need not load the tombstones of
- * deleted keys. `limit` is the maximum number of keys, where 0 means all.
+ * `revision` is the revision to read, or undefined for the current one. `limit` is the maximum number of
+ * keys, where 0 means all.
  */
 export type PrefetchRequest =
   | { readonly kind: "key"; readonly key: ByteString; readonly revision: number | undefined }
@@ -105,13 +106,13 @@ export type PrefetchRequest =
       readonly revision: number | undefined;
       readonly limit: number;
       /**
-       * If true, the range may be prefetched without its values. Use this only for read-only requests, or if
-       * nothing is written before the range is read.
+       * If true, the storage engine may load only the keys of the range and omit their values. Set this only
+       * if the request writes nothing before it reads the range.
        */
       readonly isKeysOnly?: boolean;
       /**
-       * False if the caller does not need the range's total key count when it exceeds the limit. Use this
-       * only for read-only requests.
+       * If false, the storage engine may stop counting the keys in the range once there are more than
+       * `limit`. Set it to false only for read-only requests.
        */
       readonly isCounted?: boolean;
     }
@@ -132,17 +133,19 @@ export type KeyPrefetchRequest = PrefetchRequest & { readonly kind: "key" };
  */
 export const keysLoadedMin = 32;
 
-/** Prefetches data for an engine that does not keep everything in memory. */
+/**
+ * Loads keys from disk in advance, so that they can then be read synchronously. Only a storage engine that
+ * keeps data on disk needs this.
+ */
 export interface EngineLoader {
   /**
-   * Loads the keys and ranges that upcoming commands will use, so that the storage engine can read them
-   * synchronously until the next call.
+   * Loads from disk the keys and ranges that upcoming commands will use. They can then be read synchronously
+   * until the next call.
    *
-   * @param readSet - The keys and ranges to load. They must cover every key that will be written. A range
-   *   with a limit does not count for this, but a page of keys does.
-   * @returns How many entries of `readSet` were loaded, counted from the first. If they do not all fit in
-   *   memory, the result is 0. The exception is a list of only single keys, of which at least `keysLoadedMin`
-   *   are loaded.
+   * @param readSet - What to load. Every key that will be written must be covered by an item, and an item of
+   *   kind "range" with a limit does not cover any.
+   * @returns How many items were loaded, counted from the first. The result is 0 if they do not all fit in
+   *   memory. However, if all items are single keys, at least `keysLoadedMin` are loaded.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
   /**
@@ -153,17 +156,16 @@ export interface EngineLoader {
   /** Approximate limit on the memory that one response may use for the records it loads, in bytes. */
   readonly responseBytesMax: number;
   /**
-   * Prefetches the keys and ranges in `readSet` from the current state, and returns a reader for exactly that
-   * data.
+   * Loads the keys and ranges in `readSet` from disk, and returns a synchronous reader for that data.
    *
-   * Rejects with a RequestError if the ranges are larger than `bytesMax`, which defaults to responseBytesMax
-   * and cannot exceed it. If `isForResponse` is set, single keys that have to be read from disk also count
-   * towards that size.
+   * @param isForResponse - If true, the size limit also covers single keys read from disk, not just ranges.
+   * @param bytesMax - The size limit. Its default and maximum is `responseBytesMax`.
+   * @throws RequestError if the data exceeds the size limit.
    */
   view(readSet: readonly PrefetchRequest[], isForResponse?: boolean, bytesMax?: number): Promise<EngineView>;
   /**
-   * Prefetches as many of the requested keys as fit in the memory limit of one prefetch, for callers that
-   * read the history page by page. Returns a reader for those keys, and their number as `count`.
+   * Loads the requested keys from disk until a memory limit is reached. Returns a synchronous reader for the
+   * loaded keys (`view`) and how many were loaded (`count`).
    */
   viewKeys(
     readSet: readonly KeyPrefetchRequest[],
@@ -177,14 +179,14 @@ export interface EngineLoader {
  */
 export interface IncrementalWrite {
   /**
-   * Loads from disk the data that the next step of a large write needs: a page of keys, a range, or at most
-   * `keysLoadedMin` single keys. If a range exceeds the response size limit, reading it later throws a
-   * RequestError.
+   * Loads from disk the data for the next step of a large write: one key range, part of one, or at most
+   * `keysLoadedMin` single keys. If a range is too large for a response, a RequestError is thrown later, when
+   * the range is read.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<void>;
   /**
-   * Completes the write. Call this once all records are appended and the state machine has recorded the
-   * command as applied.
+   * Completes a large write that was applied in several steps. Call this after all of its changes are
+   * appended and the state machine has marked its command as applied.
    */
   end(): void;
   /** Abandons a partly applied write. The engine is unusable afterwards. */
@@ -194,19 +196,19 @@ export interface IncrementalWrite {
 /** Reads records in revision order. */
 export interface RecordCursor {
   /**
-   * Returns the next records, at most about `countMax`, or none at the end. Returns a promise if it must read
-   * from disk. Calls must not overlap.
+   * Returns the next batch of roughly `countMax` key versions or fewer. The batch is empty when none are
+   * left. If the cursor must read from disk, it returns a promise that must settle before the next call.
    */
   next(countMax: number): readonly VersionedRecord[] | Promise<readonly VersionedRecord[]>;
   /** Releases the cursor. Call this exactly once, also after an error. */
   close(): void;
 }
 
-/** Reads, in batches, the records that survive a compaction. */
+/** A cursor that returns, in batches, the key versions that a given compaction does not remove. */
 export interface KeptCursor {
   /**
-   * Scans up to `scannedMax` records and returns those that the compaction keeps. Call this until `isLast` is
-   * true.
+   * Examines up to `scannedMax` more key versions and returns those that the compaction does not remove. The
+   * result's `isLast` is true when none are left to examine.
    */
   next(scannedMax: number): { readonly records: readonly VersionedRecord[]; readonly isLast: boolean };
 }
@@ -237,11 +239,14 @@ export interface Engine extends EngineView {
    */
   countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number;
   /**
-   * Returns up to `limit` (at least 1) live keys from the start of the interval, for a write that processes a
-   * range page by page. The disk engine returns fewer keys if their values are large.
+   * Returns the first `limit` existing keys of a key range, so that a write can process a large range in
+   * parts. `limit` must be at least 1. The disk engine returns fewer keys if their values are large.
    */
   page(interval: KeyInterval, limit: number): KeyPage;
-  /** Appends the records of one write transaction, or the next part of a large one. */
+  /**
+   * Stores the key changes of one write transaction. A large transaction may pass its changes in several
+   * calls.
+   */
   append(records: readonly VersionedRecord[]): void;
   /**
    * Returns a cursor over the records with fromRevision <= modRevision <= toRevision. The cursor may or may
@@ -250,8 +255,8 @@ export interface Engine extends EngineView {
    */
   records(fromRevision: number, toRevision: number): RecordCursor;
   /**
-   * Returns a cursor over the records that survive a compaction at `revision`, limited to those between
-   * `fromRevision` and `toRevision`. The cursor can be used while that compaction runs. Only the memory
+   * Returns a cursor over the key versions from `fromRevision` to `toRevision`, leaving out those that a
+   * compaction at `revision` removes. The cursor can be used while that compaction runs. Only the memory
    * engine has this method.
    */
   kept?(fromRevision: number, toRevision: number, revision: number): KeptCursor;
@@ -264,8 +269,8 @@ export interface Engine extends EngineView {
   /** Returns the key and record counts, and the sizes that the quota and the Status RPC use. */
   stats(): EngineStats;
   /**
-   * Returns the storage used, in bytes: the estimated size of the files for the disk engine,
-   * stats().sizeBytes for the memory engine.
+   * Returns the storage used, in bytes. The disk engine estimates the size of its files, and the memory
+   * engine reports the size of all stored key versions.
    */
   storedBytes(): number;
   /** Starts loading a snapshot. The engine's contents stay unchanged until commit(). */
@@ -278,8 +283,8 @@ export interface Engine extends EngineView {
  */
 export interface EngineReplacement {
   /**
-   * Adds records, in ascending (modRevision, sub) order across all calls. If a promise is returned, await it
-   * before the next call.
+   * Adds key versions from the snapshot being loaded. Across all calls, they must arrive in the order in
+   * which they were originally written. If a promise is returned, await it before the next call.
    */
   append(records: readonly VersionedRecord[]): void | Promise<void>;
   /**
@@ -301,8 +306,8 @@ export interface EngineStats {
    */
   readonly sizeBytes: number;
   /**
-   * Size of the newest record of each live key, which is about what a compaction at the current revision
-   * would keep.
+   * Total size in bytes of the latest versions of all existing keys. This is roughly what would remain after
+   * a compaction at the current revision.
    */
   readonly sizeInUseBytes: number;
 }

@@ -8,8 +8,8 @@ import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 
 /**
- * Temporary name of the fully converted member directory during a conversion from etcd. It is renamed to
- * `member` once etcd's directory of that name has been moved away.
+ * Temporary name of MetaStore's new `member` directory while an etcd data directory is being converted. The
+ * directory gets its final name once etcd's own `member` directory has been moved away.
  */
 const SUCCESSOR = "member.next";
 const ASIDE = "member.etcd";
@@ -43,11 +43,11 @@ export function usedByEtcd(path: string, why?: string): UsageError {
 }
 
 /**
- * Replaces etcd's `member` with `staging`, which must be complete and durable, and keeps etcd's files under
- * another name.
+ * Replaces the `member` directory of an etcd data directory with the converted copy at `staging`. The copy
+ * must be complete and durable. etcd's directory is kept under another name.
  *
- * Renaming etcd's directory is the commit point. Before it, etcd can still run on the directory and the
- * converted copy is discarded after a crash. After it, finishTakeOver() completes the replacement.
+ * After a crash, the replacement is completed if etcd's directory was already renamed, and is undone
+ * otherwise.
  */
 export async function replaceEtcd(fs: Fs, path: string, staging: string): Promise<void> {
   let aside = join(path, ASIDE);
@@ -57,12 +57,18 @@ export async function replaceEtcd(fs: Fs, path: string, staging: string): Promis
   await finishTakeOver(fs, path);
 }
 
-/** Returns whether a converted member directory exists that has not been renamed to `member` yet. */
+/**
+ * Returns whether the conversion of an etcd data directory is unfinished: the converted data exists but still
+ * has its temporary name.
+ */
 export async function holdsSuccessor(fs: Fs, path: string): Promise<boolean> {
   return (await fs.stat(join(path, SUCCESSOR))) !== undefined;
 }
 
-/** Completes an interrupted replaceEtcd(), or rolls it back if it had not reached its commit point. */
+/**
+ * Finishes replacing etcd's `member` directory with the converted copy, for example after a crash. If etcd's
+ * directory has not been moved away yet, deletes the copy instead.
+ */
 export async function finishTakeOver(fs: Fs, path: string): Promise<void> {
   if (!(await holdsSuccessor(fs, path))) return;
   const [successor, member] = [join(path, SUCCESSOR), join(path, "member")];

@@ -28,9 +28,9 @@ import { costOf } from "./record-cost.ts";
 import { RecordLog } from "./record-log.ts";
 
 /**
- * Number of keys after which a range read stops comparing each key with the end of the range. It then counts
- * the keys in the range and reads that many, which takes half the time. For shorter ranges, counting would
- * cost more than it saves.
+ * Number of keys after which a range read switches to a faster method. Instead of comparing each key with the
+ * end of the range, it counts the range's keys once and reads that many. Counting does not pay off for
+ * shorter ranges.
  */
 const COMPARED_KEYS_MAX = 64;
 
@@ -276,8 +276,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Adds a record from a snapshot. Records of the same key are combined into one version history later, when
-   * the keys are sorted.
+   * Adds one key version from a snapshot that is being loaded. Versions of the same key are grouped later,
+   * when the keys are sorted.
    */
   #load(record: VersionedRecord, order: KeyOrder): void {
     const history = new KeyHistory(record);
@@ -323,8 +323,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Reads the rest of a range that has many keys, at the current revision. `records` holds the key-value
-   * records read so far, and `cursor` points to the next key.
+   * Finishes reading a large key range at the current revision. `records` holds the key-value pairs read so
+   * far, and `cursor` points to the next key.
    */
   #longRange(
     interval: KeyInterval,

@@ -250,8 +250,8 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Makes all up-to-date watchers read their events from the store's history. This is used for a write
-   * transaction whose changes are not available in memory.
+   * Switches all up-to-date watchers from live delivery to reading events from the store's history. This is
+   * needed when the changes of a write transaction are not available in memory.
    */
   #readHistoryFrom(revision: number): void {
     const pin = this.#pinHistory();

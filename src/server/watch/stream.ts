@@ -14,15 +14,12 @@ import type { Watcher, WatcherStream } from "./watcher.ts";
 import { createWatchOptions } from "./watcher.ts";
 
 /**
- * Progress requests are not coalesced on a stream with at most this many watchers, because checking them
- * takes only microseconds.
+ * A watch stream with at most this many watchers handles each progress request separately. With more
+ * watchers, requests that arrive together are combined to save time.
  */
 const FEW_WATCHERS = 100;
 
-/**
- * Estimated heap usage of one watcher, excluding its keys, in bytes. The next constant is the estimate for
- * remembering the id of a cancelled watcher.
- */
+/** Estimated heap usage of one watcher, excluding its keys, in bytes. */
 const WATCHER_BYTES = 512;
 const ENDED_ID_BYTES = 64;
 
@@ -36,13 +33,13 @@ export interface StreamHost {
   /** The newest revision of the store. */
   readonly currentRevision: number;
   /**
-   * Every event up to this revision has been dispatched to the up-to-date watchers, unless
-   * `hasPendingLargeCommit` is true.
+   * The latest revision whose events have been sent to all watchers that are not lagging. While a large
+   * transaction is still being delivered (`hasPendingLargeCommit`), some of those events may be outstanding.
    */
   readonly notifiedRevision: number;
   /**
-   * True while the events of a large transaction are being dispatched to watchers in several steps. Until
-   * that ends, even up-to-date watchers may lack events of a revision that already counts as dispatched.
+   * True while the events of a large transaction are being delivered to watchers over several event-loop
+   * iterations. During that time, even a watcher that is not lagging may lack some recent events.
    */
   readonly hasPendingLargeCommit: boolean;
   /** Starts delivering events to a watcher, beginning at its `nextRevision`. */
@@ -85,8 +82,8 @@ export class HubStream implements WatchStream, WatcherStream {
   #isClosed = false;
   #progressTimer: Timer | undefined;
   /**
-   * Number of progress requests received in this event-loop iteration. They are counted only on streams with
-   * many watchers.
+   * Number of watch progress requests that this stream has received in the current event-loop iteration.
+   * Streams with few watchers do not keep this count.
    */
   #progressRequests = 0;
 
@@ -164,9 +161,9 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   /**
-   * Handles a client's progress request: sends a progress notification if the stream has watchers, all are up
-   * to date, and there is no backpressure. With many watchers that check is slow, so repeated requests in one
-   * event-loop iteration share a check.
+   * Handles a client's request for a watch progress notification. The notification is sent only if the stream
+   * has watchers, none of them lags, and the stream can accept more output. On a stream with many watchers,
+   * requests that arrive together are combined to save time.
    */
   requestProgress(): void {
     if (this.#isFull || this.#watchers.size === 0) return;

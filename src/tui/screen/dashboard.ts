@@ -31,8 +31,8 @@ export interface DashboardOptions {
    */
   readonly moveLeader?: (memberId: string) => Promise<void>;
   /**
-   * Kills, starts, pauses or resumes a member of the local demo cluster (the playground). Resolves with a
-   * description of the result.
+   * Kills, starts, pauses or resumes a member of the local test cluster that `metastore playground` starts.
+   * Resolves with a description of the result.
    */
   readonly injectFault?: (action: FaultAction, memberName: string) => Promise<string>;
 }

@@ -19,7 +19,8 @@ const REQUEST_BYTES_MAX = limits.auditLineBytesMax / 2;
 const KEY_BYTES_MAX = 512;
 const TEXT_LENGTH_MAX = 256;
 /**
- * Request fields that hold stored values, which the audit log omits. `union` is the operand of a comparison.
+ * Request fields that the audit log omits because they can contain the value of a key. The field `union`
+ * holds what a transaction's condition compares against.
  */
 const VALUE_FIELDS: ReadonlySet<string> = new Set(["value", "union"]);
 const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd"]);

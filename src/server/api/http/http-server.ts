@@ -30,8 +30,8 @@ export interface HttpServerOptions {
   readonly address: HttpAddress | undefined;
   readonly tls: TlsSource | undefined;
   /**
-   * A request with `Expect: 100-continue` that declares a body larger than this gets no "100 Continue", so it
-   * is rejected before the upload.
+   * Largest declared request body, in bytes, for which the server answers `Expect: 100-continue` with "100
+   * Continue". A larger request is thus rejected before its body is uploaded.
    */
   readonly bodyBytesMax: number;
   /** Limits the number of open connections. If undefined, there is no limit. */

@@ -16,8 +16,9 @@ export interface LazyListener {
 }
 
 /**
- * Returns a listener that calls `create` on first use. Requests wait, in order, until `create` resolves. If
- * it rejects, their connections are closed.
+ * Returns an HTTP request handler that calls `create` on first use to build the real handler. Requests wait
+ * in order until the real handler is ready. If `create` fails, the connections of the waiting requests are
+ * closed.
  */
 export function lazyListener(create: () => Promise<RequestListener>): LazyListener {
   let created: RequestListener | undefined;

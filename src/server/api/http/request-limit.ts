@@ -9,8 +9,8 @@ import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-
 import { sendPlainError } from "./errors.ts";
 
 /**
- * Number of gRPC streams that one HTTP/1.1 request counts as in the limit on open requests. The ratio
- * reflects their approximate heap use.
+ * Weight of one HTTP/1.1 request in the server's limit on open requests. A gRPC stream has weight 1. The
+ * weights reflect approximate heap use.
  */
 const REQUEST_WEIGHT = 4;
 /**

@@ -39,9 +39,9 @@ import type { ServiceContext } from "./shared/service-context.ts";
 /** The permission that RoleGet reports for the role `root`: read and write access to all keys. */
 const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
 /**
- * Creates the handlers of the Auth service. Queries run after a read barrier. Changes go through the Raft log
- * and require the root role once authentication is enabled. Passwords are hashed first, so plain text never
- * reaches the log.
+ * Creates the handlers of etcd's Auth service. Reads of users and roles are linearizable. Changes go through
+ * the Raft log and require the root role once authentication is enabled. Passwords are hashed before they
+ * enter the log.
  */
 export function createAuthService(context: ServiceContext): Record<string, MethodHandler> {
   const handlers = { ...queryHandlers(context), ...changeHandlers(context) };

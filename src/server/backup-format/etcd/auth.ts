@@ -1,4 +1,7 @@
-/** Converts users and roles to and from etcd's `auth`, `authUsers` and `authRoles` buckets. */
+/**
+ * Converts users and roles to and from the format of etcd's bbolt database, where they are stored in the
+ * buckets `auth`, `authUsers` and `authRoles`.
+ */
 
 import {
   decoder,
@@ -40,7 +43,10 @@ function byName<T extends { readonly name: string }>(all: readonly T[], encode: 
     .sort(([left], [right]) => Buffer.compare(left, right));
 }
 
-/** Decodes etcd's auth buckets into MetaStore's encoded auth records. Throws DecodeError. */
+/**
+ * Converts the users and roles in an etcd backup to the binary form in which MetaStore stores them. Throws
+ * DecodeError if they are malformed.
+ */
 export function authRecordsOf({ auth, authRoles, authUsers }: AuthBuckets): ByteString {
   const found = new Map(
     auth.map(([key, value]) => [Buffer.from(key).toString("latin1"), Buffer.from(value)]),

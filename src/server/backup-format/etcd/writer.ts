@@ -1,5 +1,6 @@
 /**
- * Encodes a member's state as etcd's buckets, streaming the result and yielding to the event loop as it goes.
+ * Writes a member's data as a backup in etcd's bbolt database format. The output is streamed, so that a large
+ * backup does not block the event loop.
  */
 
 import { encodeAlarmMember } from "../../../codec/index.ts";
@@ -209,11 +210,10 @@ function keyBucket(
 }
 
 /**
- * Yields the entries of the "key" bucket of an etcd backup.
+ * Yields the entries of the "key" bucket of an etcd backup, one for each stored key version.
  *
- * etcdutl takes a backup's revision from the last entry. So if the store's current revision is above 1 and
- * newer than every stored key version, an empty entry with that revision is appended. `etcdutl snapshot
- * restore --bump-revision` does the same.
+ * etcdutl reads a backup's revision from the last entry. An empty entry with the store's current revision is
+ * therefore added if that revision is above 1 and no key version has it.
  */
 async function* entriesOf(
   pages: MaybeAsyncIterable<readonly VersionedRecord[]>,

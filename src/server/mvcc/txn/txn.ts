@@ -17,8 +17,8 @@ import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /**
- * Multiplier for the number of keys that a transaction may examine before it yields to the event loop. It is
- * applied to the corresponding limit for Range requests, which do more work per key.
+ * Ratio between the number of keys that a transaction and a Range request may each examine before yielding to
+ * the event loop. A transaction may examine more, because it does less work per key.
  */
 const VISITS_PER_READ = 2;
 /**
@@ -33,9 +33,10 @@ export class TxnTimeSlice {
   #keys = 0;
 
   /**
-   * Creates the work counter that tells a long transaction when to yield to the event loop.
+   * Creates a counter of processed keys that tells a long transaction when to yield to the event loop.
    *
-   * @param keysPerSlice - The number of keys that a Range request reads between two yields.
+   * @param keysPerSlice - How many keys a Range request reads before it yields. The transaction's limit is a
+   *   multiple of this number.
    */
   constructor(keysPerSlice: number) {
     this.#keysMax = VISITS_PER_READ * keysPerSlice;
@@ -66,7 +67,10 @@ export class TxnTimeSlice {
  */
 export interface ChosenTxn {
   readonly succeeded: boolean;
-  /** Number of compares evaluated, up to the first that failed. Excludes those of nested transactions. */
+  /**
+   * Number of the transaction's conditions that were evaluated. Evaluation stops at the first false
+   * condition. Conditions of nested transactions are not counted.
+   */
   readonly comparesDone: number;
   readonly operations: readonly ChosenOperation[];
 }
@@ -131,8 +135,9 @@ function* choose(
 }
 
 /**
- * Throws the first error that a chosen operation would cause (compacted, futureRevision, leaseNotFound or
- * keyNotFound). Call this before anything is changed.
+ * Checks that every operation in a transaction's selected branches can succeed. Otherwise throws the first
+ * error: compacted, futureRevision, leaseNotFound or keyNotFound. Call this before the transaction changes
+ * anything.
  */
 export function* assertRunnable(
   chosen: ChosenTxn,

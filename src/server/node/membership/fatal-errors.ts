@@ -7,7 +7,7 @@ import type { Member } from "../../../codec/index.ts";
 import { UsageError } from "../../../lib/errors.ts";
 import type { StopReason } from "../peer-network.ts";
 
-/** The member that a fatal error's message describes. */
+/** Identifies the local member in the error message that it prints when it has to exit. */
 
 interface StartedMember {
   readonly id: bigint;

@@ -49,9 +49,9 @@ export interface Handshake {
   /** Random id of the sender's process, which changes at every restart. */
   readonly process: string;
   /**
-   * Lets the receiver of a handshake detect that a second process may be using its member id. If the sender
-   * already has a recently active connection to that member, this is the id of the process at the other end.
-   * It is "" if the sender reports no such connection.
+   * The id of the process that the sender is already connected to under the receiver's member id, or "" if it
+   * reports none. If this is not the receiver's own process id, two processes may be running as the same
+   * member.
    */
   readonly connectedProcess: string;
 }

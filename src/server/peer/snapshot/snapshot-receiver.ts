@@ -32,8 +32,8 @@ export class SnapshotReceiver {
   readonly #reader: FrameReader;
   readonly #body: AsyncIterator<Buffer>;
   /**
-   * Records of the incoming snapshot that have been read from the network but are still encoded. `#next` is
-   * the index of the next record to process.
+   * Queue of the incoming snapshot's records that have been received but not yet decoded. `#next` is the
+   * index of the first unprocessed one.
    */
   #payloads: Buffer[] = [];
   #next = 0;

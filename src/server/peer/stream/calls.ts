@@ -84,8 +84,8 @@ export class Calls {
   }
 
   /**
-   * Fails all pending calls with `error`. By default, unsent calls fail as not executed and sent calls fail
-   * with an unknown outcome.
+   * Fails all pending calls to the peer with `error`. If `error` is omitted, each call gets an error that
+   * tells whether the peer may have executed it.
    */
   abort(error?: ErrorName): void {
     for (const { settle } of this.#waiting.values()) settle(error ?? NOT_EXECUTED);

@@ -42,8 +42,8 @@ export class UnstableLog {
   }
 
   /**
-   * Returns the index of the last unstable entry, or else of the unstable snapshot. Returns undefined if
-   * there is neither.
+   * Returns the index of the last Raft log entry that is not durable yet. If there is no such entry, returns
+   * the index of the snapshot waiting to be installed, or undefined if there is none.
    */
   lastIndex(): number | undefined {
     if (this.#entries.length > 0) return this.#entries.endIndex - 1;
@@ -56,7 +56,7 @@ export class UnstableLog {
     return metadata?.index === index ? metadata.term : undefined;
   }
 
-  /** Returns the entries that have not been passed to the caller for persisting yet. */
+  /** Returns the Raft log entries that have not yet been handed to storage for writing. */
   nextEntries(): Entry[] {
     return this.#entries.slice(this.#offsetInProgress, this.#entries.endIndex, Number.POSITIVE_INFINITY);
   }

@@ -21,16 +21,15 @@ import {
 } from "./layout.ts";
 
 /**
- * Number of keys in the first page that a range scan reads from the database, if the scan has no limit or
- * reads a past revision. Later pages double in size, up to a maximum. A scan at a past revision also visits
- * keys in batches of this size.
+ * Number of keys that an unlimited or historical range scan fetches in its first read from RocksDB. Later
+ * reads double in size, up to a maximum. A historical scan also processes keys in batches of this size.
  */
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES = 1_048_576;
 /**
- * Number of records that a range scan may read from the database at once without knowing or limiting their
- * size in bytes.
+ * Maximum number of records that a range scan fetches in one database read when their sizes are unknown and
+ * the read has no byte limit.
  */
 const UNSIZED_KEYS_MAX = 16;
 
@@ -41,16 +40,19 @@ const UNSIZED_KEYS_MAX = 16;
 export interface ReadPoint {
   readonly database: DiskDatabase;
   readonly layout: DiskLayout;
-  /** The layers (in-memory batches of records not yet in the database), oldest first. */
+  /**
+   * The batches of records that were in memory and not yet written to RocksDB when the read began, oldest
+   * first.
+   */
   readonly layers: readonly DiskLayer[];
   /** The store's newest revision when the read began. */
   readonly revision: number;
 }
 
 /**
- * Looks up the newest record of `key` at or before `revision` among the records that are still in memory.
- * Normally the search also stops on learning that the key did not exist. With `needsTombstone`, it continues
- * until it finds a record, such as that of the key's deletion.
+ * Returns the newest version of `key` at or before `revision`, searching only the writes that are still in
+ * memory. If `needsTombstone` is true, a deleted key is reported by its deletion record instead of merely as
+ * absent.
  */
 export function newestInLayers(
   { layers }: ReadPoint,
@@ -97,8 +99,8 @@ export async function newestOldVersion(
 }
 
 /**
- * Returns, in key order, the entries for `interval` from the batches of records that are still in memory. If
- * `limit` is not 0, stops after `limit + 1` live keys, because a scan with that limit never needs more.
+ * Returns the changes to a key range that are in memory and not yet in RocksDB, in key order. A non-zero
+ * `limit` ends the list after `limit + 1` keys that are not deleted.
  */
 function layerEntries(
   point: ReadPoint,
@@ -139,9 +141,9 @@ export interface ScanOptions {
 }
 
 /**
- * Visits the keys in a range that existed at the requested revision. The caller captures the engine's state
- * (`point`) first, and no record may be written between that and this call. To respond sooner, the promise
- * resolves without waiting for the database iterators to close.
+ * Calls `visit` for the keys in a range that existed at the requested revision. `point` is the storage
+ * engine's state, captured with no write between the capture and this call. The promise may resolve before
+ * the database iterators have closed.
  */
 export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   if (isEmpty(options.interval)) return Promise.resolve();
@@ -159,8 +161,8 @@ export interface KeyScan {
 }
 
 /**
- * Prepares a scan of the keys in a range that existed at `revision`. The caller captures the engine's state
- * (`point`) first, and no record may be written between that and this call.
+ * Prepares a scan of the keys in a range that existed at `revision`. `point` is the storage engine's state,
+ * captured with no write between the capture and this call.
  */
 export function scanKeys(point: ReadPoint, interval: KeyInterval, revision: number): KeyScan {
   const drop = (): void => {};
@@ -286,7 +288,10 @@ interface Sources {
 
 type VisitFound = (key: ByteString, record: VersionedRecord | undefined) => boolean;
 
-/** Scans the keys at a past revision. With `isCountOnly`, records are not fetched. */
+/**
+ * Calls `visit` for the keys in a range that existed at a past revision. If `isCountOnly` is true, their
+ * values are not fetched.
+ */
 function scanHistorical(
   point: ReadPoint,
   { interval, revision }: ScanOptions,
@@ -306,8 +311,9 @@ function scanHistorical(
 }
 
 /**
- * Scans a past revision by merging, key by key, the database's current records, its old versions and the
- * records still in memory. Stops when `visit` returns false.
+ * Calls `visit` for each key that existed at a past revision, until it returns false. Each key's version
+ * comes from one of three sources: the current versions in RocksDB, the older versions in RocksDB, or the
+ * writes still in memory.
  */
 async function mergeHistorical(
   point: ReadPoint,
@@ -356,8 +362,8 @@ async function mergeHistorical(
 }
 
 /**
- * Decodes a key's newest record for a scan at `revision`. Returns undefined if the record is newer than
- * `revision`.
+ * Decodes the latest stored version of a key. Returns undefined if that version was written after `revision`,
+ * the revision being read.
  */
 function candidateOfNewest(
   key: ByteString,

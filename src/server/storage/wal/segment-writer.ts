@@ -11,7 +11,7 @@ import { encodeSegmentHeader, segmentHeaderBytes, segmentName, segmentSeed } fro
 import type { LiveSegment } from "./recovery.ts";
 import type { SegmentPreparer } from "./segment-preparer.ts";
 
-/** The settings that all segments of one log share. */
+/** The settings that all segment files of a write-ahead log share. */
 export interface SegmentIdentity {
   readonly fs: Fs;
   readonly directory: string;
@@ -21,7 +21,9 @@ export interface SegmentIdentity {
   readonly segmentBytes: number;
 }
 
-/** The state of the log at the start of a new segment, which is recorded in its header. */
+/**
+ * The state of the write-ahead log when a new segment file is started. It is stored in the new file's header.
+ */
 export interface SegmentStart {
   readonly sequence: number;
   readonly firstIndex: number;
@@ -30,7 +32,10 @@ export interface SegmentStart {
   readonly hardState: HardState;
 }
 
-/** The segment being written. Its file is opened so that every write is durable. */
+/**
+ * The segment file that the write-ahead log currently appends to. The file is opened in a mode that makes
+ * each write durable.
+ */
 export interface ActiveSegment extends LiveSegment {
   readonly file: FsFile;
   readonly sizeBytes: number;
@@ -46,8 +51,9 @@ export interface WritePosition {
 }
 
 /**
- * Creates a segment that is large enough for a frame with `bodyBytes` bytes of records. The zeros and the
- * header are made durable before the file gets its final name, so a visible segment is always complete.
+ * Creates a write-ahead log segment file with room for at least `bodyBytes` bytes of records. The file is
+ * filled with zeros, given its header and made durable under a temporary name, so that a crash cannot leave
+ * an incomplete segment.
  */
 export async function createSegment(
   identity: SegmentIdentity,
@@ -74,8 +80,8 @@ export async function createSegment(
 }
 
 /**
- * Appends frames to the log and switches to new segments. The caller must have only one call in flight at a
- * time.
+ * Appends batches of records to the write-ahead log and starts new segment files. Each call must finish
+ * before the next one begins.
  */
 export class SegmentWriter {
   readonly #identity: SegmentIdentity;
@@ -106,19 +112,22 @@ export class SegmentWriter {
   }
 
   /**
-   * True if no sync marker needs to be written to the log: either one already follows the last data frame, or
-   * the segment has no space for one.
+   * True if the write-ahead log already ends with a sync marker, or if the current file has no space for one.
+   * A sync marker is a record stating that all earlier data is durable.
    */
   get endsWithMarker(): boolean {
     return this.#endsWithMarker || !this.#hasSpace(frameHeaderBytes);
   }
 
-  /** Returns whether a frame with `bodyBytes` bytes of records fits in the active segment. */
+  /** Returns whether a batch of records of `bodyBytes` bytes fits in the current write-ahead log file. */
   fits(bodyBytes: number): boolean {
     return this.#hasSpace(dataFrameBytes(bodyBytes));
   }
 
-  /** Writes a frame, which must fit. `done` receives the frame's size in bytes once it is durable. */
+  /**
+   * Writes a batch of records to the current write-ahead log file. The caller must have checked that it fits.
+   * Once the batch is durable, `done` is called with its size in bytes.
+   */
   writeFrame(frame: FrameBuilder, done: (error: Error | undefined, bytes: number) => void): void {
     const { bytes, chain } = frame.seal(this.#frameSequence, this.#offset, this.#chain, this.#active.seed);
     this.#active.file.write([bytes], this.#offset, (error) => {
@@ -134,8 +143,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Writes a sync marker, which states that all earlier frames are durable. Does nothing if the log already
-   * ends with one, or if the segment has no space for one.
+   * Appends a marker to the write-ahead log to state that all earlier data is durable. Does nothing if the
+   * log already ends with such a marker or the current file has no space for one.
    */
   async writeMarker(): Promise<void> {
     if (this.endsWithMarker) return;
@@ -175,7 +184,10 @@ export class SegmentWriter {
     return writeFully(this.#active.file, [marker], this.#offset);
   }
 
-  /** Returns whether `bytes` more fit in the segment while leaving space for its end marker. */
+  /**
+   * Returns whether the current write-ahead log file has room for `bytes` more bytes, plus the marker that
+   * ends the file.
+   */
   #hasSpace(bytes: number): boolean {
     return this.#offset + bytes + slotBytes <= this.#active.sizeBytes;
   }

@@ -19,8 +19,8 @@ const INTEGER_MAX = 2 ** 31 - 1;
 const INTEGER_BYTES_MAX = 5;
 
 /**
- * The high bits of a field's first byte select its representation, and the low bits start an integer (RFC
- * 7541 section 6).
+ * Bit patterns and masks for the first byte of an HPACK header field. The high bits say how the field is
+ * encoded, and the low bits hold the start of an integer (RFC 7541 section 6).
  */
 const INDEXED = 0x80;
 const INDEXED_MASK = 0x7f;
@@ -41,7 +41,7 @@ const staticSizes = Uint8Array.from(
 
 /** A decoded header list. Requests with identical header blocks may share one instance. */
 export class HeaderList {
-  /** Alternating names and values in wire order, as latin1 strings. */
+  /** The HTTP/2 headers in the order received, as latin1 strings: [name, value, name, value, ...]. */
   readonly fields: readonly string[];
   /**
    * Size of all fields that were sent, as RFC 9113 section 6.5.2 defines it (name, value and 32 bytes per
@@ -54,8 +54,8 @@ export class HeaderList {
    */
   readonly isTooLarge: boolean;
   /**
-   * The caller may store its parsed form of these headers here, so that identical headers of later requests
-   * are not parsed again.
+   * Cache for the result of parsing these HTTP/2 headers. The caller fills it in, so that later requests with
+   * identical headers need no parsing.
    */
   parsed: unknown = undefined;
 
@@ -260,7 +260,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Reads an integer that starts in the low bits of the next byte, which must exist (RFC 7541 section 5.1).
+   * Reads an HPACK integer (RFC 7541 section 5.1). The caller must ensure that at least one byte of input
+   * remains.
    */
   #readInteger(source: Buffer, end: number, mask: number): number {
     const prefix = source[this.#position++]! & mask;

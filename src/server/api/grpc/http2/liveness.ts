@@ -63,11 +63,9 @@ export class PeerLiveness {
   }
 
   /**
-   * Returns whether the connection has had output waiting, but has sent no headers or data, for
-   * `limits.http2StallMsMax`.
-   *
-   * If this periodic check runs late, the extra delay is not counted, because this process caused it and not
-   * the client.
+   * Returns whether the HTTP/2 connection has been unable to send its pending output for
+   * `limits.http2StallMsMax`. Time by which this periodic check runs late is not counted, because that delay
+   * is not the client's fault.
    */
   isStalled(isWaiting: boolean, workFrames: number): boolean {
     const nowMs = this.#clock.nowMs();
@@ -80,11 +78,11 @@ export class PeerLiveness {
   }
 
   /**
-   * Periodically checks whether the client reads its responses too slowly. Returns true if the client has
-   * read nothing for several checks in a row.
+   * Returns whether the client reads its responses too slowly. Call this periodically.
    *
-   * A stricter rule is added while the server is short of memory for responses (`isContended`). The client
-   * must then have read at least a tenth of the bytes that were waiting at the previous check.
+   * A client is too slow if it has read nothing for several checks in a row. While the server is short of
+   * memory (`isContended`), a client is also too slow if it has read less than a tenth of the bytes that were
+   * unread at the previous check.
    */
   isSlowReader(unreadBytes: number, drainedBytes: number, isContended: boolean): boolean {
     const before = this.#lastCheck;

@@ -19,9 +19,12 @@ export interface RequestHead {
   readonly timeout: string | undefined;
   /** The value of `grpc-encoding`. */
   readonly encoding: string | undefined;
-  /** The regular fields (not pseudo-headers), as alternating names and values. */
+  /** The request's headers without the HTTP/2 pseudo-headers, as [name, value, name, value, ...]. */
   readonly fields: readonly string[];
-  /** The first value of each regular field, by name. Binary (`-bin`) fields are omitted. */
+  /**
+   * Maps each request header's name to its first value. HTTP/2 pseudo-headers and binary gRPC headers (names
+   * ending in `-bin`) are omitted.
+   */
   readonly metadata: ReadonlyMap<string, string>;
 }
 

@@ -6,9 +6,8 @@ import { clientFlags } from "../../../../lib/client-flags.ts";
 /**
  * Returns the "metastore serve" command line that starts a newly added member.
  *
- * In that command, `--cluster` lists one peer URL per member, and `--id` gives the new member's number. The
- * number normally selects the member's URL by its position in the list. If it would select the wrong one, the
- * command passes the right URL explicitly.
+ * By default, a member started with `--id N` takes the Nth URL in `--cluster` as its peer URL. If that would
+ * be the wrong URL, the command also sets `--initial-advertise-peer-urls`.
  */
 export function joinCommand(number: string, id: bigint, members: readonly Member[]): string {
   const ordered = members

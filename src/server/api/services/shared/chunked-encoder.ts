@@ -121,8 +121,8 @@ export function areLongKeys(keys: readonly ByteString[]): boolean {
 }
 
 /**
- * Returns whether the key-value pairs take at least 64 KiB. A response of that size is delayed while memory
- * for unread responses is exhausted.
+ * Returns whether the key-value pairs take at least 64 KiB. The server delays responses this large while too
+ * much memory is held by responses that clients have not read yet.
  */
 export function isLarge(kvs: readonly KeyValue[]): boolean {
   return kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) >= LARGE_BYTES;
@@ -137,8 +137,8 @@ export function isLongTxn(response: TxnResponse): boolean {
 }
 
 /**
- * Returns whether a transaction's results take at least 64 KiB. A response of that size is delayed while
- * memory for unread responses is exhausted.
+ * Returns whether a transaction's results take at least 64 KiB. The server delays responses this large while
+ * too much memory is held by responses that clients have not read yet.
  */
 export function isLargeTxn(response: TxnResponse): boolean {
   return bytesOfTxn(response, LARGE_BYTES) >= LARGE_BYTES;

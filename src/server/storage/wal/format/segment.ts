@@ -20,7 +20,7 @@ export const segmentHeaderBytes = sectorBytes;
 const MAGIC = Buffer.from("MSTORWAL", "latin1");
 const CHECKSUM_AT = segmentHeaderBytes - 4;
 
-/** The first 512 bytes of a segment file. */
+/** The header of a write-ahead log segment file. It occupies the first 512 bytes. */
 export interface SegmentHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -28,7 +28,7 @@ export interface SegmentHeader {
   readonly sequence: number;
   /** The index that the next Raft entry would get at the time this write-ahead log segment was created. */
   readonly firstIndex: number;
-  /** Size of the file, which never changes after its creation. */
+  /** Size of the write-ahead log segment file, in bytes. The size is fixed when the file is created. */
   readonly sizeBytes: number;
   /**
    * A random salt for the checksums, chosen once per write-ahead log. It keeps a client from storing data
