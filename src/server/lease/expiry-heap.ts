@@ -3,14 +3,12 @@
 import { assert } from "../../lib/assert.ts";
 
 /**
- * A lease's entry in the min-heap that orders leases by expiry time. Only the heap may change the entry's
- * time and position.
+ * A lease's entry in a min-heap that orders leases by deadline. Only the heap may change the entry's deadline
+ * and position.
  */
 export interface HeapNode {
   readonly id: bigint;
-  /**
-   * The time by which the heap of expiring leases orders this entry, in milliseconds on the monotonic clock.
-   */
+  /** The deadline by which this lease is ordered in the heap, in milliseconds on the monotonic clock. */
   dueMs: number;
   /** Position in the heap's array, or NOT_IN_HEAP. */
   heapIndex: number;
@@ -19,10 +17,10 @@ export interface HeapNode {
 export const NOT_IN_HEAP = -1;
 
 /**
- * A binary min-heap that orders leases by expiry time (`dueMs`). Each node stores its own array index, so
- * that it can be rescheduled or removed in O(log n). A node can be in at most one heap. The invariants are:
+ * A binary min-heap that orders leases by deadline (`dueMs`). Each node stores its own array index, so that
+ * it can be rescheduled or removed in O(log n). A node can be in at most one heap. The invariants are:
  *
- * - H1: No node expires before its parent.
+ * - H1: No node has an earlier deadline than its parent.
  * - H2: The index stored in each node is that node's actual position in the array.
  */
 export class ExpiryHeap<N extends HeapNode> {
@@ -32,7 +30,7 @@ export class ExpiryHeap<N extends HeapNode> {
     return this.#nodes.length;
   }
 
-  /** Returns the heap entry with the earliest expiry time, without removing it. */
+  /** Returns the heap entry with the earliest deadline, without removing it. */
   peek(): N | undefined {
     return this.#nodes[0];
   }
@@ -64,7 +62,8 @@ export class ExpiryHeap<N extends HeapNode> {
   }
 
   /**
-   * Removes and returns the heap entry with the earliest expiry time, unless that time is later than `nowMs`.
+   * Removes and returns the heap entry with the earliest deadline, unless that deadline is later than
+   * `nowMs`.
    */
   popDue(nowMs: number): N | undefined {
     const first = this.#nodes[0];

@@ -164,8 +164,8 @@ export class FileSnapshotStore {
 
 /**
  * Frees disk space by deleting the temporary files of unfinished snapshots. It runs without locking the data
- * directory, because the disk may be too full to create the lock file. This is safe because completed
- * snapshots are never deleted.
+ * directory, because the disk may be too full to create the lock file. This is safe because it leaves
+ * completed snapshots alone.
  */
 export async function removeTempSnapshots(fs: Fs, directory: string): Promise<void> {
   if ((await fs.stat(directory)) === undefined) return;
