@@ -39,8 +39,8 @@ export interface PeerStatus {
   /** Returns true if the member with this id was removed from the cluster. A removed id is never reused. */
   isRemoved(id: bigint): boolean;
   /**
-   * The cluster version: a number that determines which features the members may use during and after a
-   * rolling upgrade. Peers that do not support this version are rejected.
+   * The cluster version: a number that defines which commands the Raft log may contain and how they are
+   * applied. Peers that do not support this version are rejected.
    */
   readonly clusterVersion: number;
   readonly identityInfo: IdentityInfo;
