@@ -214,10 +214,7 @@ export class StateMachine {
     return contentBytesOf(this.store.stats());
   }
 
-  /**
-   * Number of bytes that count against the storage quota. This covers all stored versions of keys, plus
-   * leases and alarms.
-   */
+  /** Bytes that count against the storage quota: all stored versions of keys, plus leases and alarms. */
   get sizeBytes(): number {
     return (
       this.store.stats().sizeBytes + leaseCostBytes * this.lessor.size + alarmCostBytes * this.alarms.size
@@ -229,10 +226,7 @@ export class StateMachine {
     return leaseCostBytes * this.lessor.size + this.lessor.attachedBytes;
   }
 
-  /**
-   * The object that loads keys from disk before a command is applied. Undefined if the storage engine keeps
-   * all data in memory.
-   */
+  /** Loads keys from disk before a command is applied. Undefined with the in-memory storage engine. */
   get loader(): EngineLoader | undefined {
     return this.store.loader;
   }
