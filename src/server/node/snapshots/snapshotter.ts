@@ -231,8 +231,8 @@ export class Snapshotter {
   }
 
   /**
-   * Removes old snapshot files. If file descriptors run out, the files stay until the next snapshot or the
-   * next start.
+   * Removes old snapshot files. If disk space or file descriptors run out, the files stay until the next
+   * snapshot or the next start.
    */
   async #removeBefore(index: number): Promise<void> {
     try {

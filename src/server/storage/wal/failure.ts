@@ -1,6 +1,6 @@
 /**
- * Produces the error message and the advice that an operator sees when the write-ahead log cannot be opened
- * or written.
+ * Produces the error message and the advice that an operator sees when the write-ahead log cannot be
+ * written.
  */
 
 import { StorageFailure } from "../../../lib/errors.ts";
