@@ -1,10 +1,10 @@
 /** Polls the members of a cluster and maintains a model of its state over time. It contains no terminal code. */
 
 export { ClusterObserver, type ObserverOptions } from "./cluster-observer.ts";
-export { type ClusterSample, type MemberStatus } from "./cluster-sample.ts";
+export type { ClusterSample, MemberStatus } from "./cluster-sample.ts";
 export { failureText } from "./failure-text.ts";
-export { type ClusterEvent, type Tone } from "./model/cluster-event.ts";
-export { type ClusterHealth, type ClusterModel, type Series } from "./model/cluster-model.ts";
+export type { ClusterEvent, Tone } from "./model/cluster-event.ts";
+export type { ClusterHealth, ClusterModel, Series } from "./model/cluster-model.ts";
 export {
   bar,
   formatAge,

@@ -25,13 +25,13 @@ import {
   MESSAGE_BYTES_MAX,
   rawCall,
   same,
+  setUpTransports,
   until,
-  useTransports,
 } from "./transport-fixture.ts";
 
 /** Defines the tests of calls for one implementation. */
 export function describeCalls(create: TransportFactory): void {
-  const { start, rawSession } = useTransports(create);
+  const { start, rawSession } = setUpTransports(create);
 
   describe("gRPC transport, serving unary calls", () => {
     it("sends the handler's result, whether the handler returns it synchronously or asynchronously", async () => {

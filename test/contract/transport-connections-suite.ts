@@ -25,15 +25,15 @@ import {
   ping,
   rawCall,
   same,
+  setUpTransports,
   textOf,
   transportOptions,
   until,
-  useTransports,
 } from "./transport-fixture.ts";
 
 /** Defines the tests of connections for the implementation called `name`. */
 export function describeConnections(name: string, create: TransportFactory): void {
-  const { start, rawSocket, rawSession } = useTransports(create);
+  const { start, rawSocket, rawSession } = setUpTransports(create);
 
   describe("gRPC transport, listening for connections", () => {
     it("serves HTTP/1.1 and gRPC on the same port", async () => {

@@ -45,7 +45,7 @@ interface Fixture {
  * Returns functions that start transports and open raw connections to them. Call this inside a `describe` block; everything is
  * closed after each test.
  */
-export function useTransports(create: TransportFactory) {
+export function setUpTransports(create: TransportFactory) {
   const open: { transport: Transport; client: Client }[] = [];
   const sockets: Socket[] = [];
   const sessions: ClientHttp2Session[] = [];

@@ -7,7 +7,7 @@ export { type MemberAddress, newClusterOf } from "./cluster-bootstrap.ts";
 export { createNode, openNetwork } from "./create-node.ts";
 export { createMemberState } from "./create-state.ts";
 export { type FindMembers, withDiscoveredMembers } from "./discovery.ts";
-export { type OpenedMember } from "./first-start.ts";
+export type { OpenedMember } from "./first-start.ts";
 export { openMember, recoverLog } from "./open-member.ts";
 export { dataFormatOf, type MemberState, type MemberStorage, recover } from "./open-storage.ts";
 export { createStartContext, type StartContext } from "./start-context.ts";

@@ -25,7 +25,11 @@ import {
   unknownIdentityInfo,
 } from "../../../src/server/node/index.ts";
 import type { ClusterMembers } from "../../../src/server/peer/index.ts";
-import { clusterVersionKnown, recoverMembership, StateMachine } from "../../../src/server/state/index.ts";
+import {
+  clusterVersionKnown,
+  recoverMembership,
+  type StateMachine,
+} from "../../../src/server/state/index.ts";
 import {
   DiskEngine,
   type KeyPage,

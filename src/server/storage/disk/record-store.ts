@@ -7,16 +7,16 @@ import { assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
-import {
-  type EngineView,
-  type IncrementalWrite,
-  type KeyInterval,
-  type KeyPage,
-  type KeyPrefetchRequest,
-  type PrefetchRequest,
-  type RangeRead,
-  type RecordCursor,
-  type VersionedRecord,
+import type {
+  EngineView,
+  IncrementalWrite,
+  KeyInterval,
+  KeyPage,
+  KeyPrefetchRequest,
+  PrefetchRequest,
+  RangeRead,
+  RecordCursor,
+  VersionedRecord,
 } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
 import { collectGarbage, nextBatchStart } from "./compaction.ts";
