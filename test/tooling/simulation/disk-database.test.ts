@@ -15,7 +15,7 @@ async function valueIn(database: SimDiskDatabase): Promise<number | undefined> {
 }
 
 describe("The simulated database of the disk storage engine", () => {
-  it("keeps returning the same error for all operations after an injected failure", async () => {
+  it("keeps returning the same error for writes and range deletions after an injected failure", async () => {
     for (const fail of ["failAt", "failNext"]) {
       const database = new SimDiskDatabase({ seed: 1, ...(fail === "failAt" ? { failAt: 3 } : {}) });
       await write(database, 1);
