@@ -23,7 +23,7 @@ export interface MessageSink {
   rejectOverBudget(): void;
   /**
    * Adjusts the count of bytes held by partially received gRPC messages. A negative amount releases bytes.
-   * Returns false if a memory limit for such messages is exceeded.
+   * Returns false if the added bytes must be rejected because of a memory limit.
    */
   trackPartialBytes(bytes: number): boolean;
 }

@@ -1,5 +1,5 @@
 /**
- * Assembles the Express application that serves a member's HTTP/1.1 endpoints: health checks, version,
+ * Assembles the Express application that serves a member's HTTP/1.1 endpoints, such as health checks,
  * metrics, etcd's JSON gateway and the HTTP key API. Each port serves only some of them.
  */
 

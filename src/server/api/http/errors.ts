@@ -7,7 +7,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { type GrpcCode, grpcCode, RequestError, StatusError, StorageFailure } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
 
-/** An error response of the HTTP key API. `message` says what failed, and `hint` says what to do about it. */
+/**
+ * An error that is reported to an HTTP client. `message` says what failed, and `hint` says what to do about
+ * it.
+ */
 export class HttpError extends Error {
   override readonly name = "HttpError";
   readonly status: number;

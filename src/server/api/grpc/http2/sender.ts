@@ -42,7 +42,8 @@ interface Piece {
   readonly bytes: Buffer;
   position: number;
   /**
-   * The length of the whole gRPC message, if this queued buffer is the last part of one. Otherwise undefined.
+   * The length of the whole gRPC message or non-gRPC body chunk, if this queued buffer is the last part of
+   * one. Otherwise undefined.
    */
   readonly messageBytes: number | undefined;
 }
@@ -71,8 +72,8 @@ export abstract class SendState {
   }
 
   /**
-   * Called when a queued gRPC message has been moved to the connection's write buffer. The argument is the
-   * message's length in bytes.
+   * Called when a queued gRPC message, or a queued chunk of a non-gRPC response body, has been moved to the
+   * connection's write buffer. The argument is its length in bytes.
    */
   abstract onMessageSent(messageBytes: number): void;
   /** Called when the last frame of the response, which has the HTTP/2 END_STREAM flag, has been written. */

@@ -22,7 +22,7 @@ export interface ShutdownHost {
   flush(): void;
   /**
    * Makes the HTTP/2 connection stop reading frames and discard output that it has not yet written to the
-   * socket. Called once during shutdown, before the streams are closed.
+   * socket. Called once, when the connection is shut down or lost, before its remaining streams are closed.
    */
   onStopServing(): void;
 }
@@ -98,8 +98,8 @@ export class Shutdown {
   }
 
   /**
-   * Cancels the unfinished gRPC calls of a connection that is shutting down. A call whose whole response is
-   * queued for sending is not cancelled.
+   * Cancels the unfinished gRPC calls and HTTP requests of a connection that is shutting down. Those whose
+   * whole response is queued for sending are not cancelled.
    *
    * Returns true if the socket must stay open, because responses are unsent or the client has kept sending
    * after GOAWAY. Data that arrives at a closed socket triggers a TCP reset, and the client could then lose

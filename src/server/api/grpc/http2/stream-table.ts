@@ -54,7 +54,7 @@ export class ClosedStreams {
 export class StreamTable {
   /** The highest stream id that the client has used. All higher ids are idle. */
   lastStreamId = 0;
-  /** Streams that are paused until the client has read some of its responses. */
+  /** HTTP/2 streams that are paused because too much response data is waiting to be sent. */
   readonly blocked = new Set<Http2Stream>();
 
   readonly #open = new IntMap<Http2Stream>(STREAM_HASH_SECRET);

@@ -38,7 +38,7 @@ export interface StreamHost {
   waitUntilWritable(stream: Http2Stream): void;
   /**
    * Adds `bytes` to the count of memory held by partly received gRPC messages. A negative number subtracts.
-   * Returns false if that memory exceeds a limit.
+   * Returns false if the added bytes must be rejected because of a memory limit.
    */
   trackPartialBytes(bytes: number): boolean;
 }
@@ -86,7 +86,10 @@ export abstract class Http2Stream extends SendState {
     return false;
   }
 
-  /** Called when the client has read enough responses for this paused stream to process requests again. */
+  /**
+   * Called when this HTTP/2 stream, which was paused because too much response data was waiting to be sent,
+   * may process requests again.
+   */
   onWritable(): void {}
 
   /** Called once the HTTP/2 stream has been opened. From then on, it may send its response. */

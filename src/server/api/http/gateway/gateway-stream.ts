@@ -14,7 +14,10 @@ import { errorBody, statusOf } from "./gateway-call.ts";
 import { JsonSplitter } from "./json-splitter.ts";
 import { NdjsonWriter } from "./ndjson-writer.ts";
 
-/** Maximum number of request messages delivered per event-loop iteration. Each takes tens of microseconds. */
+/**
+ * Maximum number of request messages that a streaming call passes to its handler in one batch. Each takes
+ * tens of microseconds.
+ */
 const MESSAGES_PER_BATCH = 32;
 
 export interface GatewayStreamOptions {
@@ -30,8 +33,8 @@ export interface GatewayStreamOptions {
 }
 
 /**
- * A streaming call over HTTP. Each JSON object in the request body is a request message, and each line of the
- * response body is a response message.
+ * A streaming call over HTTP. Each JSON object in the request body is a request message. Each line of the
+ * response body is a response message, or the error that ends the call.
  */
 export class GatewayStream implements DuplexStream {
   readonly context: CallContext;

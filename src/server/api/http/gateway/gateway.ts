@@ -23,7 +23,10 @@ import { parseBody } from "./json-splitter.ts";
 
 export interface GatewayOptions {
   readonly methods: MethodTable;
-  /** Maximum size of a protobuf request message, in bytes. The JSON body may be 1.5 times as large. */
+  /**
+   * The gRPC server's size limit for a request message, in bytes. The JSON gateway's limit for a JSON request
+   * is 1.5 times this value.
+   */
   readonly messageBytesMax: number;
   /**
    * Returns whether the server identifies gRPC users by their client certificates. The JSON gateway never
@@ -34,7 +37,10 @@ export interface GatewayOptions {
   readonly log: Logger;
 }
 
-/** etcd's error text for a gateway request whose client certificate has a common name. */
+/**
+ * etcd's error text for a JSON gateway request that is rejected because its client certificate has a common
+ * name.
+ */
 const COMMON_NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
@@ -48,7 +54,10 @@ const isWriteResponse: Readonly<Record<string, (message: Buffer) => boolean>> = 
   "etcdserverpb.TxnResponse": hasWritten,
 };
 
-/** Creates etcd's JSON gateway, which serves every RPC as POST /v3/... by calling the gRPC handlers in this process. */
+/**
+ * Creates etcd's JSON gateway, which serves RPCs as POST /v3/... by calling the gRPC handlers in this
+ * process.
+ */
 export function createGateway(options: GatewayOptions): (req: IncomingMessage, res: ServerResponse) => void {
   const { methods, messageBytesMax, clock, log } = options;
   const bodyBytesMax = jsonBytesMax(messageBytesMax);
@@ -126,11 +135,11 @@ function invoke(
 }
 
 /**
- * Converts a unary gRPC response to JSON. Rejects with StatusError if the response to a read is too large.
+ * Converts a unary gRPC response to JSON. Rejects with StatusError if the response is too large.
  *
- * The response to a write has no size limit, because the client cannot repeat the write in smaller parts.
- * While it is being converted, it counts towards the server's memory limit for responses that clients have
- * not read yet.
+ * The response to a call that puts or deletes keys is exempt from the size limit, because the client cannot
+ * repeat the write in smaller parts. While such a response is being converted, it counts towards the server's
+ * memory limit for responses that clients have not read yet.
  */
 async function jsonOf(
   type: string,

@@ -60,7 +60,8 @@ export class JsonSplitter {
 
   /**
    * Returns the next complete JSON object, or undefined if the current chunk of the request body is
-   * exhausted. Throws DecodeError if an object is malformed, has too many values or is too large to buffer.
+   * exhausted. Throws DecodeError if an object is malformed or exceeds a limit, such as on its size or
+   * nesting depth.
    */
   next(): unknown {
     const chunk = this.#chunk;
