@@ -1,6 +1,6 @@
 /**
- * A seeded pseudo-random number generator for election timeouts, jitter and tests. For secrets, use
- * lib/secure-random.ts.
+ * A seeded pseudo-random number generator for values that need not be secret, such as election timeouts and
+ * jitter. For secrets, use lib/secure-random.ts.
  */
 export interface Prng {
   /** Returns an integer in [0, bound). */

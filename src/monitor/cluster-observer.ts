@@ -145,8 +145,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Starts tracking members that are new in the member list, and stops tracking removed members. Returns the
-   * objects that will poll the new members for their status.
+   * Starts tracking listed members that are not polled yet and have a usable client URL, and stops tracking
+   * removed ones. Returns the objects that will poll the new members for their status.
    */
   #discover(results: PollResults): MemberPoller[] {
     const fresh: MemberPoller[] = [];

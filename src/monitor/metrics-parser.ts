@@ -3,8 +3,8 @@
 import type { Histogram, MemberMetrics } from "./cluster-sample.ts";
 
 /**
- * The Prometheus metric names from which each dashboard value is read. The name in etcd 3.4 and later comes
- * first, followed by older names.
+ * The Prometheus names of the counters and gauges that the dashboard reads. The name in etcd 3.4 and later
+ * comes first, followed by any older name.
  */
 const families = {
   puts: ["etcd_mvcc_put_total", "etcd_debugging_mvcc_put_total"],

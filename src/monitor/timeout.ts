@@ -1,6 +1,6 @@
 /**
- * Timeouts for the requests that poll cluster members. If the polling process itself stalls, most of that
- * time is not counted, so that healthy members do not look unresponsive.
+ * Limits how long the cluster monitor waits for a member's response. A stall of the monitor's own process
+ * uses up only part of the timeout, so that healthy members do not look unresponsive.
  */
 
 const steps = 4;

@@ -8,7 +8,7 @@ export interface MemberPorts {
   readonly peer: number;
 }
 
-/** Difference between the client ports of consecutive members, which gives 2379, 2479, 2579 and so on. */
+/** Step between the client ports that are tried for the members, which gives 2379, 2479, 2579 and so on. */
 const stepPorts = 100;
 const portMax = 65_535;
 

@@ -55,8 +55,8 @@ export function exponentialBuckets(start: number, factor: number, count: number)
 const noLabels: Labels = Object.freeze({});
 
 /**
- * The metrics of one member, in a prom-client registry of its own. Labels are exposed in alphabetical order,
- * as in the Prometheus client for Go that etcd uses.
+ * The metrics of one member, in a prom-client registry of its own. The labels that callers supply are exposed
+ * in alphabetical order, as in the Prometheus client for Go that etcd uses.
  */
 export class MetricsRegistry {
   readonly #registry = new Registry();

@@ -14,8 +14,8 @@ type EventText = Omit<ClusterEvent, "wallMs">;
 export type ModelWithoutEvents = Omit<ClusterModel, "events">;
 
 /**
- * Returns the events, such as a leader change, that happened between two polls of the cluster. After the
- * first successful poll, the events describe the initial state.
+ * Returns the events, such as a leader change, that happened between two polls of the cluster. For the first
+ * successful poll, the events describe the initial state.
  */
 export function eventsBetween(
   previous: ModelWithoutEvents | undefined,

@@ -56,8 +56,8 @@ export interface ClusterModel {
   /** Operations per second. */
   readonly throughput: readonly Series[];
   /**
-   * Latencies of the slowest member, in milliseconds: the p99 of fsync and of peer round trips, and the
-   * latest status response time.
+   * The p99 of fsync, the p99 of peer round trips and the latest status response time, in milliseconds. Each
+   * value is the highest among the members.
    */
   readonly latency: readonly Series[];
   readonly space: SpaceModel;

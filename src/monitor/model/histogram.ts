@@ -3,8 +3,8 @@
 import type { Histogram } from "../cluster-sample.ts";
 
 /**
- * Subtracts an earlier reading of a cumulative histogram from a later one. Returns `later` unchanged if the
- * counts were reset in between by a restart of the member.
+ * Subtracts an earlier reading of a cumulative histogram from a later one. Returns `later` unchanged if there
+ * is no comparable earlier reading, or if a count has decreased because the member restarted.
  */
 export function observedSince(later: Histogram, earlier: Histogram | undefined): Histogram {
   if (earlier === undefined || earlier.counts.length !== later.counts.length) return later;

@@ -53,8 +53,8 @@ export interface MemberHistory {
 }
 
 /**
- * Number of recent polls over which latency quantiles are computed. At the default polling interval, they
- * cover ten seconds.
+ * Latency quantiles are computed over this many intervals between readings of a member's metrics. At one
+ * reading per second, they cover ten seconds.
  */
 const windowSamples = 10;
 

@@ -103,8 +103,8 @@ const alarmPattern = /\balarm:\s*([A-Z]+)/;
 const alarmMemberPattern = /\bmemberID:\s*(\d+)/;
 
 /**
- * Extracts the alarms from the error strings in a member's status response. Returns each alarm's name and the
- * hexadecimal id of the member that raised it.
+ * Extracts the alarms from the error strings in a member's status response. Returns each alarm's name and, if
+ * the string has one, the hexadecimal id of the affected member.
  */
 export function alarmsIn(status: MemberStatus): { readonly memberId: string | undefined; name: string }[] {
   return status.errors.flatMap((error) => {

@@ -23,7 +23,7 @@ const eventsMax = 200;
 
 /**
  * Returns the dashboard's cluster state, updated with the results of one more poll. Members that did not
- * respond keep their last values, marked as stale. The function is pure and does not read the clock.
+ * respond keep their last status, marked as stale. The function is pure and does not read the clock.
  */
 export function updateModel(last: ClusterModel | undefined, sample: ClusterSample): ClusterModel {
   // Discard the previous model if a different cluster now runs at the same addresses.

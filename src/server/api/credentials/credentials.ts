@@ -39,7 +39,7 @@ interface CredentialsOptions {
   /** Minimum length of a new password, in characters (--password-min-length). */
   readonly passwordLengthMin: number;
   /**
-   * Whether a client with a certificate and no token is authenticated as the certificate's common name
+   * Whether a gRPC client with a certificate and no token is authenticated as the certificate's common name
    * (--client-cert-auth).
    */
   readonly isCertificateUser: boolean;

@@ -78,8 +78,8 @@ interface QueuedTask {
  * requests bounds the length of the queue.
  *
  * Verification results are cached. An attacker must not be able to send thousands of guesses and spot a
- * cached password by its faster response. Cache hits therefore wait in the queue too, and a cache miss runs
- * bcrypt even if the caller has cancelled.
+ * cached password by its faster response. Cache hits therefore wait in the queue too, and a task that has
+ * started runs to its end even if the caller cancels.
  */
 export class Passwords {
   readonly #cost: number;

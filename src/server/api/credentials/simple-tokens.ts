@@ -14,9 +14,9 @@ type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
 
 /**
  * Issues and verifies the auth tokens for --auth-token=simple. Using a token on a member extends the token's
- * lifetime on that member.
+ * lifetime on that member, until the member restarts or evicts the token from its cache.
  *
- * Tokens are signed with a key that all members share, so any member can verify any token, even after a
+ * Tokens are signed with a key that all members share, so any member can verify the signature, even after a
  * restart. Disabling authentication deletes the key and so invalidates all tokens.
  *
  * The signature covers the user's password hash. A stolen signing key can therefore forge a user's tokens

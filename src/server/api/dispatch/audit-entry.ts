@@ -49,7 +49,10 @@ export class AuditEntry {
     if (this.#request.isTruncated && "compare" in request) this.#longTxn = { request: request as TxnRequest };
   }
 
-  /** Records that the request passed every check and is being executed. */
+  /**
+   * Records that the request is being executed. This matters only for a transaction that does not fit in one
+   * audit log line, whose operations are then logged on further lines.
+   */
   setExecuted(): void {
     if (this.#longTxn !== undefined) this.#longTxn.isExecuted = true;
   }

@@ -90,8 +90,8 @@ function handlerFor({ path, kind }: RpcRow, served: MethodHandler | undefined): 
 }
 
 /**
- * Adds an access check to an RPC handler if the method always requires an authenticated user or the root
- * role. Other handlers are returned unchanged.
+ * Adds an access check to an RPC handler if `rpc-table.ts` lists the method's access as "user" or "root".
+ * Other handlers are returned unchanged.
  */
 function withAccessCheck(
   { path, access }: RpcRow,

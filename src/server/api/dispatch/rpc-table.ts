@@ -9,7 +9,7 @@ export type MethodKind = MethodHandler["kind"];
  * - "anyone": no credentials are needed.
  * - "user": any authenticated user.
  * - "root": users with the root role.
- * - "request": it depends on the request's content, so the RPC's handler checks the permission.
+ * - "request": the RPC's handler checks the permission, which can depend on the request's content.
  */
 export type RpcAccess = "anyone" | "user" | "root" | "request";
 
