@@ -293,7 +293,7 @@ export class Operations {
     return await this.authorizeRead({ key, rangeEnd: EMPTY }, call, () => this.node.kv.lastChange(key));
   }
 
-  /** Adds a member. Like every membership change, this requires the root role. */
+  /** Adds a member to the cluster. If authentication is enabled, the caller must have the root role. */
   async memberAdd({ peerUrls, isLearner }: MemberAddRequest, call: CallContext): Promise<MemberAdded> {
     call.audit?.setRequest({ peerUrls, isLearner });
     this.guard.checkPreconditions(call, false);
@@ -325,8 +325,8 @@ export class Operations {
   }
 
   /**
-   * Returns the members to any authenticated user. Unless `isLinearizable`, the list is this member's local
-   * view.
+   * Returns the cluster's members. The caller needs no particular role. Unless `isLinearizable` is true, the
+   * list is this member's local view and may be out of date.
    */
   async members(isLinearizable: boolean, call: CallContext): Promise<readonly Member[]> {
     this.guard.checkPreconditions(call, false);
@@ -339,8 +339,8 @@ export class Operations {
   }
 
   /**
-   * Calls `work` if the caller has the root role according to this member's local state. Use it for
-   * operations whose permissions are not checked later, when a Raft entry is applied.
+   * Calls `work` if authentication is disabled, or if the caller has the root role according to this member's
+   * local state. Use it for operations whose permissions are not checked later, when a Raft entry is applied.
    */
   asRoot<T>(call: CallContext, work: () => MaybePromise<T>): MaybePromise<T> {
     return this.credentials.authorize(call, (caller) => this.node.authorizer.assertRoot(caller), work);

@@ -1,9 +1,9 @@
-/** Builds the `ResponseHeader` that every etcd response carries. */
+/** Builds the `ResponseHeader` that most etcd responses carry. */
 
 import type { ResponseHeader } from "../../codec/index.ts";
 import type { ServerNode } from "../node/index.ts";
 
-/** The cluster id, member id and Raft term, which appear in the header of every etcd response. */
+/** The cluster id, member id and Raft term, which appear in the header of an etcd response. */
 export type HeaderSource = Pick<ServerNode, "clusterId" | "memberId" | "term">;
 
 /**

@@ -137,7 +137,8 @@ export class StreamLimit {
 
   /**
    * Makes room for a new stream by closing the busiest connections of the host that has the most streams.
-   * Returns false, and closes nothing, if the requesting connection is itself the busiest.
+   * Authenticated connections are normally left out of this choice. Returns false, and closes nothing, if the
+   * requesting connection would be the first to be closed.
    */
   #evictFor(requester: Holder): boolean {
     if (this.#heaviest === requester) return false;

@@ -1,6 +1,6 @@
 /**
- * Public entry point of a member's HTTP/1.1 API: health checks, version, metrics, the JSON gateway and the
- * HTTP key API.
+ * Public entry point of a member's HTTP/1.1 API, which includes health checks, metrics, the JSON gateway and
+ * the HTTP key API.
  */
 export type { HttpAppOptions, MetricsPage } from "./app.ts";
 export type { CheckKind, HealthObserver } from "./health.ts";

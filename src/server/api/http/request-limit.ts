@@ -9,8 +9,8 @@ import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-
 import { sendPlainError } from "./errors.ts";
 
 /**
- * Weight of one HTTP/1.1 request in the server's limit on open requests. A gRPC stream has weight 1. The
- * weights reflect approximate heap use.
+ * Weight of an HTTP/1.1 request with small headers in the server's limit on open requests. A comparable gRPC
+ * stream has weight 1. The weights reflect approximate heap use.
  */
 const REQUEST_WEIGHT = 4;
 /**

@@ -141,5 +141,5 @@ export class PartialBody {
 
 /** Process-wide memory budget for HTTP request bodies that are still being received. */
 export const requestBodyBudget = new BodyBudget(limits.httpUnfinishedBytesMax);
-/** Process-wide memory budget for HTTP responses that clients have not read yet. */
+/** Process-wide memory budget for finished HTTP responses and key listings that clients have not read yet. */
 export const responseBodyBudget = new BodyBudget(limits.httpUnreadBytesMax);

@@ -15,7 +15,8 @@ const BATCH_LENGTH = 1 << 15;
 
 /**
  * Converts a protobuf message of any size to JSON, yielding to the event loop between batches. If `isWanted`
- * returns false, stops early and returns incomplete JSON. Rejects with DecodeError.
+ * returns false, stops early and returns incomplete JSON. Rejects with DecodeError if the message is
+ * malformed.
  */
 export async function chunkedJson(
   type: string,

@@ -17,8 +17,8 @@ const CHECK_INTERVAL_MS = 10_000;
 /**
  * Tracks the data that has been written to a streaming HTTP response but not yet read by the client.
  *
- * This data counts toward one memory limit for all unread HTTP and gRPC responses. While that limit is
- * reached, clients that read little or nothing are disconnected.
+ * This data counts toward the same memory limit as unread gRPC responses. While that limit is reached,
+ * clients that read little or nothing are disconnected.
  */
 export class StreamBackpressure {
   readonly #res: ServerResponse;

@@ -52,7 +52,7 @@ async function* pagesFrom(
     const last = kvs.at(-1);
     if (!more || leftKeys === 0 || last === undefined) return;
     const limit = Math.min(leftKeys, fittingKeys(kvs));
-    // The first page has fixed the revision, so later pages need no read barrier.
+    // The first page has fixed the revision, so later pages can be read without contacting the leader.
     const next = { ...request, serializable: true, key: keyAfter(last.key), limit };
     ({ kvs, more } = await operations.range(next));
   }

@@ -155,8 +155,8 @@ export class WaitQueue {
   }
 
   /**
-   * Resolves when the client reaches the front of the queue for a lock or election. Rejects if the call is
-   * cancelled or the client's key in the queue has been deleted.
+   * Waits until no other client is ahead of this one in the queue for a lock or election. Rejects if the
+   * client's own key has been deleted by then, if the call is cancelled, or if a read fails.
    */
   async #untilFirst(
     { name, expiredMessage }: AcquireRequest,
@@ -191,7 +191,7 @@ export class WaitQueue {
 
   /**
    * Changes the value of an election key and keeps its lease. Rejects with "election: not leader" if the key
-   * no longer exists.
+   * does not exist with the given create revision.
    */
   async setValue(
     { key, createRevision }: Waiter,
@@ -214,8 +214,8 @@ export class WaitQueue {
   }
 
   /**
-   * Deletes a client's lock or election key, if it still exists. The deletion needs that client's write
-   * permission.
+   * Deletes a client's lock or election key, if it still exists with the given create revision. The caller
+   * needs permission to write the key.
    */
   async withdraw(waiter: Waiter, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;

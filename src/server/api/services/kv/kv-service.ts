@@ -27,7 +27,7 @@ import { createRangeStream } from "./range-stream.ts";
  * validation is in operations.ts.
  *
  * A Compact request with `physical` set does not return until this member has removed the compacted
- * revisions. It waits for that removal even if the request itself fails.
+ * revisions. It waits even if its Raft proposal fails, because an earlier compaction may still be running.
  */
 export function createKvService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations, txnOpsMax } = context;

@@ -132,8 +132,8 @@ export class KeepAliveCall {
 
   /**
    * Returns whether this LeaseKeepAlive stream may read another renewal request. Pending renewals are limited
-   * per stream and across all streams. A stream with none pending may always read, so that busy streams
-   * cannot starve it.
+   * per stream and across all streams. A stream may have only one until a renewal has passed the permission
+   * check. A stream with none pending may always read, so that busy streams cannot starve it.
    */
   #canRead(): boolean {
     if (this.#pending.length === 0) return true;

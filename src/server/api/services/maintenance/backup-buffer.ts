@@ -7,11 +7,14 @@ import { writeFully } from "../../../../lib/fs/file-operations.ts";
 import type { FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
 
-/** Once this many bytes of a backup are buffered in memory, reading the store waits for the client. */
+/**
+ * Once this many bytes of a backup are buffered in memory, the backup waits for the client or continues in a
+ * temporary file.
+ */
 const MEMORY_BYTES = 1 << 20;
 /**
- * Size of each synced write when a backup is buffered in a temporary file, in bytes. The writes are small so
- * that they do not hold up writes to the write-ahead log.
+ * Number of bytes to collect before each synced write when a backup is buffered in a temporary file. It is
+ * small so that these writes do not hold up the write-ahead log.
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;

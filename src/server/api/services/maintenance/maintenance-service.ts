@@ -1,6 +1,6 @@
 /**
- * Implements the `etcdserverpb.Maintenance` gRPC service: status, alarms, hashes, defragmentation, snapshots
- * and leadership transfer.
+ * Implements the `etcdserverpb.Maintenance` gRPC service: status, alarms, hashes, defragmentation, snapshots,
+ * leadership transfer and downgrade requests.
  */
 
 import {

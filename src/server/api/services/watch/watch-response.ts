@@ -39,10 +39,11 @@ interface LastDelivery {
 }
 
 /**
- * Encodes watch responses, and splits large ones into fragments. An event object that goes to several
- * watchers is encoded only once.
+ * Encodes watch responses, and splits large ones into fragments if the watcher asked for that. An event
+ * object that goes to several watchers is encoded only once.
  *
- * If a response is identical to the previous one, including its watch id, the previous encoding is reused.
+ * If consecutive responses share the same array of events, watch id, revision and `fragment` option, `encode`
+ * reuses the encoded messages.
  */
 export class WatchResponseEncoder {
   readonly #member: HeaderSource;

@@ -45,7 +45,10 @@ class WatchCall implements WatchSink, PermittedCall {
   readonly #context: ServiceContext;
   readonly #permissions: WatchPermissions;
   #watchers: WatchStream | undefined;
-  /** The user who most recently created a watcher on this Watch stream. */
+  /**
+   * The user of this Watch stream, against whom permissions are rechecked. Undefined until a watcher has been
+   * authorized or a recheck has identified the user.
+   */
   #caller: Caller | undefined;
   /**
    * True while the permissions for creating a watcher are being checked. Later requests on the Watch stream
