@@ -240,7 +240,10 @@ class EventPrinter {
   }
 }
 
-/** Runs the commands typed at a terminal. Resolves on "quit". */
+/**
+ * Runs the commands typed at a terminal. Resolves when the user quits or ends the input. Never resolves if
+ * stdin is not a terminal.
+ */
 async function readCommands(cluster: LocalCluster, out: Output): Promise<void> {
   if (!process.stdin.isTTY) return new Promise(() => {});
   const lines = createInterface({ input: process.stdin });

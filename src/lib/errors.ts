@@ -238,8 +238,8 @@ export class DecodeError extends Error {
 }
 
 /**
- * A storage error such as a failed sync, a bad checksum or a full disk under the WAL. It is fatal: the member
- * acknowledges nothing more and exits with code 74.
+ * A storage error such as a failed sync, a full disk or a corrupt file. If it stops a member or a command,
+ * the exit code is 74.
  */
 export class StorageFailure extends Error {
   override readonly name = "StorageFailure";

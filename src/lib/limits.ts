@@ -24,8 +24,9 @@ export const limits = {
    */
   txnOpsNestedMax: 16_384,
   /**
-   * Maximum size of the previous key-value pairs (prev_kv) in the response to a delete outside a transaction,
-   * or in the watch events of one revision, in bytes.
+   * Size limit for previous key-value pairs (prev_kv), in bytes. A delete outside a transaction is rejected
+   * if it would return more. Once the watch events of one revision exceed the limit, the remaining events get
+   * no previous value.
    */
   previousBytesMax: 33_554_432,
   /**
@@ -76,7 +77,10 @@ export const limits = {
    * Further lines are dropped.
    */
   auditBufferBytesMax: 4_194_304,
-  /** Default storage quota in bytes, used if it fits in memory (--quota-backend-bytes). */
+  /**
+   * Default storage quota in bytes (--quota-backend-bytes). It is lowered if the member has too little
+   * memory.
+   */
   quotaBytes: 2_147_483_648,
   /** Default and minimum cache size of the disk engine, in bytes (--storage-cache-bytes). */
   storageCacheBytes: 268_435_456,
@@ -97,7 +101,8 @@ export const limits = {
   proposalBytesInFlightMax: 268_435_456,
   /**
    * When the Raft log in memory exceeds this many bytes, applied entries are dropped from memory, unless a
-   * follower needs them after receiving a snapshot. The limit is lower on a member with little memory.
+   * follower needs them after receiving a snapshot. After this much log, a snapshot also no longer waits for
+   * a minimum number of entries. The limit is lower on a member with little memory.
    */
   appliedLogBytesMax: 134_217_728,
   /**
@@ -113,9 +118,9 @@ export const limits = {
   /** Maximum number of distinct revisions in one response to a watcher that is catching up. */
   watchBatchRevisionsMax: 1_000,
   /**
-   * Maximum in-memory size of the events of one revision for one watcher, in bytes (about half a million
-   * deletions of short keys). These events must fit in one response, so a watcher that exceeds the limit is
-   * cancelled with a reason.
+   * Maximum in-memory size of one response to a watcher that is catching up, in bytes (about half a million
+   * deletions of short keys). The events of one revision cannot be split across responses, so a watcher that
+   * exceeds the limit is cancelled.
    */
   watchRevisionBytesMax: 134_217_728,
   /**
@@ -227,9 +232,9 @@ export const limits = {
    */
   decompressedRequestBytesMax: 33_554_432,
   /**
-   * Maximum size of the data that clients' reads may load from disk at the same time, in bytes. Further reads
-   * wait. The limit applies separately to single-key reads and to range reads. Very large reads are exempt,
-   * but run one at a time.
+   * Memory that clients' reads may reserve for loading data from disk, in bytes. Further reads wait. The
+   * limit applies separately to single-key reads and to all other reads. Very large reads are exempt, but run
+   * one at a time.
    */
   loadedResponseBytesMax: 134_217_728,
   /**
@@ -275,14 +280,14 @@ export const limits = {
   httpWriteOverheadBytes: 128,
   /**
    * Maximum total size of the partially received HTTP request bodies on all connections, in bytes. Beyond it,
-   * the server rejects one large request, choosing the oldest. A request that is the only one in progress is
-   * not rejected.
+   * the server rejects large requests, oldest first, until the rest fit. The last remaining request is not
+   * rejected.
    */
   httpUnfinishedBytesMax: 134_217_728,
   /**
    * Maximum total size of the finished HTTP responses that clients have not read yet, in bytes. Beyond it,
-   * the server drops one large response, choosing the oldest, and closes its connection. A response that is
-   * the only unread one is not dropped.
+   * the server drops large responses, oldest first, and closes their connections. The last remaining response
+   * is not dropped.
    */
   httpUnreadBytesMax: 134_217_728,
   /**
@@ -309,7 +314,10 @@ export const limits = {
   httpListKeysMax: 1_000,
   /** Maximum number of pipelined requests on one HTTP connection. */
   httpPipelinedRequestsMax: 64,
-  /** Time for the headers of one HTTP request to arrive, in milliseconds. */
+  /**
+   * Time for the headers of one HTTP request to arrive, in milliseconds. On HTTP-only ports, it also limits
+   * the TLS handshake.
+   */
   httpHeadersTimeoutMs: 10_000,
   /** Time for one whole HTTP request to arrive, body included, in milliseconds. */
   httpRequestTimeoutMs: 60_000,

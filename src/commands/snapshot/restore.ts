@@ -24,8 +24,8 @@ import { NodeFs } from "../../lib/fs/fs.ts";
 import type { RestoredMember } from "../../server/index.ts";
 
 /**
- * Default for --bump-revision, the amount added to the revision when a backup is restored. It exceeds the
- * number of writes that a busy cluster makes in weeks, so that clients do not see the revision go backwards.
+ * Default for --bump-revision, the amount added to the revision when a backup is restored. It should exceed
+ * the number of writes made since the backup, so that clients do not see the revision go backwards.
  */
 const defaultRevisionBump = 1_000_000_000;
 

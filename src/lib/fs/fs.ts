@@ -13,7 +13,7 @@ export { errorCode } from "../errors.ts";
 export { DirectoryLocked } from "./file-lock.ts";
 
 /**
- * File system operations. They reject with errors that have a `code` such as ENOENT or ENOSPC (see
+ * File system operations. Errors from the operating system have a `code` such as ENOENT or ENOSPC (see
  * `errorCode`).
  *
  * Nothing is durable implicitly. File contents need the `durable` option or `sync()`, and directory entries
@@ -69,7 +69,7 @@ export interface OpenOptions {
 export interface FsFile {
   /**
    * Writes the buffers consecutively, starting at `position`. `done` is called exactly once, and never before
-   * `write()` returns. The buffers must not change until then.
+   * `write()` returns. The buffers must not change until `done` is called.
    */
   write(buffers: readonly Uint8Array[], position: number, done: (error: Error | undefined) => void): void;
   /**
