@@ -42,8 +42,8 @@ export interface AuthChange {
   readonly hasNoPassword: boolean;
   readonly permission: Permission | undefined;
   /**
-   * The secret key for signing simple (non-JWT) auth tokens. It is read only from the command that enables
-   * authentication, and only if the cluster has no such key yet.
+   * The secret key for signing simple (non-JWT) auth tokens. Only the command that enables authentication
+   * uses this field, and only if the cluster has no such key yet.
    */
   readonly tokenKey: ByteString;
 }

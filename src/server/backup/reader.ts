@@ -46,8 +46,8 @@ export interface BackupReport extends BackupEnd {
 }
 
 /**
- * Reads a backup once, in order, and validates its checksums, encoding and record order. The data can be
- * trusted only after chunks() has finished without an error.
+ * Reads a backup once, in order, and validates its encoding and record order. `open` also verifies the
+ * SHA-256 by default. The data can be trusted only after chunks() has finished without an error.
  */
 export class BackupReader {
   readonly header: SnapshotHeader;

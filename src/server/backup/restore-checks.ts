@@ -9,8 +9,8 @@ import { comparableUrl, type InitialMember, type InitialMembers } from "../confi
 
 /**
  * Checks, at the first start after a restore, that the server's flags list the same members as the restore
- * command did. Throws UsageError if they do not. The check is skipped if both list only one member. Without
- * it, a mismatch would show up much later, as unreachable peers or a split cluster.
+ * command did. Throws UsageError if they do not. A mismatch would otherwise show up much later, as
+ * unreachable peers or a split cluster. The check is skipped if both lists have only one member.
  */
 export function assertRestoredMembers(
   initial: InitialMembers,

@@ -18,7 +18,9 @@ export interface RemoteCluster {
   readonly members: readonly Member[];
 }
 
-/** Tries the peer URLs in order and returns the first member list received. Rejects if no peer responds. */
+/**
+ * Tries the peer URLs in order and returns the first member list received. Rejects if no peer returns one.
+ */
 export type FetchMembers = (peerUrls: readonly string[]) => Promise<RemoteCluster>;
 
 /**
@@ -27,8 +29,8 @@ export type FetchMembers = (peerUrls: readonly string[]) => Promise<RemoteCluste
  */
 export type ClusterStart =
   /**
-   * A member that restarts from its data directory. Its ids and the cluster membership are read from disk,
-   * and the --initial-cluster flags are ignored.
+   * A member that restarts from its data directory. Its ids and the cluster membership come from disk, not
+   * from the --initial-cluster flags.
    */
   | { readonly kind: "restart"; readonly identity: MemberIdentity }
   /**

@@ -17,7 +17,7 @@ import type { StartContext } from "./start-context.ts";
 
 /**
  * Number of bytes by which the Raft log must normally grow before the next snapshot. A smaller log is quick
- * to replay at startup. A member with little memory may take a snapshot sooner.
+ * to replay. A member may take a snapshot sooner at startup, or if it has little memory.
  */
 const SNAPSHOT_LOG_BYTES_MIN = 16 * 1024 * 1024;
 

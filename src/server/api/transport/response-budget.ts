@@ -33,10 +33,7 @@ export class ResponseBudget {
     return this.#bytes >= this.#bytesMax / 2;
   }
 
-  /**
-   * Whether any response is being delayed because responses that clients have not read yet use too much
-   * memory.
-   */
+  /** Whether any caller of `waitForCapacity` is still waiting for memory to build a response. */
   get hasWaiters(): boolean {
     return this.#waiting.length > 0;
   }

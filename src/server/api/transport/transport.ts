@@ -22,7 +22,10 @@ import type { StartupListener } from "./startup-listener.ts";
 
 /** What a handler knows about the call that it serves. */
 export interface CallContext {
-  /** The first value of each request metadata key, by lower-case name. Binary (`-bin`) keys are omitted. */
+  /**
+   * The request metadata, by lower-case key. For a gRPC call, only the first value of each key is kept, and
+   * binary (`-bin`) keys are omitted.
+   */
   readonly metadata: ReadonlyMap<string, string>;
   /**
    * Time until the caller's deadline when the call arrived, in milliseconds. Undefined if there is no

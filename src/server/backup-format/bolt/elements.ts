@@ -1,4 +1,7 @@
-/** Decodes the elements of bbolt leaf and branch pages, checking every offset against the page's bounds. */
+/**
+ * Decodes the elements of bbolt leaf and branch pages, and checks that the data it reads lies within the
+ * page.
+ */
 
 import { DecodeError } from "../../../lib/errors.ts";
 import { bucketElement, elementBytes, pageHeaderBytes, readId, readPageHeader } from "./layout.ts";

@@ -58,7 +58,8 @@ export function authRecordsOf({ auth, authRoles, authUsers }: AuthBuckets): Byte
     isEnabled: found.get(enabledKey)?.[0] === 1,
     revision,
     tokenKey: EMPTY,
-    // Tokens issued before the backup become invalid, so users must authenticate again.
+    // The backup does not record when a password last changed. Tokens from any auth revision older than the
+    // backup's are therefore treated as invalid.
     users: authUsers.map(([, value]) => ({ ...decodeUser(value), since: revision })),
     roles: authRoles.map(([, value]) => decodeRole(value)),
   });
