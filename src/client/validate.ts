@@ -75,7 +75,7 @@ export function checkText(call: string, name: string, value: unknown): void {
  * Validates an options object. Unknown options are rejected, so that a misspelt name does not silently select
  * the default.
  *
- * @throws TypeError if an option is unknown or has a value of the wrong type.
+ * @throws TypeError if `options` is not an object, or if an option is unknown or has an invalid value.
  */
 export function checkOptions<Options extends object>(
   call: string,

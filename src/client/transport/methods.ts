@@ -1,4 +1,4 @@
-/** The gRPC methods of the etcd API that the client calls, with their codecs. */
+/** Paths and codecs of the gRPC methods that the client calls, except those of the Auth service. */
 
 import * as codec from "../../codec/index.ts";
 

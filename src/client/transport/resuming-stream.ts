@@ -25,8 +25,8 @@ const abandonedCallsMax = 16;
 
 export interface StreamHandlers {
   /**
-   * True if the stream's requests change state on the server. If the connection breaks, the error then says
-   * that the requests may have been applied.
+   * True if the stream's requests change state on the server. If the connection breaks, the error can then
+   * say that the requests may have been applied.
    */
   readonly isWriting?: boolean;
   /**
@@ -35,7 +35,10 @@ export interface StreamHandlers {
    */
   onOpen(): void;
   onMessage(message: Buffer): void;
-  /** Called when the stream has lost its connection or failed to connect. The stream then tries again. */
+  /**
+   * Called when the stream has lost its connection, failed to connect, or was told to reconnect. The stream
+   * then connects again.
+   */
   onLost(error: MetaStoreError): void;
   /**
    * Called when the stream has ended for good, because the server rejected it permanently or the client was
@@ -121,8 +124,8 @@ export class ResumingStream {
   }
 
   /**
-   * Reconnects the stream by cancelling its gRPC call and starting a new one. Does nothing if no call is
-   * open.
+   * Reconnects the stream by cancelling its gRPC call and starting a new one on the next endpoint. Does
+   * nothing if no call is open.
    */
   reopen(failure: CallFailure): void {
     if (this.#call === undefined) return;

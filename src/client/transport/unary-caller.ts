@@ -18,7 +18,10 @@ import type { UnaryMethod } from "./methods.ts";
  */
 export interface CallTarget {
   readonly connection?: Connection;
-  /** If true, the call is not retried. Used for status and health queries. */
+  /**
+   * If true, a failed call is not retried, except once with a new auth token. Used for status and health
+   * queries.
+   */
   readonly isTriedOnce?: boolean;
   /**
    * Called just before each attempt to send the gRPC request, once the client has connected and
@@ -72,8 +75,8 @@ export class UnaryCaller {
     const { signal, onSend } = options;
     const deadlineMs = performance.now() + timeoutMsOf(options, this.#options);
     /**
-     * The promises for all attempts to send this read request, possibly to different members. The first
-     * response to arrive is used.
+     * The promises for the attempts to send a read request to several members. The first response to arrive
+     * is used. The list stays empty for a write, or if there is only one endpoint to try.
      */
     const attempts: Promise<Buffer>[] = [];
     for (let attempt = 1; ; attempt++) {

@@ -33,7 +33,10 @@ export class Subscription {
    * They are not delivered yet, because a watch cannot resume in the middle of a revision.
    */
   #partial: Event[] = [];
-  /** The highest store revision that a server has reported to this watch. */
+  /**
+   * The highest revision that this watch has seen in an event, in a confirmation of its creation, or in a
+   * progress notification addressed to it.
+   */
   #seenRevision = 0;
   #clusterId: bigint | undefined;
 

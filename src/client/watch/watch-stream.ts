@@ -119,8 +119,8 @@ export class WatchStream {
   }
 
   /**
-   * Asks the server to create a watch. Does nothing while the stream is disconnected, because all watches are
-   * created when it reconnects.
+   * Asks the server to create a watch. Does nothing while the stream is disconnected or the watch is paused,
+   * because the watch is created later, on reconnecting or resuming.
    */
   #create(subscription: Subscription): void {
     if (!this.#stream?.isOpen || subscription.watcher.isFull) return;

@@ -52,8 +52,8 @@ export interface WatcherEvents {
   /** All events up to `revision` have been passed to the listeners or consumed by an iterator. */
   progress: [revision: number];
   /**
-   * The connection was lost or could not be established, or the member could not serve a watch. The watch
-   * resumes automatically where it left off.
+   * The connection was lost or could not be established, the member could not serve a watch, or the auth
+   * token had to be renewed. The watch resumes automatically where it left off.
    */
   disconnected: [error: MetaStoreError];
   /**
@@ -65,10 +65,7 @@ export interface WatcherEvents {
   end: [];
 }
 
-/**
- * Maximum memory for the unconsumed events of one watcher, in bytes. Beyond it, the watch is paused on the
- * server.
- */
+/** A watch is paused on the server once its unconsumed events use more than this many bytes of memory. */
 const queueBytesMax = 16 * 1024 * 1024;
 
 /** The interface through which one watcher uses the gRPC stream that carries all watches of the client. */

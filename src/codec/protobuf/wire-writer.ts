@@ -319,7 +319,7 @@ export class Writer {
   }
 }
 
-/** Returns the upper 32 bits of `value` as a two's complement int64. */
+/** Returns the upper 32 bits of the 64-bit two's complement form of `value`. */
 function highWord(value: number): number {
   assert(Number.isSafeInteger(value), "the value of an integer field is not a safe integer");
   return Math.floor(value / TWO_TO_32) >>> 0;

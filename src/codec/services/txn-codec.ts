@@ -1,6 +1,6 @@
 /**
- * Codecs for the Txn call of the KV service (proto/rpc.proto). They limit nesting and list lengths while
- * decoding.
+ * Codecs for the Txn call of the KV service (proto/rpc.proto). They limit the nesting depth. The request
+ * decoder can also limit list lengths.
  */
 
 import { EMPTY } from "../../lib/bytes.ts";

@@ -9,7 +9,7 @@ export default class ClusterHealth extends ConnectedCommand {
   static override description =
     `An endpoint is healthy if it can serve a linearizable read, which requires a leader and a quorum, and no alarm is active. A learner cannot serve such reads; it is healthy while it follows a leader.
 
-Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can serve the read.`;
+Exits with code 9 if some endpoints are unhealthy, and with code 4 if none can serve the read or responds as a learner.`;
   static override hiddenAliases = ["endpoint:health", "health"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379",

@@ -137,9 +137,9 @@ async function showDashboard(connected: Connected, intervalMs: number, isColored
 }
 
 /**
- * Sends a test request to the cluster, and returns the error if it is permanent, such as a wrong password,
- * certificate or port. Returns undefined if the request succeeds, or if the cluster is merely unreachable and
- * may come up later.
+ * Sends a test request to the cluster, and returns the error if it is permanent, such as a wrong password or
+ * certificate. Returns undefined if the request succeeds, or if the cluster is merely unreachable and may
+ * come up later.
  */
 async function findFatalError(connected: Connected): Promise<Error | undefined> {
   try {
