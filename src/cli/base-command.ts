@@ -50,8 +50,9 @@ export abstract class BaseCommand extends Command {
   static readonly isService: boolean = false;
 
   /**
-   * If true, the command exits with code 0 as soon as the process that reads its stdout closes the pipe. Set
-   * it for commands that only print. Other commands finish their work even if nobody reads their output.
+   * If true, the command exits with code 0 when a write to stdout fails because the reader has closed the
+   * pipe. Set it for commands that only print. Other commands finish their work even if nobody reads their
+   * output.
    */
   protected exitsOnBrokenPipe = false;
   /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */
@@ -86,8 +87,8 @@ export abstract class BaseCommand extends Command {
   }
 
   /**
-   * Makes the command exit as soon as the reader closes stdout, instead of at the next write. For commands
-   * that may be idle for a long time, such as `watch`.
+   * Makes the command exit when the reader of its stdout closes the pipe. On Linux, this is usually noticed
+   * without waiting for the next write. For commands that may be idle for a long time, such as `watch`.
    */
   protected async exitWhenPipeCloses(): Promise<void> {
     this.exitsOnBrokenPipe = true;
@@ -182,9 +183,9 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   /**
-   * Rethrows a CLI command's error with more detail. If a signal interrupted a write, the error says whether
-   * the write may have been applied. If the server was unreachable, the error includes a diagnosis of the
-   * connection.
+   * Rethrows a CLI command's error with more detail. If a signal interrupted a write that may have been
+   * applied, the error says so. If the server was unreachable and a test connection finds the cause, the
+   * error includes that cause.
    */
   protected override async catch(error: Error & { readonly code?: string }): Promise<never> {
     if (error instanceof ExitWith && this.work !== undefined) throw await interruptionError(error, this.work);
@@ -199,8 +200,8 @@ export abstract class ConnectedCommand extends BaseCommand {
 }
 
 /**
- * Returns the error to report for a CLI command that a signal interrupted. If a request was in flight, the
- * error also says whether the server may have applied that request.
+ * Returns the error to report for a CLI command that a signal interrupted. If the server may have applied an
+ * interrupted write, the error says so.
  */
 async function interruptionError(end: ExitWith, work: Promise<void>): Promise<Error> {
   const failed = work.then(

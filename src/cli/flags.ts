@@ -34,7 +34,7 @@ export const outputFlags = {
   }),
 };
 
-/** Connection flags, accepted by the commands that send requests to a cluster chosen by the user. */
+/** Flags that tell a CLI command which cluster to connect to, and with what timeout and credentials. */
 export const connectionFlags = {
   endpoints: Flags.string({
     multiple: true,

@@ -14,8 +14,8 @@ export type { CommandTable } from "./dispatch/command-table.ts";
 export type { PackageOptions } from "./dispatch/package-config.ts";
 
 /**
- * Runs one command line and resolves with the exit code once all output is written. Every error is reported
- * here, on stderr, as text or as one line of JSON if JSON output was requested.
+ * Runs one command line and resolves with the exit code once all output is written. An error that the command
+ * throws is reported on stderr, as text or as one line of JSON if JSON output was requested.
  */
 export async function main(
   argv: readonly string[],

@@ -8,7 +8,10 @@ const VALUE_BYTES_MAX = 64;
 /** The fields that etcd's JSON gateway encodes in base64. */
 const bytesFields = new Set(["key", "range_end", "value"]);
 
-/** Formats a request in the format of etcd's JSON gateway as one line of `name=value` pairs, with keys and values decoded. */
+/**
+ * Formats a request in the format of etcd's JSON gateway as one line of `name=value` pairs. Keys and values
+ * are decoded from base64, and long values are truncated.
+ */
 export function requestText(request: object): string {
   return Object.entries(request)
     .filter(([, value]) => value !== undefined)

@@ -23,7 +23,7 @@ export interface CertificateInfo {
 
 /**
  * Returns the certificates in a PEM file, a directory of PEM files, or a member's data directory.
- * @throws UsageError if the path cannot be read or contains no certificate.
+ * @throws UsageError if the path is inaccessible, contains no certificate, or contains a corrupt one.
  */
 export async function certificatesAt(path: string): Promise<CertificateInfo[]> {
   const found = (await Promise.all((await filesAt(path)).map(readCertificates))).flat();

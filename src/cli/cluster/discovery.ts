@@ -38,7 +38,7 @@ const RETRY_MS = 2_000;
  * /_etcd/registry/TOKEN hold the expected cluster size and one entry per registered member. The first members
  * to register, up to that size, form the cluster.
  * @returns The members' entries joined by commas, in the format of `--initial-cluster`.
- * @throws UsageError if no cluster size is set for the token, or if the cluster is already full without this
+ * @throws UsageError if, for example, the token has no valid cluster size, or the cluster is full without this
  *   member.
  */
 export async function findMembers(

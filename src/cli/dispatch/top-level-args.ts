@@ -1,6 +1,6 @@
 /**
  * Handles help, version output, aliases and unknown commands. The CLI's entry point uses it when the
- * arguments do not name a command directly.
+ * arguments ask for help or do not name a command directly.
  */
 
 import { Config } from "@oclif/core";
@@ -11,10 +11,10 @@ import { MetaStoreHelp } from "./help.ts";
 import type { PackageOptions } from "./package-config.ts";
 
 /**
- * Handles a command line that does not name a command directly: no arguments, `--help`, `--version`, a
- * command group such as "lease", or an alias.
+ * Handles a command line that cannot be run directly, such as no arguments, `--help`, `--version`, a command
+ * group like "lease", or an alias.
  * @returns The command that an alias stands for, or undefined if help or the version was printed.
- * @throws UsageError with a suggestion if the command is unknown.
+ * @throws UsageError with a hint if the command is unknown or missing.
  */
 export async function handleTopLevelArgs(
   argv: readonly string[],

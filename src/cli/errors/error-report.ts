@@ -18,7 +18,10 @@ export interface ErrorReport {
   /** The gRPC status name, or a CLI code such as USAGE, NOT_FOUND or CONDITION_FAILED. */
   readonly code: string;
   readonly message: string;
-  /** The cause of the error, printed after "Why:". Undefined if the error message needs no explanation. */
+  /**
+   * The text printed after "Why:", if any. It is the cause of the error, or a warning that the request may
+   * have been applied.
+   */
   readonly why: string | undefined;
   /** Advice on how to fix the error, printed after "Try:". */
   readonly hint: string | undefined;

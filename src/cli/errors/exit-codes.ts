@@ -51,7 +51,8 @@ export const exitSignals = [
 ] as const;
 
 /**
- * Thrown to exit with a given code without printing an error, after the command has printed its own output.
+ * Thrown to exit with a given code without printing an error, for example after the command has reported the
+ * failure itself.
  */
 export class ExitWith extends Error {
   override readonly name = "ExitWith";

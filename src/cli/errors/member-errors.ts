@@ -1,10 +1,11 @@
 /**
- * The explanations that the CLI prints when the cluster rejects a membership change or a leadership transfer.
+ * The explanations that the CLI prints for errors that concern cluster members, such as a rejected membership
+ * change or leadership transfer.
  */
 
 import type { ErrorName } from "../../lib/errors.ts";
 
-/** Messages and hints for the etcd errors that membership changes and leadership transfers return. */
+/** Messages and hints for etcd errors that concern cluster members, by error name. */
 export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: string; hint: string }>>> = {
   memberNotFound: {
     message: "no such member",

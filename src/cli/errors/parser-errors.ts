@@ -3,8 +3,8 @@
 import { suggest } from "../dispatch/suggestion.ts";
 
 /**
- * An error from oclif's argument parser. It lists the invalid flags or arguments, and those that the command
- * accepts.
+ * An error from oclif's argument parser. It may list the invalid flags or arguments, and those that the
+ * command accepts.
  */
 interface ParserError extends Error {
   readonly flags?: readonly string[];

@@ -16,7 +16,7 @@ const { runtime } = exitCode;
 
 export const tooLargeHint = `start the servers with a larger --max-request-bytes (default ${limits.requestSizeBytesMax}); the limit covers key and value together`;
 
-/** Exit codes, messages and hints for the etcd errors that key-value, lease and auth requests return. */
+/** Exit codes, messages and hints for common etcd errors of key-value, lease and auth requests. */
 export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorText>>> = {
   compacted: {
     exitCode: exitCode.compacted,

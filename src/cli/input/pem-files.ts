@@ -5,7 +5,7 @@ import { readFile } from "node:fs/promises";
 import { UsageError } from "../../lib/errors.ts";
 
 /**
- * Reads the CA certificates of `--cacert`.
+ * Reads a file of CA certificates, such as the one given with `--cacert`.
  * @throws UsageError if the file cannot be read or contains no certificate. OpenSSL would silently ignore
  *   such a file.
  */
@@ -16,7 +16,7 @@ export async function readCaFile(path: string): Promise<Buffer> {
 }
 
 /**
- * Reads the certificate of `--cert` and the key of `--key`.
+ * Reads a certificate and its private key, such as those given with `--cert` and `--key`.
  * @throws UsageError if a file cannot be read or parsed, or if the key does not match the certificate.
  */
 export async function readPair(certPath: string, keyPath: string): Promise<{ cert: Buffer; key: Buffer }> {

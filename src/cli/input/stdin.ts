@@ -1,4 +1,4 @@
-/** Reads command input from stdin or a file, and ensures that stdin has only one consumer per process. */
+/** Reads command input from stdin or a file, and rejects a second attempt to read such input from stdin. */
 
 import { createReadStream } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -21,8 +21,8 @@ export function linesOfStdin(): AsyncIterable<string> {
 }
 
 /**
- * Returns stdin if this process already uses it for input, and undefined otherwise. Callers avoid accessing
- * `process.stdin` directly, because that would open it.
+ * Returns stdin if this module has reserved it for command input, and undefined otherwise. Use this instead
+ * of `process.stdin` where stdin must not be opened as a side effect.
  */
 export function openedStdin(): Readable | undefined {
   return use === undefined ? undefined : process.stdin;

@@ -53,7 +53,7 @@ export type OperationSpec =
 
 /**
  * Converts a parsed transaction to a request.
- * @throws UsageError if a number, lease id or key range is invalid.
+ * @throws UsageError if a number, lease id, key or key range is invalid.
  */
 export function toTxnRequest(library: Library, spec: TxnSpec): TxnRequest {
   return {

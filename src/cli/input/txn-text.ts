@@ -283,8 +283,8 @@ function wordAt(line: string, index: number, literalWord: RegExp): string | unde
 }
 
 /**
- * Matches numeric escapes such as \x1b, \033 and \u00e9. Excludes etcdctl's eight-digit \U and the surrogates
- * \ud800 to \udfff.
+ * Matches a numeric escape for one character, such as \x1b, \033 or \u00e9. The \x and octal forms match only
+ * ASCII. etcdctl's eight-digit \U and the surrogates \ud800 to \udfff do not match.
  */
 const numberedEscape = /^(?:x[0-7][\da-fA-F]|[01][0-7]{2}|u(?![dD][89a-fA-F])[\da-fA-F]{4})/;
 /**

@@ -57,8 +57,8 @@ export function isReadable(fdinfo: string): boolean {
 }
 
 /**
- * Returns the target of the symlink at `path`. Returns `whenHidden` if permission is denied, and undefined if
- * the symlink no longer exists.
+ * Returns the target of the symlink at `path`. Returns `whenHidden` if permission is denied, and undefined on
+ * any other error, such as a missing symlink.
  */
 async function linkTarget(path: string, whenHidden?: string): Promise<string | undefined> {
   try {

@@ -49,7 +49,10 @@ const terminalControls =
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what must be escaped
   /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 
-/** Makes untrusted text safe for a terminal by escaping control characters, as in \x1b[2J. */
+/**
+ * Makes untrusted text safe for a terminal by escaping control characters, as in \x1b[2J. Tabs and newlines
+ * are kept.
+ */
 export function escapeControls(text: string): string {
   return text.replace(terminalControls, escapeCharacter);
 }

@@ -5,7 +5,7 @@ import { toLine } from "./escape.ts";
 import { type JsonRecord, toEventRecord, toPutRecord } from "./json-records.ts";
 import type { Output } from "./output.ts";
 
-/** Prints the events of a watch as JSON lines or as TYPE<TAB>KEY<TAB>VALUE lines. */
+/** Prints the events of a watch as JSON lines or as tab-separated lines, such as PUT<TAB>KEY<TAB>VALUE. */
 export class WatchPrinter {
   readonly #out: Output;
   readonly #hasControl: boolean;

@@ -36,8 +36,8 @@ const END_STREAM = 1;
 const lostText = "the connection to the member was lost";
 
 /**
- * Forwards each gRPC call to a member. Each client connection gets its own upstream connection, because
- * members enforce their limits, including the limit on unread response data, per connection.
+ * Forwards gRPC calls to the cluster's members. Each client connection gets its own connection to a member,
+ * because members enforce some limits, such as the limit on unread response data, per connection.
  */
 export class GrpcProxy {
   readonly #options: GrpcProxyOptions;

@@ -38,10 +38,10 @@ export function ignoredFlagsIn(flags: Readonly<Record<string, unknown>>): string
 }
 
 /**
- * Removes from `argv` the flags of `etcd grpc-proxy` that this proxy does not support, if they are set to
- * false or are empty. This runs before argument parsing, because the flags can appear with or without a
- * value.
- * @throws UsageError if an unsupported flag is enabled.
+ * Removes from `argv` the flags of `etcd grpc-proxy` that this proxy does not support, if they are written as
+ * `--flag=false` or `--flag=`. This runs before argument parsing, because the flags can appear with or
+ * without a value.
+ * @throws UsageError if an unsupported flag appears in any other form.
  */
 export function dropUnsupportedFlags(argv: readonly string[]): string[] {
   return argv.filter((word) => {

@@ -42,8 +42,9 @@ export class ProxyMembers {
   }
 
   /**
-   * Fetches the cluster's member list for the gRPC proxy, and returns the members' client endpoints if they
-   * have changed. Learners and members that have not started are left out.
+   * Fetches the cluster's member list for the gRPC proxy, and returns the members' client endpoints. Learners
+   * and members that have not started are left out. Returns undefined if the result is empty or unchanged
+   * since the last refresh.
    * @param isProxy - Returns true for the proxy's own address. Members may advertise that address, but the
    *   proxy must not connect to itself.
    */

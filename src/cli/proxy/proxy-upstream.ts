@@ -17,8 +17,8 @@ import { admitConnection, closeRejectedConnections, type Trust } from "../../tls
 const DIAL_TIMEOUT_MS = 2_000;
 /**
  * Interval between a ping's acknowledgement and the next keepalive ping. Pings are sent only while calls are
- * in flight. etcd closes a connection whose pings are less than five seconds apart, and the extra second
- * allows for network delay.
+ * in flight. By default, etcd closes a connection whose pings are repeatedly less than five seconds apart.
+ * The extra second allows for network delay.
  */
 const PING_MS = 6_000;
 const PING_TIMEOUT_MS = 4_000;
@@ -29,7 +29,7 @@ const PING_TIMEOUT_MS = 4_000;
 const AVOIDED_MS = 10_000;
 /**
  * How long the gRPC proxy tolerates a silent member, in milliseconds. If clients keep cancelling calls and
- * the member starts no response for this long, the proxy switches to another member.
+ * the member starts no response for this long, the proxy switches to another member, if there is one.
  */
 const UNRESPONSIVE_TIMEOUT_MS = 2_000;
 const WATCH_PATH = "/etcdserverpb.Watch/Watch";
@@ -62,7 +62,10 @@ export interface MemberConnection {
   close(): void;
 }
 
-/** Connects to the members behind the proxy in round-robin order. */
+/**
+ * Connects to the members behind the proxy in round-robin order. Members that were recently unable to serve
+ * calls are tried last.
+ */
 export class ProxyUpstream {
   #tls: TlsOptions | undefined;
   readonly #trust: { readonly rules: object; material: Trust };

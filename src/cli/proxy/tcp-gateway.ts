@@ -39,8 +39,8 @@ function greetingIn(first: Buffer): Buffer | undefined {
 }
 
 /**
- * Forwards each TCP connection to one of the servers, in round-robin order. Bytes are passed through
- * unchanged, so TLS is end to end.
+ * Forwards each TCP connection to one of the servers, in round-robin order with recently failed servers last.
+ * Bytes are passed through unchanged, so TLS is end to end.
  */
 export class TcpGateway {
   readonly #options: TcpGatewayOptions;
@@ -118,9 +118,9 @@ export class TcpGateway {
   }
 
   /**
-   * Disconnects a client if its server sends nothing while another server responds to a test connection. A
-   * member that is starting or frozen behaves like this. The gateway cannot move the connection itself,
-   * because the client may already have sent a write.
+   * Disconnects a TLS or HTTP/2 client if its server has sent nothing yet while another server responds to a
+   * test connection. A member that is starting or frozen behaves like this. The gateway cannot move the
+   * connection itself, because the client may already have sent a write.
    */
   #expectResponse(first: Buffer, server: Socket, target: GatewayTarget): void {
     const greeting = greetingIn(first);
