@@ -78,8 +78,8 @@ export const limits = {
    */
   auditBufferBytesMax: 4_194_304,
   /**
-   * Default storage quota in bytes (--quota-backend-bytes). It is lowered if the member has too little
-   * memory.
+   * Default storage quota in bytes (--quota-backend-bytes). With in-memory storage, it is lowered to what
+   * fits in memory.
    */
   quotaBytes: 2_147_483_648,
   /** Default and minimum cache size of the disk engine, in bytes (--storage-cache-bytes). */
