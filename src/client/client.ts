@@ -56,8 +56,8 @@ export class MetaStoreClient {
   }
 
   /**
-   * The endpoints as `host:port`, in the order in which they were given. The client tries them in random
-   * order.
+   * The endpoints as `host:port` or Unix socket URLs, in the order in which they were given. The client tries
+   * them in random order.
    */
   get endpoints(): readonly string[] {
     return this.#pool.endpoints.map(({ name }) => name);
@@ -119,7 +119,7 @@ export class MetaStoreClient {
  * @param options - The options, or only the endpoints as a comma-separated string such as
  *   `"n1:2379,n2:2379"`.
  * @returns The client.
- * @throws {@link UsageError} if an endpoint is not a valid address.
+ * @throws {@link UsageError} if an endpoint is not a valid address or there is none.
  * @throws TypeError if an option is unknown or has the wrong type.
  *
  * @example

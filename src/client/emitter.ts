@@ -9,7 +9,8 @@ import { EventEmitter } from "node:events";
 export class Emitter<Events extends Record<keyof Events, unknown[]>> extends EventEmitter<Events> {
   /**
    * Emits an event. If a listener throws, the remaining listeners still run, and the error is rethrown as an
-   * uncaught exception on the next tick.
+   * uncaught exception on the next tick. The error of an `error` event without listeners is thrown in the
+   * same way.
    *
    * @internal
    */

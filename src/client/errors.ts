@@ -84,8 +84,8 @@ export class MetaStoreError extends Error {
    */
   readonly etcdCode: ErrorName | undefined;
   /**
-   * The address (`host:port`) of the server that responded or could not be reached. It is empty if no server
-   * was involved.
+   * The address, such as `host:port`, of the server that responded or could not be reached. It is empty if no
+   * server was involved.
    */
   readonly endpoint: string;
   /** Whether the failed call may have changed the store. */
@@ -171,17 +171,17 @@ export function isMemberUnavailable(grpc: number): boolean {
 }
 
 /**
- * Returns true if the error text says that the auth token is missing, expired or unknown to the server, so
- * that authenticating again can help.
+ * Returns true if the error text says that the auth token is missing, invalid or outdated, so that
+ * authenticating again can help.
  */
 export function isTokenRejection(message: string): boolean {
   return tokenTexts.has(message);
 }
 
 /**
- * Errors that prove that a write was not applied, because the server returns them before it proposes the
- * write to Raft. The "no space" error is not listed, because etcd also returns it for some writes that it has
- * applied. MetaStore never applies such writes, and says so in a gRPC trailer.
+ * Errors that prove that a write was not applied, because the server returns them before it changes anything.
+ * The "no space" error is not listed, because etcd also returns it for some writes that it has applied.
+ * MetaStore never applies such writes, and says so in a gRPC trailer.
  */
 const rejectedBeforeProposal = new Set<ErrorName>([
   "tooManyRequests",

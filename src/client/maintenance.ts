@@ -95,7 +95,7 @@ export interface MemberCallOptions extends CallOptions {
 
 /** The status of one endpoint. Exactly one of `status` and `error` is set. */
 export interface EndpointStatus {
-  /** The endpoint as `host:port`. */
+  /** The endpoint as `host:port` or a Unix socket URL. */
   readonly endpoint: string;
   /** The endpoint's index in {@link MetaStoreClient.endpoints}. */
   readonly endpointIndex: number;
@@ -107,7 +107,7 @@ export interface EndpointStatus {
 
 /** The result of the health check of one endpoint. */
 export interface EndpointHealth {
-  /** The endpoint as `host:port`. */
+  /** The endpoint as `host:port` or a Unix socket URL. */
   readonly endpoint: string;
   /**
    * True if the member served a linearizable read, or denied permission for it, and no alarm is active. A
@@ -117,8 +117,8 @@ export interface EndpointHealth {
   /** How long the health check's read request took, in milliseconds. */
   readonly tookMs: number;
   /**
-   * The error of the call that failed during the health check, if any. It is also set for a healthy learner,
-   * because learners reject linearizable reads.
+   * The error of the health check's read or alarm query, if any. A read that was denied permission does not
+   * count as an error. A healthy learner has an error too, because learners reject linearizable reads.
    */
   readonly error: MetaStoreError | undefined;
   /** The active alarms of all members. The list is empty if `error` is set. */

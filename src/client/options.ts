@@ -53,7 +53,7 @@ export interface ConnectOptions {
    */
   readonly user?: User;
   /**
-   * Maximum duration of a call, including retries, in milliseconds. It does not limit the total duration of
+   * Default timeout of a call, including retries, in milliseconds. It does not limit the total duration of
    * watches, keep-alives and backup downloads.
    *
    * @defaultValue `5000`
@@ -67,8 +67,8 @@ export interface ConnectOptions {
    */
   readonly connectTimeoutMs?: number;
   /**
-   * Maximum number of times that a call tries each endpoint. Only reads, and writes that were certainly not
-   * applied, are retried.
+   * Maximum number of times that a call tries each endpoint, not counting a repeat with a new auth token.
+   * Only reads, and writes that were certainly not applied, are retried.
    *
    * @defaultValue No limit other than `timeoutMs`
    */

@@ -55,7 +55,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
     this.#endpoint = (options.connection ?? options.pool.current()).endpoint.name;
   }
 
-  /** The address (`host:port`) of the member that sends the backup. */
+  /** The address, such as `host:port`, of the member that sends the backup. */
   get endpoint(): string {
     return this.#endpoint;
   }

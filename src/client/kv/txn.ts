@@ -147,8 +147,9 @@ const operation = {
  * Builds a transaction. Create it with {@link KvClient.txn}.
  *
  * If all conditions hold, the `do` operations run; otherwise the `else` operations run. The transaction is
- * atomic, and all of its changes share one revision. A branch must not write the same key twice. By default,
- * the server allows 128 conditions and 128 operations per branch.
+ * atomic, and all of its changes share one revision. A branch must not put the same key twice, or both put
+ * and delete it. By default, the server allows 128 conditions, and 128 operations in each branch. Nested
+ * transactions have lower limits.
  */
 export class TxnBuilder {
   readonly #compare: Compare[] = [];

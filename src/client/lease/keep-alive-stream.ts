@@ -16,7 +16,7 @@ import type { ResumingStream, StreamHandlers } from "../transport/resuming-strea
 import { LeaseKeepAlive } from "./keep-alive.ts";
 
 /**
- * Maximum time for the first renewal of a lease whose TTL is unknown, in milliseconds. The lease is
+ * Default time allowed for the first renewal of a lease whose TTL is unknown, in milliseconds. The lease is
  * considered lost after that.
  */
 const firstRenewalMsMax = 6_000;
@@ -37,13 +37,13 @@ interface Lease {
    */
   readonly keepAlives: Set<LeaseKeepAlive>;
   /**
-   * The lease's TTL, in milliseconds. If another client granted the lease, or the lease appears to have
-   * expired, the TTL is undefined until a renewal succeeds.
+   * The lease's TTL, in milliseconds. It is undefined until a renewal succeeds if the client does not
+   * remember granting the lease, or if the lease appears to have expired.
    */
   ttlMs: number | undefined;
   /**
-   * Earliest time at which the server may expire the lease. If another client granted the lease, this is
-   * undefined until a renewal succeeds.
+   * Earliest time at which the server may expire the lease. If the client does not remember granting the
+   * lease, this is undefined until a renewal succeeds.
    */
   expiresMs: number | undefined;
   /** True if a keep-alive is waiting for the response to a renewal. */
@@ -91,13 +91,14 @@ export class KeepAliveStream {
    */
   #pending: Renewal[] = [];
   /**
-   * Maximum number of lease renewals that may await a response at once. It is normally unlimited. After a
-   * "permission denied" error, the client lowers it to 1 to find out which lease caused the error.
+   * Maximum number of lease renewals that may await a response at once. It is normally unlimited. If several
+   * leases could have caused a "permission denied" error, the client lowers it to 1 to find out which one
+   * did. Each response then doubles it.
    */
   #pendingMax = Number.POSITIVE_INFINITY;
   /**
-   * True if the client has sent a lease renewal since the LeaseKeepAlive stream last failed. A "permission
-   * denied" error is attributed to a particular lease only if this is true.
+   * True if the client has sent a lease renewal since a server last rejected the LeaseKeepAlive stream. A
+   * "permission denied" error is attributed to a particular lease only if this is true.
    */
   #hasSentRenewal = false;
   /** Leases whose renewal has not been sent yet, because too many other renewals await a response. */
@@ -140,7 +141,7 @@ export class KeepAliveStream {
    * Starts a keep-alive for a lease.
    *
    * @param expiresMs - Time at which the keep-alive fails unless the lease is renewed. Defaults to the
-   *   earliest time at which the lease may expire.
+   *   earliest time at which the lease may expire, or to 6 seconds from now if its TTL is unknown.
    */
   keep(id: bigint, expiresMs?: number): LeaseKeepAlive {
     const lease = this.#active.get(id) ?? this.#recall(id);
@@ -212,8 +213,8 @@ export class KeepAliveStream {
   }
 
   /**
-   * Sends a lease renewal. Does nothing while the keep-alive stream is disconnected, because all leases are
-   * renewed when it reconnects.
+   * Sends a lease renewal, or queues it if too many are pending. Does nothing while the keep-alive stream is
+   * disconnected, because all leases are renewed when it reconnects.
    */
   #renew(lease: Lease): void {
     clearTimeout(lease.timer);

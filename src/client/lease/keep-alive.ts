@@ -16,8 +16,8 @@ export interface LeaseKeepAliveEvents {
    */
   disconnected: [error: MetaStoreError];
   /**
-   * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or the server rejected
-   * its renewal.
+   * The lease has expired or was revoked, its TTL passed without a confirmed renewal, or a renewal failed
+   * permanently, for example because the server rejected it.
    */
   lost: [error: MetaStoreError];
   /** Renewals have ended, because of `stop()`, `client.close()` or the loss of the lease. */
@@ -41,8 +41,9 @@ export interface LeaseKeepAliveFeed {
 }
 
 /**
- * Keeps one lease alive by renewing it every third of its TTL, until {@link LeaseKeepAlive.stop | stop} is
- * called. Create it with {@link LeaseClient.keepAlive}.
+ * Keeps one lease alive by renewing it every third of its TTL. Renewals end when
+ * {@link LeaseKeepAlive.stop | stop} is called, the client is closed or the lease is lost. Create it with
+ * {@link LeaseClient.keepAlive}.
  *
  * Use {@link LeaseKeepAlive.signal | signal} to stop the work that the lease protects. The object is an
  * `EventEmitter` with the events in {@link LeaseKeepAliveEvents}.
@@ -51,8 +52,9 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**
-   * @internal The `performance.now()` time at which a server first confirmed that the lease exists. If a
-   *   lease with the same id is granted after this time, the client knows that the original lease has ended.
+   * @internal The `performance.now()` time since which this keep-alive knows that its lease exists, or
+   *   infinity until then. If a lease with the same id is granted after this time, the original lease has
+   *   ended.
    */
   confirmedSinceMs = Number.POSITIVE_INFINITY;
   readonly #feed: LeaseKeepAliveFeed;
@@ -138,7 +140,10 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     this.#arm();
   }
 
-  /** @internal Emits `disconnected`. Called when the gRPC call that carries the renewals breaks. */
+  /**
+   * @internal Emits `disconnected`. Called when the gRPC call that carries the renewals breaks, cannot be
+   *   opened or is too slow.
+   */
   interrupted(error: MetaStoreError): void {
     if (this.#isStopped) return;
     this.#lastDisconnect = error;

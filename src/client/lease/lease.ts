@@ -86,7 +86,7 @@ export class LeaseClient {
    * Grants a lease. It is not renewed until {@link LeaseClient.keepAlive | keepAlive} is called. The client
    * counts the TTL from when it sends the request; time spent connecting does not count.
    *
-   * @param ttl - The time to live in whole seconds. The server raises it to its minimum, which is 2 by
+   * @param ttl - The time to live in whole seconds. The server enforces a minimum, which is 2 by
    *   default.
    * @param options - A specific lease id, timeout and cancellation.
    * @returns The id of the lease and the TTL that was granted.
@@ -170,7 +170,7 @@ export class LeaseClient {
    * and later ones follow at intervals of one third of the TTL.
    *
    * If the lease may have expired since this client last saw it, wait for the first `renewed` event before
-   * using the returned object's `signal`. Until then, that property returns an aborted signal.
+   * using the returned object's `signal`. Using it earlier can make the lease count as lost.
    *
    * @param id - The id of the lease.
    * @returns The keep-alive, which reports a lost lease through its `signal` and its `lost` event.

@@ -7,9 +7,9 @@ import type { ServiceError } from "@grpc/grpc-js";
 import { grpcCode, outcomeTrailer } from "../../lib/errors.ts";
 
 /**
- * The error for a gRPC call that ended with a status other than OK. `isSent` is false only if the request
- * certainly never left this process. `isUnapplied` is true if the server reported that the request changed
- * nothing.
+ * The error for a gRPC call that failed, could not be started or ended unexpectedly. `isSent` is false only
+ * if the request certainly never left this process. `isUnapplied` is true if the server reported that the
+ * request changed nothing.
  */
 export class CallFailure extends Error {
   override readonly name = "CallFailure";

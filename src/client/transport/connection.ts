@@ -277,7 +277,10 @@ export class Connection {
       this.#disconnect(new CallFailure(grpcCode.unavailable, "the connection attempt timed out", false));
   }
 
-  /** Fails all calls in flight and closes the gRPC channel. The next call opens a new channel. */
+  /**
+   * Fails all calls in flight and closes the gRPC channel. The next call opens a new channel, unless the
+   * connection has been closed or taken out of use.
+   */
   #disconnect(failure: CallFailure): void {
     const client = this.#client;
     const sockets = this.#sockets;
