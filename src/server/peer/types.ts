@@ -44,7 +44,7 @@ export interface PeerStatus {
    */
   readonly clusterVersion: number;
   readonly identityInfo: IdentityInfo;
-  /** Whether GET /health reports this member as healthy. */
+  /** Whether GET /health on the peer port reports this member as healthy. */
   readonly isHealthy: boolean;
   /** True if this member is the leader, or has heard from its leader within the election timeout. */
   readonly hasLeaderContact: boolean;

@@ -20,8 +20,8 @@ export type ReadOnlyOption = (typeof readOnlyOption)[keyof typeof readOnlyOption
 export interface RaftConfig {
   readonly id: bigint;
   /**
-   * Election timeout, in ticks. A member that hears from no leader starts an election after a random number
-   * of ticks in [electionTicks, 2 * electionTicks).
+   * Election timeout, in ticks. A voting member that hears from no leader starts an election after a random
+   * number of ticks in [electionTicks, 2 * electionTicks).
    */
   readonly electionTicks: number;
   readonly stableLog: StableLog;
@@ -66,8 +66,8 @@ export interface RaftConfig {
    */
   readonly maxSizePerMessage?: number;
   /**
-   * Maximum number of unacknowledged append messages per peer (default: 512). `inflightBytesMax` is a soft
-   * limit on their total size (default: unlimited).
+   * Maximum number of unacknowledged append messages per peer (default: 512). Messages without entries do not
+   * count. `inflightBytesMax` is a soft limit on the total size of their entries (default: unlimited).
    */
   readonly inflightMessagesMax?: number;
   readonly inflightBytesMax?: number;

@@ -104,9 +104,9 @@ export function detectLogLoss(raft: RaftState, message: Message): StorageFailure
 }
 
 /**
- * If the message is a heartbeat, returns a copy whose `logTerm` is the term of the entry at the heartbeat's
- * commit index. Standard Raft leaves that field unset. The follower compares the term with its own log to
- * detect that it has lost an acknowledged entry.
+ * If the message is a heartbeat with a nonzero commit index, returns a copy whose `logTerm` is the term of
+ * the entry at that index. Standard Raft leaves that field unset. The follower compares the term with its own
+ * log to detect that it has lost an acknowledged entry.
  */
 export function withCommitTerm(raft: RaftState, message: Message): Message {
   if (message.type !== messageType.heartbeat || message.commit === 0) return message;

@@ -54,7 +54,7 @@ const responseTypes: ReadonlySet<MessageType> = new Set([
 
 /**
  * Returns true for Raft message types that are used only within one member, such as election timeouts and
- * requests to write to storage. They are rejected if a peer sends them.
+ * requests to write to storage. The exception is `forgetLeader`, for which it returns false.
  */
 export function isLocalMessage(type: MessageType): boolean {
   return localTypes.has(type);

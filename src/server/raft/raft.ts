@@ -168,8 +168,8 @@ export class Raft {
     const name = describeMessageType(type);
     const isVoteRequest = type === messageType.vote || type === messageType.preVote;
     if (isVoteRequest && !isTransferVote(message) && this.isInLease()) {
-      // This member heard from its leader recently. The requester was probably partitioned away, or removed
-      // without knowing it.
+      // This member is the leader or heard from its leader recently. The requester was probably partitioned
+      // away, or removed without knowing it.
       const { log, settings } = state;
       state.logger.info(
         () =>

@@ -130,7 +130,8 @@ export interface Message {
   readonly rejectHint: number;
   /**
    * Extra data of a Raft message, usually empty. Vote requests caused by a leadership transfer carry the text
-   * "CampaignTransfer". Heartbeats and their responses carry the id of the ReadIndex request being confirmed.
+   * "CampaignTransfer". Heartbeats and their responses carry the sequence number of the newest ReadIndex
+   * request being confirmed, if any.
    */
   readonly context: Uint8Array;
   /** The hard state to persist. Set on a storageAppend if the term, vote or commit index changed. */

@@ -12,7 +12,7 @@ export interface BackgroundTasks {
 
 /**
  * Starts the member's periodic tasks: automatic compaction, quota monitoring and corruption checks. Before
- * that, defragments the store if the member is configured to do so at startup.
+ * that, defragments the store if defragmentation at startup is enabled and would free enough space.
  */
 export async function startBackgroundTasks(
   { config, clock, fs, log }: StartContext,

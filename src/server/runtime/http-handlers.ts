@@ -1,4 +1,7 @@
-/** Builds the HTTP/1.1 endpoints of a member: health checks, metrics, the JSON gateway and the key API. */
+/**
+ * Builds a member's HTTP/1.1 endpoints for clients, such as health checks, metrics, the JSON gateway and the
+ * REST API for keys.
+ */
 
 import { hostname } from "node:os";
 import type { Clock, Timer } from "../../lib/clock.ts";

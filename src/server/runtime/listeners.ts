@@ -125,7 +125,7 @@ async function createSharedServices(
   };
 }
 
-/** Opens all configured listeners. If one fails, closes the others and rejects. */
+/** Opens the configured client and metrics listeners. If one fails, closes the others and rejects. */
 export async function openListeners(options: ListenersOptions): Promise<Listeners> {
   const shared = await createSharedServices(options);
   const { operations, auditLog, config, log } = shared;

@@ -1,6 +1,6 @@
 /**
- * Records in a file that a member has reached its storage quota. Even after a restart, the member can then
- * clear its NOSPACE alarm automatically once there is space again.
+ * Records in a file that a member's storage quota is full or nearly full. Even after a restart, the member
+ * can then clear its NOSPACE alarm automatically once there is space again.
  */
 
 import type { Fs } from "../../lib/fs/fs.ts";

@@ -38,8 +38,8 @@ export interface StreamDialerOptions {
 /**
  * Keeps trying to open one stream connection to a peer until it succeeds.
  *
- * Attempts on the peer's URLs start `dialStaggerMs` apart and run concurrently, so an unresponsive URL does
- * not hold up the others.
+ * If an attempt is still pending after `dialStaggerMs`, the peer's next URL is tried in parallel, so an
+ * unresponsive URL does not hold up the others.
  */
 export class StreamDialer {
   readonly #options: StreamDialerOptions;
@@ -48,7 +48,10 @@ export class StreamDialer {
   readonly #refused = new Set<string>();
   #timer: Timer | undefined;
   #nextUrl = 0;
-  /** Number of failed connection attempts since the last connection that worked. */
+  /**
+   * Counts failed attempts and closed connections, to compute the retry delay. The count restarts when a
+   * connection that had received valid data closes.
+   */
   #failures = 0;
 
   constructor(options: StreamDialerOptions) {

@@ -80,7 +80,7 @@ export class UnstableLog {
 
   /**
    * Removes the entries up to `index` from the unstable log, because they are now durable. Does nothing if
-   * the entry at `index` no longer has the given term, which means that it was replaced during the write.
+   * the entry at `index` was already removed, or was replaced during the write and now has a different term.
    */
   stableTo(term: number, index: number): void {
     const found = this.term(index);

@@ -70,8 +70,8 @@ function maybeSendSnapshot(raft: RaftState, peer: Progress): boolean {
 }
 
 /**
- * Sends new entries and the commit index to every peer. With `coalesceAppends`, sending is deferred to the
- * next Ready.
+ * Sends new entries and the commit index to the peers, as far as flow control allows. With the
+ * `coalesceAppends` option, sending is deferred to the next Ready.
  */
 export function broadcastAppend(raft: RaftState): void {
   if (raft.settings.coalesceAppends) {

@@ -113,7 +113,10 @@ export class Tracker {
     return majorityIndex(indexes);
   }
 
-  /** Returns true if a quorum of voters has responded since the last quorum check. */
+  /**
+   * Returns true if a quorum of voters has responded since the last quorum check. The leader itself and newly
+   * added voters count as having responded.
+   */
   isQuorumActive(): boolean {
     const { incoming, outgoing } = this.config;
     const isActive = (id: bigint) => this.#byId.get(id)?.isRecentlyActive === true;
