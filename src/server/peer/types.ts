@@ -64,8 +64,9 @@ export interface PeerNetworkOptions {
    */
   readonly isIdFromFlags: boolean;
   /**
-   * Writes a marker file that prevents this member from starting with its data directory again. Called when a
-   * peer has shown that this member's data is outdated. The promise never rejects.
+   * Writes a marker file that prevents this member from starting with its data directory again, except with
+   * --force-new-cluster. Called when a peer has shown that this member's data is outdated. The promise never
+   * rejects.
    */
   readonly markSuperseded?: () => Promise<void>;
   /**
