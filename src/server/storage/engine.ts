@@ -144,8 +144,9 @@ export interface EngineLoader {
    *
    * @param readSet - What to load. Every key that will be written must be covered by an item, and an item of
    *   kind "range" with a limit does not cover any.
-   * @returns How many items were loaded, counted from the first. The result is 0 if they do not all fit in
-   *   memory. However, if all items are single keys, at least `keysLoadedMin` are loaded.
+   * @returns How many items were loaded, counted from the first. A list of only single keys may be loaded in
+   *   part, but always includes its first `keysLoadedMin` items. For any other list, the result is 0 unless
+   *   all items fit in memory.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
   /**

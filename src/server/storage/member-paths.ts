@@ -1,4 +1,4 @@
-/** Defines the names of the files and folders in a member's data directory. */
+/** Defines the main paths within a member's data directory. */
 
 import { basename, join } from "node:path";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -7,8 +7,8 @@ import { parseSegmentName } from "./wal/index.ts";
 /** The paths of a member's files within its data directory. */
 export interface MemberPaths {
   /**
-   * The `member` folder in the data directory. It contains the write-ahead log, the snapshots, the database
-   * and the marker files.
+   * The `member` folder in the data directory. It contains the metadata file, the write-ahead log, the
+   * snapshots, the database and the marker files.
    */
   readonly member: string;
   readonly wal: string;

@@ -184,9 +184,9 @@ export class RecordLog {
   }
 
   /**
-   * Finds the first key version at or after the given revision and sub-revision. The MVCC history is stored
-   * in chunks, so the result is a chunk index and an index within that chunk. Returns a position past the end
-   * if there is no such version.
+   * Finds the first slot of the MVCC history at or after the given revision and sub-revision. The key version
+   * in that slot may have been removed. Returns a chunk index and an index within that chunk, or a position
+   * past the end if there is no such slot.
    */
   #locate(modRevision: number, sub: number): [chunkIndex: number, index: number] {
     let low = 0;

@@ -21,8 +21,9 @@ import {
 } from "./layout.ts";
 
 /**
- * Number of keys that an unlimited or historical range scan fetches in its first read from RocksDB. Later
- * reads double in size, up to a maximum. A historical scan also processes keys in batches of this size.
+ * Maximum number of records in the first database read of a range scan that has no limit or reads a past
+ * revision. The maximum doubles with each later read, up to `PAGE_KEYS_MAX`. A scan of a past revision also
+ * processes keys in batches of this size.
  */
 const PAGE_KEYS = 256;
 const PAGE_KEYS_MAX = 1_024;
@@ -289,8 +290,8 @@ interface Sources {
 type VisitFound = (key: ByteString, record: VersionedRecord | undefined) => boolean;
 
 /**
- * Calls `visit` for the keys in a range that existed at a past revision. If `isCountOnly` is true, their
- * values are not fetched.
+ * Calls `visit` for the keys in a range that existed at a past revision. If `isCountOnly` is true, `visit`
+ * may receive a key without its record.
  */
 function scanHistorical(
   point: ReadPoint,

@@ -25,8 +25,8 @@ import { newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from
  */
 const LOOKUP_KEYS_MAX = 128;
 /**
- * Approximate maximum number of bytes that a large write, such as a range delete, loads from disk in one
- * step.
+ * Approximate maximum size, in bytes, of one page of keys. A large write, such as a range delete, loads its
+ * key range page by page.
  */
 const PAGE_BYTES_MAX = 1_048_576;
 

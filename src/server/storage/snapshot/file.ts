@@ -82,8 +82,8 @@ export async function assertFreeSpace(fs: Fs, directory: string, bytes = 0): Pro
 }
 
 /**
- * Opens a snapshot file and validates its header. Throws StorageFailure if the header is corrupt, or the file
- * system's error.
+ * Opens a snapshot file and validates its header. Throws StorageFailure if the header is corrupt or has an
+ * unsupported format. File system errors propagate.
  */
 export async function openSnapshotFile(fs: Fs, path: string): Promise<SnapshotContent> {
   return await readSnapshot(readBlocks(fs, path), path);

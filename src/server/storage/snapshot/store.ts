@@ -23,7 +23,8 @@ export interface SnapshotStoreOptions {
 }
 
 /**
- * Matches the name of a snapshot file. The groups are the index, the term and the suffix of a temporary file.
+ * Matches the name of a snapshot file. The groups are the index, the term and the optional ".tmp" suffix. A
+ * temporary file has a counter in place of the term.
  */
 const snapshotName = /^([0-9a-f]{16})-([0-9a-f]{16})\.snap(\.tmp)?$/;
 
@@ -164,8 +165,8 @@ export class FileSnapshotStore {
 
 /**
  * Frees disk space by deleting the temporary files of unfinished snapshots. It runs without locking the data
- * directory, because the disk may be too full to create the lock file. This is safe because it leaves
- * completed snapshots alone.
+ * directory, because the disk may be too full to create the lock file. The caller must first check that no
+ * other process holds the lock.
  */
 export async function removeTempSnapshots(fs: Fs, directory: string): Promise<void> {
   if ((await fs.stat(directory)) === undefined) return;

@@ -81,7 +81,7 @@ interface ReadSegment {
 
 /**
  * Reads and validates all segment files of the write-ahead log. Changes nothing on disk except for removing
- * temporary files. Throws StorageFailure if the log is corrupt or unreadable.
+ * temporary files. Throws StorageFailure if the log cannot be read or is invalid.
  */
 export async function recoverLog<Replay extends LogReplay>(
   options: RecoveryOptions,

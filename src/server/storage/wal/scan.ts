@@ -46,8 +46,8 @@ export interface SegmentScan {
    */
   readonly isEnded: boolean;
   /**
-   * Set if the write-ahead log file ends with a write that a crash interrupted. `end` is the file offset just
-   * after the partly written bytes.
+   * Set if the write-ahead log file ends with an incomplete write, for example after a crash. `end` is the
+   * file offset just after the partly written bytes.
    */
   readonly torn: { readonly end: number; readonly reason: string } | undefined;
 }

@@ -126,7 +126,7 @@ export class SegmentWriter {
 
   /**
    * Writes a batch of records to the current write-ahead log file. The caller must have checked that it fits.
-   * Once the batch is durable, `done` is called with its size in bytes.
+   * `done` is called with the batch's size in bytes once it is durable, or with an error if the write fails.
    */
   writeFrame(frame: FrameBuilder, done: (error: Error | undefined, bytes: number) => void): void {
     const { bytes, chain } = frame.seal(this.#frameSequence, this.#offset, this.#chain, this.#active.seed);

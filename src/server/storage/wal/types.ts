@@ -43,7 +43,10 @@ export interface WalSync {
   readonly durationMs: number;
 }
 
-/** Statistics of the log's writes since it was opened, and its current number of segments. */
+/**
+ * Statistics of the batches of records written since the log was opened, and the log's current number of
+ * segments.
+ */
 export interface WalStats {
   readonly syncs: number;
   readonly entries: number;

@@ -69,7 +69,7 @@ export class Wal {
   #lastWriteMs = 0;
   #releasing: Promise<void> = Promise.resolve();
   #isClosed = false;
-  /** True once another process has taken over the directory that holds the write-ahead log's files. */
+  /** True once this process has found that it no longer holds the lock on the data directory. */
   #isTaken = false;
   #failure: StorageFailure | undefined;
   #syncs = 0;
@@ -170,8 +170,8 @@ export class Wal {
   }
 
   /**
-   * Checks that no other process has taken over the write-ahead log's directory. If one has, the log
-   * permanently stops accepting writes. Call this periodically.
+   * Checks that this process still holds the lock on the data directory. If it does not, the log permanently
+   * stops accepting writes. Call this periodically.
    */
   async checkHeld(): Promise<void> {
     try {
@@ -183,7 +183,10 @@ export class Wal {
 
   /**
    * Writes everything that is queued and closes the files. Nothing may be appended after this call. If the
-   * log has failed, it only closes the files. Rejects with StorageFailure.
+   * log has failed, nothing more is written.
+   *
+   * @throws StorageFailure if writing the final sync marker or cleaning up the files fails. If a queued write
+   *   fails, `onFailure` is called instead.
    */
   async close(): Promise<void> {
     assert(!this.#isClosed, "the log is already closed");
