@@ -46,14 +46,14 @@ export interface DumpedEntry {
   readonly kind: string;
   /**
    * Why the state machine skips this log entry's command, for example because it is a duplicate. Undefined if
-   * the command is executed.
+   * the command is not known to be skipped.
    */
   readonly skipped?: Exclude<DedupVerdict, "first"> | undefined;
   readonly id?: { readonly member: string; readonly incarnation: number; readonly sequence: number };
   readonly user?: string | undefined;
   /**
-   * The arguments of the command in this log entry. An etcd API request is shown as JSON, in the format of
-   * etcd's gateway.
+   * The arguments of the command or membership change in this log entry. An etcd API request is shown as
+   * JSON, in the format of etcd's gateway.
    */
   readonly request?: Fields | undefined;
 }

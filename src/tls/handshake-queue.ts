@@ -11,8 +11,8 @@ import { afterIdleTimeout, type Clock } from "../lib/clock.ts";
  * first bytes arrived. Call this before the server listens.
  *
  * A handshake takes a millisecond or more, so a thousand clients that reconnect together would otherwise
- * delay Raft heartbeats for longer than an election timeout. A connection that sends nothing for
- * `idleTimeoutMs` is closed. Node's `handshakeTimeout` starts only after the first bytes have arrived.
+ * delay Raft heartbeats for longer than an election timeout. A connection whose first bytes do not arrive
+ * within `idleTimeoutMs` is closed. Node's `handshakeTimeout` starts only after the first bytes have arrived.
  */
 export function queueHandshakes<S extends Server>(server: S, clock: Clock, idleTimeoutMs: number): S {
   const begin = server.listeners("connection");

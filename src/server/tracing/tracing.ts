@@ -30,7 +30,7 @@ export interface Tracing {
    * each request selected for tracing. The span joins the client's trace if there is one.
    */
   readonly tracer: (path: string) => CallObserver;
-  /** Flushes pending spans and stops the exporter. */
+  /** Flushes pending spans and stops the exporter. Waits at most two seconds for the collector. */
   close(): Promise<void>;
 }
 

@@ -43,7 +43,7 @@ export interface PassOutcome {
   /** Called for a watcher that cannot catch up, because revisions that it still needs have been compacted. */
   compacted(watcher: Watcher): void;
   /**
-   * Called for a watcher whose events in a single revision exceed the memory limit for a watch response. The
+   * Called for a watcher whose events in `revision` would push a watch response over its memory limit. The
    * watcher has received all earlier events.
    */
   tooLarge(watcher: Watcher, revision: number): void;
@@ -219,8 +219,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Keeps the changes of a new write in memory for the watchers that are still catching up. If those changes
-   * had to be read back from disk, the watchers might never catch up with a busy store.
+   * Keeps the changes of a new write in a size-limited buffer for the watchers that are still catching up. If
+   * those changes always had to be read back from disk, the watchers might never catch up with a busy store.
    */
   committed(records: readonly VersionedRecord[] | undefined): void {
     if (records === undefined || records.length > this.#limits.scanRecordsMax) {
@@ -410,8 +410,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Marks a batch of watch events as ready to send. All watchers that share the batch receive it before the
-   * history scan moves on to the next revision.
+   * Marks a batch of watch events as ready to send. Before the history scan moves on to the next revision,
+   * the batch is sent to each of its watchers whose stream has room.
    */
   #finish(batch: WatchBatch<Watcher>): void {
     if (batch.isOverdue) return;
@@ -430,8 +430,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Cancels a watcher whose events in one revision exceed the memory limit. Otherwise the member would run
-   * out of memory, and would do so again whenever the client reconnected.
+   * Cancels a watcher whose events in one revision would push a watch response over its memory limit.
+   * Otherwise the member could run out of memory, and do so again whenever the client reconnected.
    */
   #cancelTooLarge(watcher: Watcher, batch: WatchBatch<Watcher>, revision: number): void {
     this.remove(watcher);

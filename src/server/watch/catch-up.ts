@@ -32,8 +32,8 @@ export interface CatchUpLimits extends PassLimits {
    */
   readonly dispatchRecordsMax: number;
   /**
-   * Maximum number of (changed key, watched range) matches to process at once for a write transaction. If
-   * there are more, finding the affected watchers is spread over several event-loop iterations.
+   * Approximate limit on the (changed key, watched range) matches to process at once for a write transaction.
+   * Beyond the limit, the search for affected watchers can be spread over several event-loop iterations.
    */
   readonly dispatchMatchesMax: number;
   /**
@@ -187,8 +187,8 @@ export class CatchUp {
   /**
    * Waits until key-value history has been read from disk, then resumes sending events to lagging watchers.
    *
-   * A failed read crashes the process, unless the member is already shutting down or has reported a storage
-   * failure.
+   * A failed read crashes the process, unless the read is no longer needed, the member is shutting down, or
+   * the member has reported a storage failure.
    */
   #await(arrival: Promise<void>, pauseEndMs: number): void {
     this.#awaited = arrival;

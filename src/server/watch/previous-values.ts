@@ -17,8 +17,8 @@ export class PreviousValues implements PreviousSource {
   readonly #source: PreviousSource;
   readonly #bytesMax: number;
   /**
-   * The revision of the last watch event whose previous value (`prev_kv`) was looked up. `#bytes` is the
-   * total size of the previous values read for that revision.
+   * The revision at which the last previous value (`prev_kv`) was looked up, which is one below the revision
+   * of its watch event. `#bytes` is the total size of the keys and values read at that revision.
    */
   #revision = 0;
   #bytes = 0;
@@ -33,8 +33,8 @@ export class PreviousValues implements PreviousSource {
   }
 
   /**
-   * Returns whether the previous values (`prev_kv`) loaded for the watch events of one revision exceed the
-   * per-revision size limit. If so, that revision's remaining events get no previous value.
+   * Returns whether the previous values (`prev_kv`) read at `revision` exceed the per-revision size limit. If
+   * so, the remaining watch events of `revision + 1` get no previous value.
    */
   isOverLimit(revision: number): boolean {
     return revision === this.#revision && this.#bytes > this.#bytesMax;

@@ -95,7 +95,7 @@ export function isHistoryCompacted(
 
 /**
  * Returns the watch event for a change to a key. The event includes the key's previous value if the watcher
- * asked for `prev_kv`.
+ * asked for `prev_kv` and that value is available.
  */
 export function viewEvent(events: RecordEvents, options: WatchOptions, source: PreviousSource): WatchEvent {
   return options.prevKv ? events.withPrevious(source) : events.plain();
@@ -106,7 +106,10 @@ export function isDropped(record: VersionedRecord, options: WatchOptions): boole
   return record.tombstone ? options.isDeleteDropped : options.isPutDropped;
 }
 
-/** Sends `events`, which must not be empty, to the watcher as one response. */
+/**
+ * Sends `events`, which must not be empty, to the watcher as one response. The response may be split into
+ * fragments if the watcher allows that.
+ */
 export function deliverEvents(watcher: Watcher, revision: number, events: readonly WatchEvent[]): void {
   watcher.hadEvents = true;
   watcher.stream.deliver({

@@ -8,8 +8,8 @@ import { headerLine } from "./header.ts";
 import { roleLabel, stateLabel } from "./member-labels.ts";
 
 /**
- * Renders the dashboard for a small terminal window: a header, one line per cluster member, and the latest
- * event.
+ * Renders the dashboard for a small terminal window: a header, one line for each cluster member that fits,
+ * and the latest event.
  */
 export function compactLines(
   model: ClusterModel | undefined,

@@ -5,8 +5,8 @@ import type { MoveDialog } from "../screen-state.ts";
 import { plain, type StyledLine } from "../styled-line.ts";
 
 /**
- * Renders the confirmation prompt for a leadership transfer. It has at most two lines, so that it fits on
- * small terminals.
+ * Renders the confirmation prompt for a leadership transfer. It has at most two lines, because it replaces
+ * the dashboard's event list, which may be only two rows high.
  */
 export function dialogLines(dialog: MoveDialog, model: ClusterModel | undefined): StyledLine[] {
   const leader = model?.members.find(({ id }) => id === model.leaderId);

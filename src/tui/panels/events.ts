@@ -10,7 +10,7 @@ import { type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
  */
 const cluster = "cluster";
 
-/** Renders one line per event, newest first. */
+/** Renders the newest `rows` cluster events, one per line, newest first. */
 export function eventLines(events: readonly ClusterEvent[], rows: number): StyledLine[] {
   const shown = events.slice(0, rows);
   const nameWidth = Math.min(16, Math.max(0, ...shown.map(({ member }) => textWidth(member ?? cluster))));
@@ -21,7 +21,7 @@ export function eventLines(events: readonly ClusterEvent[], rows: number): Style
   ]);
 }
 
-/** Formats one event as plain text, for output outside the dashboard. */
+/** Formats one cluster event as a line of plain text. */
 export function eventText({ wallMs, member, text }: ClusterEvent): string {
   return `${formatClock(wallMs)} ${member === undefined ? "" : `${member} `}${text}`;
 }

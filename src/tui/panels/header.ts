@@ -33,7 +33,10 @@ interface Part {
   readonly weight: number;
 }
 
-/** Renders the cluster id, revision, term, health, voter count and time. */
+/**
+ * Renders the dashboard's header: the cluster id, revision, term, health, voter count and time. Items that do
+ * not fit are left out. While no member responds, the age of the last response replaces the voter count.
+ */
 export function headerLine(
   model: ClusterModel | undefined,
   now: { readonly atMs: number; readonly wallMs: number },
