@@ -66,7 +66,7 @@ const LEADER_TRANSFER_TIMEOUT_MS = 500;
  * @param findMembers - Implements cluster discovery. Used only with --discovery-endpoints.
  * @throws UsageError for problems that the operator can fix, such as a port in use or a locked data
  *   directory.
- * @throws StorageFailure if the stored data is corrupt.
+ * @throws StorageFailure if the stored data is corrupt or cannot be accessed.
  * @throws RequestError `stopped` if `signal` fires during startup.
  */
 export async function startServer(

@@ -33,8 +33,8 @@ export interface SelfSignedOptions {
 }
 
 /**
- * Returns the self-signed certificate in `folder`, generating a new one if it is missing or expires within 30
- * days. File system errors propagate.
+ * Returns the paths of the self-signed certificate and key in `folder`. Generates a new pair if either file
+ * is missing or the certificate expires within 30 days. File system errors propagate.
  */
 export async function selfSignedPair(options: SelfSignedOptions): Promise<PairFiles> {
   const { flag, folder, hosts, years, fs, clock, log } = options;

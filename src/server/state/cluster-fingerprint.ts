@@ -16,9 +16,9 @@ export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): st
 }
 
 /**
- * An identifier that tells apart clusters with the same cluster id. Clusters share an id if they were
- * bootstrapped with the same flags or restored from the same backup. The identifier is derived from the first
- * command in the Raft log, so it needs no log entry of its own.
+ * An identifier that tells apart clusters with the same cluster id. Clusters can share an id if they were
+ * bootstrapped or restored with the same flags. The identifier is derived from the first command in the Raft
+ * log, so it needs no log entry of its own.
  */
 export class ClusterFingerprint {
   #text = "";

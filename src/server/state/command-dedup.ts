@@ -6,9 +6,9 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Maximum number of gaps that duplicate detection remembers per member. Each member numbers its proposals,
- * and a gap is a run of numbers that were skipped because a later proposal was applied first. Beyond this
- * limit the oldest gap is forgotten, and proposals from that gap are treated as duplicates.
+ * Approximate limit on the number of gaps that duplicate detection remembers per member. Each member numbers
+ * its proposals, and a gap is a run of numbers that were skipped because a later proposal was applied first.
+ * Beyond this limit the oldest gap is forgotten, and proposals from that gap are treated as duplicates.
  */
 const MISSING_RANGES_MAX = 1_000;
 

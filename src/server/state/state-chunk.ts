@@ -204,7 +204,8 @@ function readNumber(reader: Reader): number {
 }
 
 function writeLease(writer: Writer, lease: LeaseRecord): void {
-  // A floating lease has no deadline field. A deadline of 0 is written explicitly, to keep the two distinct.
+  // The deadline is omitted if only the leader tracks it. A deadline of 0 is written explicitly, to keep the
+  // two cases distinct.
   if (lease.deadlineMs !== undefined) writer.presentInt64(0x18, lease.deadlineMs);
   writer.int64(0x10, lease.ttlSeconds);
   writer.bigInt64(0x08, lease.id);

@@ -279,7 +279,9 @@ export class StateMachine {
   }
 
   /**
-   * Returns the highest applied sequence number among the commands of one process lifetime of a member, or 0.
+   * Returns the highest sequence number among the applied commands that a member proposed in one run of its
+   * process. Returns 0 if there is none, if a command from a later run has been applied, or if the member was
+   * removed.
    */
   lastSequenceOf(incarnation: Omit<CommandId, "sequence">): number {
     return this.#dedup.lastSequenceOf(incarnation);

@@ -49,7 +49,7 @@ interface Metadata {
 }
 
 /**
- * A member's data directory, locked for this process.
+ * A member's data directory, locked for this process. Its main contents are:
  *
  * - `lock.*`: the lock of the process that uses the directory (lib/fs/file-lock.ts)
  * - `member/metadata`: format version, cluster id, member id and engine

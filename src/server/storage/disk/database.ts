@@ -71,8 +71,8 @@ export interface DiskOperation {
 export interface DiskDatabaseOptions {
   readonly path: string;
   /**
-   * Requested size of the block cache, in bytes. The RocksDB implementation cannot resize its cache: 0
-   * disables the cache, and any other value gives the default size.
+   * Requested size of the block cache, in bytes. The RocksDB implementation cannot resize its cache. It has
+   * no cache if this is 0 or `isMemoryLow` is set, and otherwise uses the default size.
    */
   readonly cacheSizeBytes: number;
   /** Size of a write buffer (memtable), in bytes. Two or three write buffers may exist at a time. */

@@ -95,8 +95,8 @@ export interface DiskEngineOptions {
    */
   readonly cacheSizeBytes: number;
   /**
-   * Approximate limit, in bytes, on the key-value data that one read loads from disk into memory. The same
-   * limit applies to data that is waiting to be written to disk. Default: unlimited.
+   * Approximate limit, in bytes, on the key-value data that one read loads from disk into memory. A small
+   * value also shrinks the buffer for data that is waiting to be written to disk. Default: unlimited.
    */
   readonly readBytesMax?: number;
   /**
@@ -133,7 +133,10 @@ export class DiskEngine implements Engine {
   #meta: Uint8Array;
   #checkpointSource: (() => EngineCheckpoint) | undefined;
   #removedSinceRewrite = 0;
-  /** Size of the database files just after they were last rewritten to reclaim space, in bytes. */
+  /**
+   * Size of the database files just after they were last rewritten to reclaim space, in bytes. It is 0 until
+   * the first rewrite after startup.
+   */
   #rewrittenBytes = 0;
   #rewriting: Promise<void> | undefined;
   /** Resolves when no read or write is still using the old data that installing a snapshot has replaced. */

@@ -49,8 +49,8 @@ export class HistoryCursor implements RecordCursor {
   readonly #history: History;
   readonly #toRevision: number;
   /**
-   * Revision and sub-revision of the last key change that this cursor returned. The next read starts after
-   * that change.
+   * The position of this cursor in the key history, as a revision and sub-revision. The next read starts
+   * after this position.
    */
   #after: RecordPosition;
   /**

@@ -66,8 +66,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Records that a key range was too large to prefetch from disk. A later read of that range throws a
-   * RequestError.
+   * Records that a key range was too large to prefetch from disk. A later range read that needs the missing
+   * data throws a RequestError.
    */
   markRangeTooLarge(interval: KeyInterval, revision: number | undefined): void {
     this.#ranges.set(rangeName(interval, this.#isCurrent(revision) ? undefined : revision), tooLarge);

@@ -46,13 +46,14 @@ import { ReadBudget, ViewReader } from "./view-reader.ts";
 const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
  * Size limit of the disk engine's in-memory write buffer, as a fraction of the memory limit for a single
- * read. When the buffer is full, the next command waits until it is flushed. The fraction is small because a
- * flush temporarily needs about ten times the buffer's size in memory.
+ * read. The resulting limit is capped at 32 MiB. The fraction is small because flushing the buffer
+ * temporarily needs about ten times its size in memory.
  */
 const LAYER_SHARE = 1 / 16;
 /**
- * Approximate limit on the data that one prefetch loads from disk into memory, as a multiple of the
- * `partBytesMax` option (4 MiB by default).
+ * Approximate limit on the data that is loaded from disk for one batch of commands or keys, as a multiple of
+ * the `partBytesMax` option (4 MiB by default). A lower limit applies if little memory is available for
+ * reads.
  */
 const LOADED_PARTS_MAX = 4;
 /**
@@ -135,8 +136,8 @@ export class RecordStore {
   #incrementalWrites = 0;
   #incrementalWritesEnded: Deferred<void> | undefined;
   /**
-   * Number of records appended to the store so far. If this number changes during a database lookup, the
-   * result of the lookup may be stale.
+   * Number of times that records have been appended to the store. If this number changes during a database
+   * lookup, the result of the lookup may be stale.
    */
   #appends = 0;
   readonly #reads = new Set<{ readonly revision: number }>();
@@ -151,9 +152,9 @@ export class RecordStore {
    */
   #garbageFrom: Buffer | undefined;
   /**
-   * The highest compact revision that is recorded in the database. Compaction records its revision there
-   * before it deletes any key versions. Otherwise, after a crash, versions could be missing from revisions
-   * that do not appear to be compacted.
+   * The highest compact revision that this instance has saved in the database, or -1 if there is none.
+   * Compaction saves its revision before it deletes any key versions. Otherwise, after a crash, versions
+   * could be missing from revisions that do not appear to be compacted.
    */
   #flushedCompactRevision = -1;
   readonly #rootWritten = createDeferred<void>();
