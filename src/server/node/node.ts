@@ -24,7 +24,7 @@ import type { ApplyResults, ClientCall, MemberAdded, NodeStats, ServerNode } fro
 /** Interval between scans for proposals that have timed out or were lost. */
 const PENDING_SCAN_MS = 250;
 
-/** One member of a cluster. It runs on a single thread, and waits only for the disk and for its peers. */
+/** One member of a cluster. The code of this class runs on a single thread. */
 export class MemberNode implements ServerNode {
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -341,8 +341,8 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Fetches another member's HashKV result, computed after it has applied everything that is committed now. Rejects
-   * with that member's error or with a timeout.
+   * Fetches another member's HashKV result, computed after it has applied everything that is committed now.
+   * Rejects if that member returns an error, or if the call fails or times out.
    */
   hashOf(member: bigint, revision: number, timeoutMs: number): Promise<ContentHash> {
     return hashOf(this.#parts.network, member, revision, timeoutMs);
@@ -465,9 +465,10 @@ export class MemberNode implements ServerNode {
   }
 
   /**
-   * Called when the empty entry that a new Raft leader appends at the start of its term is applied. If this
-   * member is that leader, it becomes responsible for expiring leases. In any role, the member resends its
-   * pending proposals from earlier terms if that is safe.
+   * Called when an empty log entry is applied, normally the one that a new Raft leader appends at the start
+   * of its term. Entries of earlier terms are ignored. If this member is the leader, it becomes responsible
+   * for expiring leases. In any role, the member resends its pending proposals from earlier terms if that is
+   * safe.
    */
   #emptyEntryApplied(entry: Entry): void {
     if (entry.term !== this.#raw.term) return;

@@ -149,7 +149,7 @@ export interface IdentityInfo {
    * earlier.
    */
   readonly isRestored: boolean;
-  /** The index of the last entry in this member's log. */
+  /** The index of the last Raft log entry that this member has stored on disk. */
   readonly lastIndex: number;
   /** Returns whether this member knows that the peer has run as a member of the cluster before. */
   hasStarted(peer: bigint): boolean;
@@ -163,8 +163,8 @@ export interface IdentityInfo {
 }
 
 /**
- * Empty defaults for the information about its own data that a member checks when it connects to a peer. They
- * are used until the member has read its log.
+ * Placeholder facts about this member's data, for handshakes with peers that take place before the member has
+ * read its log.
  */
 export const unknownIdentityInfo: IdentityInfo = {
   ...{

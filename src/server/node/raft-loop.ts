@@ -263,9 +263,9 @@ export class RaftLoop {
    * machine.
    *
    * Most messages to peers are sent before the local WAL write starts, so that all disks work in parallel
-   * (Raft dissertation, section 10.2.1). There are two exceptions. Vote requests wait until the candidate's
-   * own vote is on disk, so that it cannot lead the same term twice after a crash. Messages that announce a
-   * committed membership change wait until that commit index is on disk.
+   * (Raft dissertation, section 10.2.1). Votes and acknowledgements of entries wait for the write. Vote
+   * requests wait until the candidate's own vote is on disk, so that it cannot lead the same term twice after
+   * a crash. Messages that announce a committed membership change wait until that commit index is on disk.
    */
   #handleReadyMessages(messages: readonly Message[]): void {
     for (const message of messages) if (message.to === LOCAL_APPEND) this.#trackAppend(message);
@@ -384,8 +384,8 @@ export class RaftLoop {
   }
 
   /**
-   * Resolves once all asynchronous applying of committed entries has finished, including entries that are
-   * queued for it.
+   * Resolves once no committed entries are being applied asynchronously. Entries that are queued behind them
+   * are applied first, unless the Raft loop has stopped.
    */
   async settled(): Promise<void> {
     while (this.#applying !== undefined) await this.#applying;
@@ -420,8 +420,8 @@ export class RaftLoop {
   }
 
   /**
-   * Appends a batch of entries and hard state to the WAL. Once it is durable, calls `done` and runs a cycle
-   * of the Raft loop.
+   * Appends a batch of entries and hard state to the WAL. When the append completes, calls `done` and runs a
+   * cycle of the Raft loop, unless the loop has stopped.
    */
   #appendToWal(batch: Parameters<LogWriter["append"]>[0], done: () => void): void {
     this.#writesInFlight++;

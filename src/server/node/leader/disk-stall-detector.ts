@@ -58,7 +58,7 @@ export class DiskStallDetector {
    * @param ticksWithoutWrite - Number of ticks for which disk writes have been pending without any
    *   completing.
    * @returns true if the leader should transfer leadership because its disk has fallen behind the followers'
-   *   disks. The result is true at most once per election timeout.
+   *   disks. During a stall, the result is true about once per election timeout.
    */
   tick(ticksWithoutWrite: number): boolean {
     const { isLeader, committed, stableIndex, lastIndex } = this.#raw;

@@ -22,12 +22,12 @@ export interface FastElectionOptions {
 }
 
 /**
- * Starts an election as soon as the leader's process is known to have exited, without waiting for the
- * election timeout.
+ * Starts an election as soon as the leader's process appears to have exited, without waiting for the election
+ * timeout.
  *
- * The voters campaign one after another in order of id, to avoid split votes. A false report is harmless:
- * members that still hear from the leader reject the pre-vote (Raft dissertation, section 9.6), and this
- * member follows the leader again after its next heartbeat.
+ * The voters campaign one after another in order of id, to avoid split votes. No harm is done if the leader
+ * is still running: members that still hear from it reject the pre-vote (Raft dissertation, section 9.6), and
+ * this member follows it again after its next heartbeat.
  */
 export class FastElection {
   readonly #options: FastElectionOptions;

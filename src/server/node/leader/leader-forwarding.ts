@@ -33,8 +33,8 @@ export class LeaderForwarding {
 
   /**
    * Runs an operation on the leader. Calls `runLocally` if this member is the leader, and otherwise calls
-   * `remote` to forward the operation. Retries if the leader changes or is unreachable, unless the client's
-   * request (`call`) has been cancelled or has timed out.
+   * `remote` to forward the operation. Retries for a limited time if the leader changes or is unreachable,
+   * unless the client's request (`call`) has been cancelled or has timed out.
    * @throws RequestError `stopped` or `timeout`, or the operation's own error.
    */
   async run<T>(

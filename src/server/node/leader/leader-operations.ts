@@ -52,8 +52,9 @@ export interface LeaderOperationsOptions {
 }
 
 /**
- * Entry point for the operations that only the leader can perform: lease renewal, membership changes and
- * leadership transfer. A follower forwards renewals and membership changes to the leader.
+ * Entry point for the operations that only the leader can perform: lease renewals, queries for a lease's
+ * remaining time, membership changes and leadership transfer. A follower forwards these lease requests and
+ * membership changes to the leader.
  */
 export class LeaderOperations {
   readonly leases: LeaseManager;

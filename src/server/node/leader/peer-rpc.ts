@@ -1,7 +1,7 @@
 /**
  * Request-response calls between members, outside the Raft protocol. Followers use them to forward
  * leader-only operations, and the corruption check uses them to fetch hashes. This file has both the client
- * and the server side; `PeerNetwork.call` is the transport.
+ * and the server side; `PeerNetwork.callPeer` is the transport.
  */
 
 import {
@@ -37,7 +37,7 @@ export interface LeaderRpcHandlers {
    * leader assigns the proposal's id.
    */
   memberChange(change: ConfChange): Promise<Member[]>;
-  /** Transfers leadership to another member. */
+  /** Transfers leadership to another voting member, if one is connected. */
   leaderResign(): Promise<void>;
 }
 
@@ -61,7 +61,7 @@ const methods = {
 
 /**
  * Client for the calls that only the leader can serve. Its methods reject with the leader's RequestError, or
- * with an error of `PeerNetwork.call` such as a timeout.
+ * with an error of `PeerNetwork.callPeer` such as a timeout.
  */
 export class RemoteLeader {
   readonly #network: PeerNetwork;

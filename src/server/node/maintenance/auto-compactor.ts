@@ -118,7 +118,7 @@ export class AutoCompactor {
         this.#log.info(`completed auto ${mode} compaction`, { revision });
       },
       (error: Error) => {
-        // A client has already compacted to this revision or beyond.
+        // A client or an earlier automatic compaction has already compacted to this revision or beyond.
         if (error instanceof RequestError && error.code === "compacted") this.#lastRevision = revision;
         else this.#log.warn(`failed auto ${mode} compaction`, { revision, error: error.message });
       },

@@ -37,9 +37,9 @@ interface Compared {
  * Detects diverged members by comparing the hashes of their key-value data. The periodic checks run on the
  * leader.
  *
- * A member whose hash differs from the majority's gets a CORRUPT alarm, which blocks key writes, lease grants
- * and revocations until an operator disarms it. If the hashes differ and none has a majority, the alarm is
- * raised for the whole cluster (member id 0), as in etcd.
+ * A member whose hash differs from the majority's gets a CORRUPT alarm. Until an operator disarms it, the
+ * cluster rejects requests such as key writes, compactions and lease grants. If the hashes differ and none
+ * has a majority, the alarm is raised for the whole cluster (member id 0), as in etcd.
  */
 export class CorruptionCheck {
   readonly #node: ComparedNode;

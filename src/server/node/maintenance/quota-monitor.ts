@@ -22,7 +22,7 @@ const CHECKS_BEFORE_CLEAR = 5;
 const CHECKS_AWAITING_ALARM = 60;
 /** Used share of the storage quota at which a warning is logged. */
 const WARNED_SHARE = 0.8;
-/** Used share of the storage quota below which the NOSPACE alarm is cleared automatically. */
+/** Used share of the storage quota below which `--quota-auto-clear` may clear the NOSPACE alarm. */
 const CLEARED_SHARE = 0.9;
 
 type MonitoredNode = Pick<

@@ -23,8 +23,8 @@ export interface ClusterVersionUpgradeOptions {
  * Runs on the leader and raises the cluster version once every member, including learners, supports a newer
  * one.
  *
- * A disconnected member blocks the upgrade. Members that have never started are ignored, so that a missing
- * initial member does not keep a new cluster at an old version.
+ * A disconnected member blocks the upgrade, unless it has never started. Without that exception, a missing
+ * initial member would keep a new cluster at an old version.
  */
 export class ClusterVersionUpgrade {
   readonly #options: ClusterVersionUpgradeOptions;

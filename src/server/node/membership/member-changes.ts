@@ -1,6 +1,6 @@
 /**
- * The leader's side of membership requests such as `metastore member add`. It checks each request and
- * proposes it as a Raft configuration change.
+ * Handles membership requests such as `metastore member add`. Each request is checked and then passed to the
+ * leader, which proposes it as a Raft configuration change.
  */
 
 import type { Member } from "../../../codec/index.ts";
@@ -44,8 +44,8 @@ export interface MemberChangesOptions {
  * Adds, removes, updates and promotes cluster members, one change at a time (Raft dissertation, section 4.1).
  * Each change is one log entry, and must be applied before Raft accepts the next.
  *
- * With `--strict-reconfig-check`, a change must pass quorum and health checks like etcd's before it is
- * proposed. Every change is also validated when it is applied.
+ * With `--strict-reconfig-check`, adding a member, promoting a learner and removing a voter must first pass
+ * quorum and health checks like etcd's. Every change is also validated when it is applied.
  */
 export class MemberChanges {
   readonly #options: MemberChangesOptions;

@@ -102,7 +102,8 @@ export class PendingProposals {
    */
   #idle: Deferred<void> | undefined;
   /**
-   * Number of proposals that timed out while pending or were rejected with `tooManyRequests`, for metrics.
+   * Number of failed proposals, for metrics. It counts those that timed out while pending, were rejected with
+   * `tooManyRequests`, or were dropped from the queue because the client had given up.
    */
   failedTotal = 0;
 

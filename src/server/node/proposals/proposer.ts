@@ -59,8 +59,8 @@ export interface ProposerOptions {
   /** Returns whether this member has stopped or failed. */
   readonly isEnded: () => boolean;
   /**
-   * Returns whether this member must hold back proposals because a peer has claimed that this member's data
-   * is an outdated copy. See "Superseded members" in `peer/DESIGN.md`.
+   * Returns whether this member must reject proposals because a peer has claimed that this member's data is
+   * an outdated copy. See "Superseded members" in `peer/DESIGN.md`.
    */
   readonly isSuspended: () => boolean;
 }
