@@ -12,8 +12,8 @@ import type { NodeHost, NodeParts } from "./node-parts.ts";
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
 /**
- * A starting member shortens its first election timeout to this many Raft ticks. The short wait still gives
- * an existing leader time to contact the member.
+ * A starting member can shorten its first wait for an election to this many Raft ticks, plus the random part
+ * of the election timeout. The short wait still gives an existing leader time to contact the member.
  */
 const TICKS_LEFT_AT_START = 2;
 

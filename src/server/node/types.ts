@@ -78,7 +78,8 @@ export interface ServerNode {
   /**
    * Proposes a command and resolves with its result once it is durable on a quorum and applied here. Rejects
    * with `requestTooLarge`, `tooManyRequests`, `noLeader`, `leaderChanged`, `stopped`, a timeout (the outcome
-   * is unknown), or the error from applying it.
+   * is unknown), or the error from applying it. A command that only the leader may propose can also fail with
+   * `notLeader`.
    * @param caller - The user whose permissions are checked when the command is applied. May be undefined
    *   while authentication is disabled.
    */
@@ -102,14 +103,17 @@ export interface ServerNode {
    * ReadIndex). A local read after that is linearizable.
    */
   readBarrier(): Promise<void>;
-  /** Bytes that count against the quota: keys with their history, leases and alarms. */
+  /** Size of the stored data, in bytes: keys with their history, leases and alarms. */
   readonly usedBytes: number;
   /**
    * The larger of two fractions: how much of the storage quota is used, and how much of the member's memory
    * budget the leases use. Leases count separately because they stay in memory even with RocksDB.
    */
   readonly quotaUsedRatio: number;
-  /** Returns whether `costBytes` more would fit in the storage quota. */
+  /**
+   * Returns whether `costBytes` more would fit in the storage quota. While leases fill the member's memory
+   * budget, only a cost of 0 fits, unless the quota is unlimited.
+   */
   fitsQuota(costBytes: number): boolean;
   /** Number of requests that did not fit in the storage quota, as reported by `fitsQuota`. */
   readonly quotaRejections: number;
@@ -144,7 +148,9 @@ export interface ServerNode {
   leaseTimeToLive(id: bigint, keys: boolean): Promise<LeaseTimeToLiveResponse>;
   leases(): Promise<bigint[]>;
   readonly leaseCount: number;
-  /** Resolves once this member has removed all records up to the current compaction revision. */
+  /**
+   * Resolves once this member has finished removing the old key versions that the latest compaction discards.
+   */
   compactionFinished(): Promise<void>;
   /**
    * Opens a point-in-time, read-only copy of the applied state, for a backup. Compaction does not remove the

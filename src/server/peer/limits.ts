@@ -50,8 +50,8 @@ export const peerLimits = {
    */
   dialTimeoutMs: 5_000,
   /**
-   * Initial and maximum delay between attempts to connect to a peer. The delay doubles each time, and the
-   * actual wait is a random 50 to 100 % of it.
+   * Initial and maximum delay before dialling a peer again after all of its URLs have failed. The delay
+   * doubles each time, and the actual wait is a random 50 to 100 % of it.
    */
   redialMsMin: 50,
   redialMsMax: 1_000,

@@ -224,8 +224,8 @@ export class PeerServer {
 
   /**
    * Returns an error message if a request without TLS has a Host header that --host-whitelist does not allow.
-   * The check protects against requests from web browsers. It is skipped for Raft message streams, because
-   * browsers cannot open those.
+   * The check protects against requests from web browsers. It is skipped for HTTP upgrade requests, such as
+   * those that open a Raft message stream.
    */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
     const { hostWhitelist } = this.#options;

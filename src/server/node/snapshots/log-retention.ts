@@ -18,7 +18,7 @@ export interface LogRetentionOptions {
   readonly log: { readonly sizeBytes: number; firstIndex(): number; lastIndex(): number };
   /**
    * Memory limit for the leader's Raft log, in bytes. Above it, the leader stops keeping old entries for
-   * followers that are catching up from a snapshot.
+   * followers that are catching up from a snapshot, one follower at a time.
    */
   readonly bytesMax: number;
   /** Returns the last index that the peer has, or undefined if this member is not its leader. */

@@ -97,8 +97,8 @@ export class SnapshotTransfer {
   }
 
   /**
-   * Saves a snapshot that arrives from the leader to a file, and then passes the leader's snapshot message to
-   * Raft.
+   * Saves a snapshot that arrives from the leader to a file, unless this member does not need it. Then passes
+   * the leader's snapshot message to Raft.
    */
   async receive(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes = 0): Promise<void> {
     const metadata = message.snapshot?.metadata;

@@ -83,8 +83,8 @@ const CHUNK_PAUSE_FACTOR = 3;
  */
 const CHUNK_PAUSE_MS_MAX = 50;
 /**
- * Minimum delay before retrying a snapshot that ran out of disk space. Each attempt fills the disk again, so
- * retries must be rare.
+ * Minimum delay before retrying a snapshot that ran out of disk space or file descriptors. Each attempt may
+ * fill the disk again, so retries must be rare.
  */
 const RETRY_MS_MIN = 60_000;
 const RETRY_DELAY_FACTOR = 20;
@@ -118,7 +118,8 @@ export class Snapshotter {
   #logBytesSince = 0;
   #lastSizeBytes = 0;
   /**
-   * Earliest time at which to retry writing a snapshot after the last attempt failed for lack of disk space.
+   * Earliest time at which to retry writing a snapshot after the last attempt ran out of disk space or file
+   * descriptors.
    */
   #retryAtMs = 0;
   /**

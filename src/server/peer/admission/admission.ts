@@ -15,9 +15,9 @@ import type { PeerIdentity, PeerStatus } from "../types.ts";
  * What the TLS certificate of a connecting peer proves about its identity.
  *
  * - `member`: the certificate names the member that the peer claims to be, or names are not checked.
- * - `host`: the certificate could belong to some member, but does not name the one that the peer claims to
- *   be.
- * - `client`: the certificate cannot belong to any member.
+ * - `host`: the certificate looks like a member's, but does not name the member that the peer claims to be.
+ * - `client`: the certificate does not name that member and looks like a client's, for example because it
+ *   names no host.
  */
 export type Credential = "member" | "host" | "client";
 
@@ -26,7 +26,10 @@ export interface Rejection {
   readonly rule: RuleName;
   readonly status: number;
   readonly message: string;
-  /** The reason why this member must stop, if the peer's handshake revealed one. */
+  /**
+   * The reason why this member must shut down or stop serving for a while, if the peer's handshake revealed
+   * one.
+   */
   readonly stop: StopReason | undefined;
 }
 
@@ -83,9 +86,9 @@ interface Context {
    */
   readonly isKnown: boolean;
   /**
-   * True if this member is in contact with a leader and the connecting peer has no connection yet. The peer
-   * is then accepted only if it is a known member. If certificates are checked, its certificate must also
-   * match that member.
+   * True if this member is in contact with a leader and the peer's current process is not connected yet. The
+   * peer is then accepted only if it is a known member. If certificates are checked, its certificate must
+   * also match that member.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
@@ -416,7 +419,7 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
  * hold:
  *
  * - It has applied its whole log and has never stored a key.
- * - It is not configured to verify peers' identities by their certificates.
+ * - It does not check the names in peer certificates on this connection.
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };

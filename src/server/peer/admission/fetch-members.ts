@@ -1,6 +1,6 @@
 /**
- * Client for `GET /members` on a peer URL. A starting member uses it to join a cluster, to check its
- * bootstrap flags, and to detect that it is already running elsewhere.
+ * Client for `GET /members` on a peer URL. A starting member uses it, for example, to join a cluster, to
+ * check its bootstrap flags, and to detect that it is already running elsewhere.
  */
 
 import type { IncomingMessage } from "node:http";

@@ -46,7 +46,8 @@ export class Calls {
   }
 
   /**
-   * Calls `method` on the peer and resolves with the response body. See `PeerNetwork.call` for the errors.
+   * Calls `method` on the peer and resolves with the response body. See `PeerNetwork.callPeer` for the
+   * errors.
    */
   call(method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const { clock, limits } = this.#options;
