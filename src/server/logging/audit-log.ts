@@ -9,7 +9,10 @@ import { LogFile } from "../../lib/log-file.ts";
 import type { LogFields, Logger } from "../../lib/logger.ts";
 import { LogTime } from "./timestamp.ts";
 
-/** Minimum interval between two server log messages about the same audit log failure. */
+/**
+ * Minimum interval between two server log messages about failed audit log writes. Messages about dropped
+ * audit log lines are limited separately, with the same interval.
+ */
 const REPORT_INTERVAL_MS = 10_000;
 
 /**

@@ -30,11 +30,11 @@ export interface ServerMetricsOptions {
  * All Prometheus metrics of one member. This object is created early in startup, because the WAL and the gRPC
  * transport report to it.
  *
- * A metric has etcd's name if it means the same as in etcd, and the prefix `metastore_` otherwise. These etcd
- * metrics have no equivalent: `go_*`, `etcd_server_go_version`, `etcd_grpc_proxy_*`, `etcd_debugging_store_*`
- * (the v2 store), the phases of `etcd_disk_backend_commit_*` (bbolt), and
- * `etcd_debugging_snap_save_marshalling_*` and `etcd_snap_fsync_*` (snapshots are encoded and synced
- * incrementally).
+ * A metric has etcd's name if it means the same as in etcd. Other metrics have the prefix `metastore_`,
+ * except the standard `process_*` and `nodejs_*` metrics of the prom-client library.
+ *
+ * Not every etcd metric has an equivalent. Examples are the metrics of the Go runtime, the gRPC proxy, the v2
+ * store and the phases of a bbolt commit.
  */
 export class ServerMetrics implements MetricsPage {
   readonly timings: TimingHooks;

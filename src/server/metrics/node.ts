@@ -1,6 +1,6 @@
 /**
- * Registers the Prometheus metrics for Raft, the key-value store and watchers. Their values are read at
- * scrape time.
+ * Registers the Prometheus metrics that are read from the running member at scrape time, such as those of
+ * Raft, the key-value store, leases and watchers.
  */
 
 import type { MetricsRegistry, Pull } from "../../lib/metrics/registry.ts";
@@ -10,8 +10,8 @@ import { clusterVersionText } from "../state/index.ts";
 import type { WatchMetrics } from "../watch/index.ts";
 
 /**
- * The components from which metric values are read during a Prometheus scrape. They keep these numbers
- * anyway, so the metrics add no cost to requests. If a component is omitted, its metrics are not exposed.
+ * The components from which metric values are read during a Prometheus scrape. If a component is omitted, its
+ * metrics are not exposed.
  */
 export interface MetricsSources {
   readonly node: ServerNode;
@@ -32,7 +32,10 @@ const alarmNames = new Map([
   [2, "CORRUPT"],
 ]);
 
-/** Registers all metrics that are read from the running node. Long: it has one entry per metric. */
+/**
+ * Registers the metrics whose values are read from `sources`. The function is long because it has one entry
+ * per metric.
+ */
 export function registerNodeMetrics(
   registry: MetricsRegistry,
   sources: MetricsSources,

@@ -1,5 +1,6 @@
 /**
- * Registers the latency histograms and related counters of the WAL, apply, snapshots, compaction and leases.
+ * Registers the histograms and related metrics of server operations, such as WAL syncs, snapshots and
+ * compactions.
  */
 
 import type { Clock } from "../../lib/clock.ts";

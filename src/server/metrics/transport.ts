@@ -1,6 +1,6 @@
 /**
- * Registers the metrics of gRPC client traffic, with the names and labels that etcd exposes through
- * go-grpc-prometheus.
+ * Registers the metrics of gRPC client traffic. The `grpc_server_*` metrics have the names and labels that
+ * etcd exposes through go-grpc-prometheus.
  */
 
 import type { GrpcCode } from "../../lib/errors.ts";

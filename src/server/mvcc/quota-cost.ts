@@ -8,7 +8,7 @@ import { limits } from "../../lib/limits.ts";
 /** Bytes that a record counts against the quota in addition to its key and value. */
 const RECORD_COST_BYTES = 256;
 
-/** Approximate memory use of a lease and of an alarm, in bytes. */
+/** Bytes that a lease and an alarm count against the storage quota. They approximate the memory use. */
 export const leaseCostBytes = 300;
 export const alarmCostBytes = 200;
 

@@ -28,8 +28,8 @@ export function assertValidRange(request: RangeRequest): void {
 
 /**
  * Validates a request to RangeStream, the streaming variant of Range. Throws RequestError if the key is empty
- * or a sort option is invalid. Also throws if the request filters by revision or asks for an order other than
- * ascending by key.
+ * or a sort option is invalid. Also throws if the request filters by revision, or if it sets a sort order and
+ * that order is not ascending by key.
  */
 export function assertValidRangeStream(request: RangeRequest): void {
   assertValidRange(request);
@@ -60,8 +60,9 @@ export function assertValidDeleteRange(request: DeleteRangeRequest): void {
 }
 
 /**
- * Validates a Txn request. Throws RequestError if the transaction has too many operations, is nested too
- * deeply or modifies a key twice. Also throws if a key is empty, or if an operation is empty or invalid.
+ * Validates a Txn request. Throws RequestError if the transaction has too many comparisons or operations, is
+ * nested too deeply or has conflicting writes to a key. Also throws if a key is empty, or if an operation is
+ * empty or invalid.
  */
 export function assertValidTxn(request: TxnRequest, operationsMax: number): void {
   assertTxnShape(request, operationsMax, limits.txnDepthMax);

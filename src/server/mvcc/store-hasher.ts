@@ -39,8 +39,8 @@ interface RunningHash {
 }
 
 /**
- * Serves HashKV requests. Each compaction computes a hash of the history, and a request for that compaction's
- * revision reuses the hash if it is still cached. Otherwise the hash is computed on demand.
+ * Serves HashKV requests. Some compactions compute a hash of the history, and a request for such a
+ * compaction's revision reuses the hash if it is still cached. Otherwise the hash is computed on demand.
  */
 export class StoreHasher {
   readonly #engine: Engine;

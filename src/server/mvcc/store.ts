@@ -1,7 +1,7 @@
 /**
- * The central class of multi-version concurrency control (MVCC). Every change to the keys creates a new
- * revision, and older revisions stay readable until they are compacted. A storage engine (memory or RocksDB)
- * holds the data.
+ * The central class of multi-version concurrency control (MVCC). Every request that changes keys creates a
+ * new revision, and older revisions stay readable until they are compacted. A storage engine (memory or
+ * RocksDB) holds the data.
  */
 
 import type {
@@ -65,8 +65,8 @@ const DELETES_PER_SLICE_MAX = 1_000;
  */
 export interface StoreObserver extends CompactionObserver {
   /**
-   * Called after a hash of the key-value store has been computed. The duration includes the pauses in which
-   * other work ran.
+   * Called after a hash of the key-value store has been computed on request, but not for hashes that a
+   * compaction computes. The duration includes the pauses in which other work ran.
    */
   hashed(durationMs: number): void;
 }
@@ -78,8 +78,9 @@ export interface StoreOptions {
   /** Yields to the event loop. Called between the time slices of long-running work. */
   readonly yieldControl: () => Promise<void>;
   /**
-   * Number of keys to delete before yielding to the event loop, when a large range is deleted or a lease with
-   * many keys is revoked. Default: 1,000. Some transactions on the disk engine ignore this limit.
+   * Maximum number of keys to delete before yielding to the event loop, when a large range is deleted or a
+   * lease with many keys is revoked. Default: 1,000. The limit applies to each delete operation separately,
+   * and some transactions on the disk engine ignore it.
    */
   readonly deletesPerSliceMax?: number;
   /**
@@ -113,7 +114,7 @@ export class Store implements KvReader, KvWriter {
   readonly #engine: Engine;
   readonly #leases: LeaseDirectory;
   readonly #yieldControl: () => Promise<void>;
-  /** Number of keys that a large delete removes before it yields to the event loop. */
+  /** Batch size of a large delete, in keys. See `StoreOptions.deletesPerSliceMax`. */
   readonly deletesPerSliceMax: number;
   readonly #txnKeysMax: number;
   readonly #compactor: Compactor;

@@ -48,7 +48,7 @@ export interface LastChange {
 }
 
 /**
- * The read operations of the key-value store, used by the API services. A read sees the keys as they were
+ * The read operations of the key-value store, used by the API services. A read of keys sees them as they were
  * when it was called, even if it completes asynchronously. Methods throw or reject with RequestError.
  */
 export interface KvReader {
@@ -83,7 +83,7 @@ export interface KvReader {
   lastChange(key: ByteString): MaybePromise<LastChange | undefined>;
   /**
    * Computes the same hash of the store as etcd's HashKV, yielding to the event loop as it goes. Revision 0
-   * means the current revision.
+   * means the revision that is current when hashing starts.
    */
   hashKv(revision: number): Promise<ContentHash>;
   stats(): EngineStats;

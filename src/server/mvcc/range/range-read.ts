@@ -44,8 +44,9 @@ export function* readRange(
 }
 
 /**
- * Reads up to `limit` keys of a range as they were at the given revision, and counts the keys in the range.
- * If the storage engine supports it, a long read pauses periodically so that other work can run.
+ * Reads up to `limit` keys of a range (0 means all) as they were at the given revision, and counts the keys
+ * in the range. The count may be incomplete if `isCounted` is false. If the storage engine supports it, a
+ * long read pauses periodically so that other work can run.
  */
 export function* fetch(
   engine: EngineView,
@@ -64,8 +65,9 @@ function* count(engine: EngineView, interval: KeyInterval, revision: number): St
 }
 
 /**
- * Returns how many records to fetch for a Range request, or 0 for all. As in etcd, if the request has a sort
- * target but no sort order, the limit is applied first, in key order, and the result is sorted afterwards.
+ * Returns how many records to fetch for a Range request, or 0 for all. One record beyond the limit is
+ * fetched, to detect whether there are more. As in etcd, a sort target without a sort order does not cause
+ * all records to be fetched, so only the fetched records are sorted.
  */
 export function fetchLimit(request: RangeRequest): number {
   const isInKeyOrder =
