@@ -85,7 +85,7 @@ export async function assertEngineAvailable(kind: EngineKind): Promise<void> {
  * Creates an empty state on the memory engine, or loads the state that the RocksDB engine holds.
  *
  * @throws UsageError if the engine is not installed.
- * @throws StorageFailure if its files are corrupt.
+ * @throws StorageFailure if its files cannot be opened or are corrupt.
  */
 export async function createMemberState(
   options: MemberStateOptions & {

@@ -39,7 +39,8 @@ const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
  * it.
  *
  * @param onFailure - Called if the disk fails later.
- * @throws UsageError if the flags conflict with the cluster, and StorageFailure if the data cannot be read.
+ * @throws UsageError, for example if the flags conflict with the cluster or with the data directory.
+ * @throws StorageFailure if the data cannot be read or written.
  */
 export async function openMember(
   { config, clock, fs, log, metrics, failpointHooks, queryMembers }: StartContext,

@@ -162,8 +162,8 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
 }
 
 /**
- * Removes obsolete snapshot files. If file descriptors run out, they are left for the next snapshot to
- * remove.
+ * Removes obsolete snapshot files. If that fails for lack of disk space or file descriptors, the files are
+ * left until the next snapshot is taken.
  */
 async function removeObsoleteSnapshots(
   snapshots: FileSnapshotStore,
@@ -204,8 +204,8 @@ class OpenResources {
 }
 
 /**
- * Deletes the member's data after a failed start. If the deletion fails too, that error is only logged, so
- * that it does not hide the startup error.
+ * Deletes the contents of a data directory that is being discarded. A failure is only logged, so that it does
+ * not hide an earlier startup error.
  */
 async function clearDirectory(directory: DataDir, log: Logger): Promise<void> {
   await directory

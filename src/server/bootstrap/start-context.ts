@@ -28,15 +28,15 @@ export interface StartContext {
   readonly failpointHooks: FailpointHooks | undefined;
   readonly tracing: Tracing | undefined;
   /**
-   * Fetches the member list from the first of `peerUrls` that responds. `timeoutMs` applies to each URL.
-   * Rejects if none responds.
+   * Fetches the member list from the first of `peerUrls` that returns one. `timeoutMs` applies to each URL.
+   * Rejects if none returns a list.
    */
   readonly queryMembers: (peerUrls: readonly string[], timeoutMs: number) => Promise<ClusterMembers>;
 }
 
 /**
- * Creates the shared services. Throws UsageError if a TLS file is unusable or a required optional module is
- * not installed.
+ * Creates the shared services. Throws UsageError, for example if a TLS file is unusable or a required
+ * optional module is not installed.
  */
 export async function createStartContext(
   config: Config,

@@ -96,11 +96,14 @@ export interface Config extends Topology {
   readonly hostWhitelist: readonly string[];
   /**
    * Host names that the HTTP key API accepts: localhost, the names in this member's own URLs, and those in
-   * --host-whitelist.
+   * --host-whitelist. The API also accepts IP addresses and the machine's host name.
    */
   readonly keyApiHosts: readonly string[];
   readonly isMetricsExtensive: boolean;
-  /** Whether to print request headers to stderr. Enabled by GODEBUG=http2debug=2, as in Go programs. */
+  /**
+   * Whether to print the headers of HTTP/2 requests on the gRPC port to stderr. Enabled by
+   * GODEBUG=http2debug=2, as in Go programs.
+   */
   readonly isHeaderDebugged: boolean;
   /** Failpoint settings. Undefined unless GOFAIL_HTTP or GOFAIL_FAILPOINTS is set. */
   readonly failpoints: FailpointConfig | undefined;

@@ -61,8 +61,8 @@ export interface MemoryBudget extends AvailableMemory {
    */
   readonly storeBytes: number;
   /**
-   * Maximum amount of data, in bytes, that a member loads into memory. If there is more, the member exits
-   * with an error instead of running out of memory.
+   * Maximum amount of data, in bytes, that a member loads into the memory storage engine. If there is more,
+   * the member exits with an error instead of running out of memory.
    */
   readonly loadableBytes: number;
   /**

@@ -12,8 +12,8 @@ import { Failpoints } from "./failpoints.ts";
 import { FailpointHooks } from "./wrappers.ts";
 
 /**
- * Sets the initial failpoints and starts their HTTP server. Throws UsageError for an invalid expression or an
- * address that cannot be bound.
+ * Sets the initial failpoints and, if an address is configured, starts their HTTP server. Throws UsageError
+ * for an invalid expression or an address that cannot be bound.
  */
 export async function openFailpoints(
   { address, terms }: FailpointConfig,

@@ -1,6 +1,6 @@
 /**
  * The etcd flags that MetaStore does not implement. They are listed so that a command line written for etcd
- * either starts with a warning or fails with a reason.
+ * either starts or fails with a specific reason.
  */
 
 import type { FlagSpec } from "./flag-spec.ts";

@@ -162,9 +162,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "duration",
     default: "5s",
     support: "supported",
-    help:
-      "Minimum interval between a client's keepalive pings. A client that keeps pinging more often is " +
-      "disconnected.",
+    help: "Minimum interval between a client's keepalive pings while it has a request or stream open; otherwise the minimum is 2h. A client that keeps pinging more often is disconnected.",
   },
   {
     name: "grpc-keepalive-interval",

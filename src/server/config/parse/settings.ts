@@ -59,8 +59,9 @@ export class Settings {
   }
 
   /**
-   * Returns the flag values to log at startup, including defaults. Ignored and unsupported flags are omitted.
-   * Obsolete etcd flags are logged with their default values, even if the user set them.
+   * Returns the flag values to log at startup, including defaults. Empty values, --discovery-user, and
+   * ignored and unsupported flags are omitted. Obsolete etcd flags are logged with their default values, even
+   * if the user set them.
    */
   toLogFields(): Record<string, unknown> {
     const loggedFlags = serveFlags.filter(

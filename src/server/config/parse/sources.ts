@@ -11,7 +11,7 @@ import { parseConfigFile } from "./config-file.ts";
 import { isDefault, type RawValue } from "./values.ts";
 
 export interface ConfigInput {
-  /** Flags that were given on the command line, by name without dashes. */
+  /** Flags that were given on the command line, by name without the leading dashes. */
   readonly flags: Readonly<Record<string, string | number | boolean | undefined>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Returns the contents of the config file. Throws if the file cannot be read. */

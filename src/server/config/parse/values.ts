@@ -6,7 +6,7 @@ import type { FlagSpec } from "../flags/flag-spec.ts";
 /** An unparsed flag value and where it came from. */
 export interface RawValue {
   readonly text: string;
-  /** The origin of the value, for messages: "--name", "METASTORE_NAME" or "name in FILE". */
+  /** The origin of the value, for messages. Examples: "--name", "METASTORE_NAME", "name in FILE". */
   readonly source: string;
 }
 

@@ -17,7 +17,7 @@ export interface AuthenticationConfig {
    * checked.
    */
   readonly passwordLengthMin: number;
-  /** Whether a client that sends no token is authenticated by the common name of its certificate. */
+  /** Whether a gRPC client that sends no token is authenticated by the common name of its certificate. */
   readonly isCertificateUser: boolean;
 }
 

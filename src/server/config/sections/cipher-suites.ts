@@ -18,7 +18,7 @@ const suites = new Map([
   ["TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA", "ECDHE-RSA-AES256-SHA"],
 ]);
 
-/** The TLS 1.3 suites, which are always enabled, as in Go. */
+/** The TLS 1.3 cipher suites. As in Go, a list of allowed suites (--cipher-suites) cannot disable them. */
 const tls13Suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
 /**

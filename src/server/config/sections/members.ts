@@ -19,8 +19,8 @@ export interface InitialMembers {
   /** All members in the order in which the flags list them, including `self`. */
   readonly members: readonly InitialMember[];
   /**
-   * "new" bootstraps a cluster, and "existing" joins a cluster that this member has been added to. Ignored
-   * once the data directory holds a member.
+   * "new" bootstraps a cluster, and "existing" joins a cluster that this member has been added to. Ignored on
+   * an ordinary restart.
    */
   readonly state: "new" | "existing";
   /** Token from which the member and cluster ids of a new cluster are derived. */

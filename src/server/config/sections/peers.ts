@@ -30,7 +30,7 @@ export interface PeerConfig extends InitialMembers {
   readonly isElectionTickAdvanced: boolean;
   /**
    * Number of applied log entries to keep, so that slightly lagging followers can catch up from the log.
-   * Fewer are kept if they are large.
+   * Fewer are kept if they are large. A single-member cluster does not use this setting.
    */
   readonly snapshotCatchUpEntries: number;
 }
