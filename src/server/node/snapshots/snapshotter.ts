@@ -1,6 +1,7 @@
 /**
- * Implements Raft log compaction for a member. Saving the state to a file from time to time bounds both the
- * size of the write-ahead log and the replay time after a restart.
+ * Implements Raft log compaction for a member. Saving the state from time to time bounds both the size of the
+ * write-ahead log and the replay time after a restart. The memory engine saves it to a snapshot file. With
+ * RocksDB, the database is made durable instead.
  */
 
 import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
@@ -12,7 +13,10 @@ import type { Entry, SnapshotMetadata } from "../../raft/index.ts";
 import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../state/index.ts";
 import { ReusableChunks } from "./reusable-chunks.ts";
 
-/** Storage for snapshot files. */
+/**
+ * Storage for snapshot files. For a RocksDB member's own snapshots, `write` only makes the database durable
+ * and returns 0.
+ */
 export interface SnapshotStore {
   /**
    * Writes a snapshot file and resolves with its size in bytes once it is durable. Rejects with
