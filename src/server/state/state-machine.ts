@@ -322,7 +322,8 @@ export class StateMachine {
    *   incomplete.
    * @param isLoaded - Whether the keys that the command accesses are already in memory.
    * @param caller - The user whose permissions are checked.
-   * @throws RequestError if the command is rejected, or if its response is too large. In the second case, a transaction's writes may already be applied. Any other exception must stop the member.
+   * @throws RequestError if the command is rejected, or if its response is too large. In the second case, a
+   *   transaction's writes may already be applied. Any other exception must stop the member.
    */
   apply(command: Command, isAwaited = true, isLoaded = true, caller?: Caller): unknown {
     try {
