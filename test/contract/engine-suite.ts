@@ -33,7 +33,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       for (const subject of subjects.splice(0)) await subject.close();
     });
 
-    it("returns nothing for every kind of read if no data is stored", async () => {
+    it("returns empty results from key, range and history reads if no data is stored", async () => {
       const subject = await create();
       assert.equal(await subject.latest(bytes("a")), undefined);
       assert.equal(await subject.at(bytes("a"), 5), undefined);
@@ -45,7 +45,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.deepEqual(await subject.stats(), { liveKeys: 0, records: 0, sizeBytes: 0, sizeInUseBytes: 0 });
     });
 
-    it("makes a record visible to every read as soon as it is appended (guarantee E1)", async () => {
+    it("makes a record visible to key, range and history reads as soon as it is appended (guarantee E1)", async () => {
       const subject = await create();
       const record = put("a", 2, 0);
       await subject.append([record]);

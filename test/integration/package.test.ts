@@ -84,7 +84,7 @@ describe("installed npm package", function () {
     await check("--module", "esnext", "--moduleResolution", "bundler", "c.mts");
   });
 
-  it("has types compatible with TypeScript before 5.7, where Buffer is not generic", () => {
+  it("has type declarations that avoid the generic Buffer type, which requires TypeScript 5.7", () => {
     const dist = join(folder, "node_modules/metastore-kv/dist");
     const types = readdirSync(dist, { recursive: true, encoding: "utf8" }).filter((name) =>
       name.endsWith(".d.ts"),

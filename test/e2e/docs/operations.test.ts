@@ -48,7 +48,7 @@ describe("The shell commands in the operations guides", () => {
     rmSync(terminal.folder, { recursive: true, force: true });
   });
 
-  it("work when run in order, from deploying a TLS cluster through maintaining it to restoring it from a backup", async function () {
+  it("work when run in order without the systemd steps, from deploying a TLS cluster to restoring it from a backup", async function () {
     this.timeout(240_000);
     // Fails if a heading in `expectedOutput` has been renamed.
     Object.keys(expectedOutput).forEach(blocksOf);
@@ -63,7 +63,7 @@ describe("The shell commands in the operations guides", () => {
     }
   });
 
-  it("run a member and the backup job as systemd services", async function () {
+  it("define systemd units that start a member and save a backup when run by a stand-in for systemctl", async function () {
     this.timeout(60_000);
     /** Redirects system paths to the test folder, and reduces the cluster to n1, which is enough to test the units. */
     const localize = (block = ""): string =>

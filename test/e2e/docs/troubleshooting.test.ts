@@ -174,7 +174,7 @@ describe("docs/operations/troubleshooting.md", () => {
     const isOnDiskToo = dataFlows.has(title) && rocksSkipReason === undefined;
     const storages = diskFlows.has(title) ? ["rocksdb"] : isOnDiskToo ? ["memory", "rocksdb"] : ["memory"];
     for (const storage of storages) {
-      it(`loses no stored key when the commands in its section "${title}" are run with ${storage} storage`, async function () {
+      it(`has working commands in its section "${title}" that preserve a key written earlier (${storage} storage)`, async function () {
         this.timeout(90_000);
         skipIf(this, storage === "rocksdb" && rocksSkipReason);
         const folder = mkdtempSync(join(tmpdir(), "metastore-page-"));

@@ -43,7 +43,7 @@ const withExplicitPorts = (block: string): string =>
 
 describe("README and guides", () => {
   for (const [path, patterns] of Object.entries(expectedOutput)) {
-    it(`the shell commands in ${path} succeed and print the documented output when run in order`, async function () {
+    it(`the non-interactive shell commands in ${path} succeed and print the documented output when run in order`, async function () {
       this.timeout(120_000);
       const terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-guide-")));
       try {

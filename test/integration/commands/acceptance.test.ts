@@ -137,7 +137,7 @@ describe("CLI commands against a single server", function () {
     assert.match(stderr, /\nError: line 2: unterminated quote: put v "open\nTry: .*\n$/);
   });
 
-  it("batch applies its output format to every command and error", async () => {
+  it("batch applies its output format to results and errors, unless a command selects its own format", async () => {
     const { stdout, stderr } = await run(
       ["batch", "-o", "json"],
       "put v 1\nget v\nget v -o simple\nget nokey",

@@ -58,7 +58,7 @@ describe("dashboard in a terminal", function () {
     cleanUp();
   });
 
-  it("shows the members, handles any resize, and exits with 0 on q", async () => {
+  it("shows the members, keeps running when resized down to one row and column, and exits with 0 on q", async () => {
     const terminal = status();
     await terminal.shows(/default.*leader.*healthy/);
     for (const [rows, columns] of [

@@ -251,7 +251,7 @@ describe("The CLI commands for membership and leadership", function () {
     assert.match(alarm.out, / is unhealthy: active alarms: NOSPACE\n$/);
   });
 
-  it("check the health of every member with --cluster", async () => {
+  it("check the health of every member that has a client URL if --cluster is set", async () => {
     const { node, endpoint } = fake;
     const other = await startFakeMember();
     node.memberList = node.memberList.map((member, i) => ({
