@@ -91,7 +91,7 @@ describe("Recovery of a client's watch", () => {
     assert.equal(logins(), 2);
   });
 
-  it("continues if authentication is enabled, or disabled and enabled again, while the watch is open", async () => {
+  it("authenticates again and continues if the server cancels the watch because the user name is empty or the auth revision is old", async () => {
     const { logins, unary } = authentication();
     const server = await startFakeServer({
       unary,

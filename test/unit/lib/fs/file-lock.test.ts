@@ -173,7 +173,7 @@ describe("The lock that gives one process exclusive use of a directory", () => {
     });
   }
 
-  it("tells its first holder that it is lost if the lock file is deleted and someone else takes the lock", async () => {
+  it("is no longer held by its first holder if the lock file is deleted and someone else takes the lock", async () => {
     const lock = await fs.lock(path);
     rmSync(onlyEntry());
     const successor = await fs.lock(path);

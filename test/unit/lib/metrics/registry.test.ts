@@ -85,14 +85,14 @@ describe("The registry of Prometheus metrics", () => {
     assert.equal(gaugeOf("os_fd_limit"), gaugeOf("process_max_fds"));
   });
 
-  it("lists family names in order, and rejects a duplicate name", () => {
+  it("lists metric names in alphabetical order, and rejects a duplicate name", () => {
     registry.counter({ name: "b_total", help: "B." });
     registry.counter({ name: "a_total", help: "A." });
     assert.deepEqual(registry.names(), ["a_total", "b_total"]);
     assert.throws(() => registry.counter({ name: "a_total", help: "A." }), /already been registered/);
   });
 
-  it("exponentialBuckets rounds away floating-point error", () => {
+  it("gets histogram bucket bounds that grow by a constant factor from exponentialBuckets()", () => {
     assert.deepEqual(exponentialBuckets(0.1, 2, 4), [0.1, 0.2, 0.4, 0.8]);
     assert.deepEqual(exponentialBuckets(0.001, 2, 14).at(-1), 8.192);
   });

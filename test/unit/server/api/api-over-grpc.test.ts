@@ -159,7 +159,7 @@ describe("The API over gRPC", () => {
     await until(() => node.watchHub.metrics().streams === 0);
   });
 
-  it("serves 10,000 watchers on 100 streams and removes them when the connection closes", async () => {
+  it("serves 10,000 watchers on 100 streams and removes them after the client and the gRPC server are closed", async () => {
     let created = 0;
     let events = 0;
     for (let i = 0; i < 100; i++) {
