@@ -55,7 +55,8 @@ const bans: readonly Ban[] = [
     nonMatches: ["new Date(wallMs)", "clock.nowMs()", "socket.setTimeoutMs", "socket.setTimeout(0)"],
   },
   {
-    title: "gets randomness only through lib/prng.ts and lib/secure-random.ts",
+    title:
+      "gets randomness only through lib/prng.ts and lib/secure-random.ts, except for the client's retry delays",
     pattern: /\bMath\.random\b|\brandom(Bytes|Int|UUID)\b|\bgetRandomValues\b/,
     appliesTo: everywhere,
     // The client's backoff jitter is exempt, because the simulator does not run the client.
@@ -109,7 +110,7 @@ const bans: readonly Ban[] = [
     nonMatches: ["todos"],
   },
   {
-    title: "uses no promises in raft and state",
+    title: "uses no promises in src/server/raft and src/server/state",
     pattern: /\bawait\b|\basync\b|\bPromise\b/,
     appliesTo: (file) => /^src\/server\/(raft|state)\//.test(file),
     matches: ["await x", "async () => 1", "new Promise(f)"],
@@ -141,7 +142,7 @@ describe("The source code", () => {
     });
   }
 
-  it("has an index.ts in every server module, and a DESIGN.md if the module has more than three files", () => {
+  it("has an index.ts in every server module, and a DESIGN.md if the module's top folder has more than three other .ts files", () => {
     // The subfolders of a module are private, so they need neither file.
     const folders = readdirSync(join(root, "src/server"), { withFileTypes: true })
       .filter((entry) => entry.isDirectory())
@@ -156,7 +157,7 @@ describe("The source code", () => {
     }
   });
 
-  it("has a unit test for every server file, unless the file is listed as covered by another test", () => {
+  it("has a unit test for every server file except index.ts, types.ts and files listed as covered by another test", () => {
     // Entry points and files that contain only types need no test.
     const covered = new Map<string, string>(Object.entries(coveredElsewhere));
     const missing = sources.filter((file) => {
@@ -215,7 +216,7 @@ describe("The source code", () => {
     assert.deepEqual(offenders, ["test/support/harness/skip.ts"]);
   });
 
-  it("contains no local paths or registry hosts", () => {
+  it("contains neither the path of the development checkout nor the host name of the npm registry", () => {
     const tracked = execFileSync("git", ["ls-files"], { cwd: root, encoding: "utf8" }).trim().split("\n");
     const pattern = new RegExp(["/work", "/main|registry\\.npm", "js\\.org"].join(""));
     const named = tracked.filter(

@@ -24,7 +24,7 @@ describe("A simulated cluster", function () {
   });
 
   for (const members of [1, 3, 5]) {
-    it(`works with ${members} members`, async () => {
+    it(`violates no invariant with a cluster size of ${members}`, async () => {
       const { counts } = await run(SEED, { members, safetyMs: 3_000 });
       assert.ok(counts.of("operations checked") > 0);
     });

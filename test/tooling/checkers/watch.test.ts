@@ -193,7 +193,7 @@ describe("The checker of recorded watch responses", () => {
     assert.notDeepEqual(new Replay(log.filter(({ revision }) => revision !== 2)).problems, []);
   });
 
-  it("accepts randomly generated valid watch histories, and rejects them if a response with events is removed from the middle", () => {
+  it("accepts random valid watch histories, and detects missing events in a watch that was never resumed", () => {
     const size = fc.record({ seed: fc.integer(), operations: fc.integer({ min: 5, max: 60 }) });
     fc.assert(
       fc.property(size, ({ seed, operations }) => {

@@ -35,7 +35,7 @@ describe("Results of etcd's test suites", () => {
     );
   });
 
-  it("counts expected failures separately from passed and skipped tests", () => {
+  it("are counted with expected failures separate from passed and skipped tests", () => {
     const test = (name: string, ...results: Outcome["result"][]): Outcome[] =>
       results.map((result, i) => ({ name: `${name}/${i}`, result, seconds: 0 }));
     const tally = (...tests: Outcome[][]): string => tallyOf(tests, [{ name: "Known", reason: "why" }]);

@@ -3,7 +3,7 @@ import { grpcCode } from "../../../../src/lib/errors.ts";
 import { toGrpcGoStatus } from "../../../protocol/grpc-js/go-texts.ts";
 
 describe("toGrpcGoStatus", () => {
-  it('rewords the "message too large" and "deadline exceeded" errors of grpc-js to match grpc-go, and leaves other errors unchanged', () => {
+  it('rewords the "message too large" and "deadline exceeded" errors of grpc-js to match grpc-go, and leaves other error texts unchanged', () => {
     assert.deepEqual(toGrpcGoStatus(8, "Received message larger than max (9 vs 4)"), {
       code: grpcCode.resourceExhausted,
       text: "grpc: received message larger than max (9 vs. 4)",

@@ -21,7 +21,7 @@ const members = [
 ];
 
 describe("Member lookup and formatting", () => {
-  it("finds a member by name or by hexadecimal id in any notation", () => {
+  it("finds a member by name or by hexadecimal id, ignoring the id's case, leading zeros and 0x prefix", () => {
     assert.equal(findMember(members, "n1"), members[0]);
     for (const text of ["62b0a90d1dbf05e", "062B0A90D1DBF05E", "0x62b0a90d1dbf05e"]) {
       assert.equal(findMember(members, text), members[0], text);

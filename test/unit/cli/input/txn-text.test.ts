@@ -166,7 +166,7 @@ describe("transaction text parser", () => {
     });
   });
 
-  it("round-trips any text through double quotes", () => {
+  it("reads random strings back unchanged from double quotes", () => {
     fc.assert(
       fc.property(fc.array(fc.string({ minLength: 0, maxLength: 12 }), { maxLength: 5 }), (words) => {
         const quoted = words.map((word) => `"${word.replace(/[\\"]/g, "\\$&")}"`);

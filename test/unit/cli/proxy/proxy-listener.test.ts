@@ -64,7 +64,7 @@ describe("ProxyListener", () => {
     ]);
   });
 
-  it("rejects TLS renegotiation, also after its certificate was replaced", async () => {
+  it("rejects TLS renegotiation, also after its TLS settings were reloaded", async () => {
     const listener = new ProxyListener({
       tls,
       onCall: () => {},
