@@ -113,7 +113,7 @@ const revocations: Readonly<Record<string, (name: string, role: string) => Promi
   account: (name) => fixture.root("Auth/UserDelete", { name }),
 };
 
-describe("Revoking access during a long-running call", () => {
+describe("Access control for long-running calls", () => {
   let users = 0;
   const calls: Call[] = [];
 

@@ -64,7 +64,7 @@ describe("HttpServer", () => {
     assert.equal((await fixture.call("GET", "/health")).status, 200);
   });
 
-  it("keeps serving after it receives random bytes", async () => {
+  it("keeps serving after it receives bytes that are not HTTP", async () => {
     for (let i = 0; i < 40; i++) {
       const socket = connect(fixture.port, "127.0.0.1");
       socket.end(Buffer.from(Array.from({ length: 64 }, (_, j) => (i * 37 + j * j * 11) & 0xff)));

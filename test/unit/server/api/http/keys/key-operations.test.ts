@@ -73,7 +73,7 @@ describe("The operations behind the HTTP key API", () => {
     assert.equal(responses[0]?.case, "put");
   });
 
-  it("validate requests in the same way as the gRPC KV service", async () => {
+  it("reject a put or read with an empty key, without proposing a write", async () => {
     await assert.rejects(operations.put({ ...put, key: EMPTY }), { code: "emptyKey" });
     await assert.rejects(operations.range({ ...range, key: EMPTY }), { code: "emptyKey" });
     assert.equal(node.commands.length, 0);

@@ -11,7 +11,7 @@ import {
 const is400 = (error: unknown): boolean => error instanceof HttpError && error.status === 400;
 
 describe("URL query parameters of the HTTP key API", () => {
-  it("are true if given without a value, and false if absent or set to false or 0", () => {
+  it("that take a boolean are true if given without a value, and false if absent or set to false or 0", () => {
     const options = parseOptions("a&b=true&c=1&d=false&e=0");
     assert.deepEqual(
       ["a", "b", "c", "d", "e", "f"].map((name) => booleanOption(options, name)),

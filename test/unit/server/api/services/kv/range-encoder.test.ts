@@ -50,7 +50,7 @@ async function iterationsUntil(clock: SimClock, promise: Promise<unknown>): Prom
 }
 
 describe("RangeEncoder (encodes large responses in batches)", () => {
-  it("encodes a response synchronously if it has one key or less than a mebibyte of data, and no unread responses are queued", () => {
+  it("encodes a response synchronously if it has a single key or is smaller than a mebibyte, and no unread responses are queued", () => {
     const encoder = new RangeEncoder(new SimClock());
     for (const response of [responseOf(0, 0, false), responseOf(1, 5_000_000), responseOf(1_000, 900)]) {
       assert.deepEqual(encoder.encode(response, activeCall), encodeRangeResponse(response));
