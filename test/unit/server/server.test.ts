@@ -129,7 +129,7 @@ describe("startServer", () => {
     assert.deepEqual([own, storageVersion], ["3.7.4", "3.7.0"]);
   });
 
-  it("lists a second member as a learner until it joins, although MemberAdd reports it as a voter", async () => {
+  it("lists a second member that has not joined yet as a learner, although MemberAdd reports it as a voter", async () => {
     const { cluster } = fixture.connect(await fixture.start());
     const { member, members } = await cluster.memberAdd(["http://127.0.0.1:46017"]);
     assert.equal(member.isLearner, false);

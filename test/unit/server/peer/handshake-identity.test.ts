@@ -101,7 +101,7 @@ describe("The identity check in the peer handshake", () => {
     }
   });
 
-  it("shuts a member down only if a majority of its voting peers, contacted at their current URLs, belong to another cluster", async () => {
+  it("shuts a member down if its peers belong to another cluster, but only if it contacted them at their current URLs", async () => {
     const self = await fixture.member(1n);
     const others = [await fixture.member(2n), await fixture.member(3n)];
     self.members.push(...others.flatMap(({ members }) => members));

@@ -27,7 +27,7 @@ function start(config: Partial<RaftConfig>): RawNode {
   });
 }
 
-describe("RaftConfig", () => {
+describe("The setup of a Raft node", () => {
   it("rejects invalid settings", () => {
     for (const [config, text] of [
       [{ id: 0n }, /must not be 0/],

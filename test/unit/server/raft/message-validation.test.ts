@@ -93,7 +93,7 @@ describe("Raft message validation", () => {
     );
   });
 
-  it("gives a specific reason for each kind of invalid message", () => {
+  it("gives a specific reason when it rejects a message", () => {
     const cluster = new TestCluster(3);
     const leader = cluster.elect();
     const { state } = leader.raw;

@@ -179,7 +179,7 @@ ok
     assert.equal(run(text).difference, undefined);
   });
 
-  it("detects from a file's commands whether it tests quorums, configuration changes or interacting nodes", () => {
+  it("detects from a file's commands whether it tests quorums or configuration changes", () => {
     assert.equal(run("vote cfg=(1) votes=(y)\n----\nVoteWon\n").difference, undefined);
     assert.equal(run("simple\nv1\n----\nvoters=(1)\n1: StateProbe match=0 next=1\n").difference, undefined);
     assert.equal(

@@ -44,7 +44,7 @@ describe("Alarms", () => {
     assert.equal(alarms.isActive(alarmType.noSpace), false);
   });
 
-  it("checks for an alarm in constant time, however many alarms there are", () => {
+  it("checks for an alarm quickly even if there are 100,000 alarms", () => {
     const alarms = new Alarms();
     for (let memberId = 1n; memberId <= 100_000n; memberId++) alarms.apply({ ...raise, memberId, alarm: 7 });
     const startMs = performance.now();

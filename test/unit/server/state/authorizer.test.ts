@@ -248,7 +248,7 @@ describe("Authorizer", () => {
     { kind: "leaseRevoke", request: { id: 1n } },
   ];
 
-  it("requires credentials for every command, and lets only root or the server itself run admin commands", () => {
+  it("rejects commands without credentials, and lets only root or the server itself run admin commands", () => {
     const { authorizer } = stateWith([]);
     for (const command of all) {
       assert.equal(
@@ -275,7 +275,7 @@ describe("Authorizer", () => {
       );
   });
 
-  it("allows every command while authentication is disabled", () => {
+  it("allows commands without credentials while authentication is disabled", () => {
     const { authorizer } = createState();
     for (const command of all) authorizer.assertCommand(command, undefined);
   });

@@ -51,7 +51,7 @@ describe("Membership", () => {
     assertRejected(members, change(removeNode, 3n), "memberNotFound");
   });
 
-  it("rejects an existing member, a peer URL in use, and changes to an unknown member", () => {
+  it("rejects adding a member twice, reusing another member's peer URL, and changing an unknown member", () => {
     const members = membership();
     assertRejected(members, change(addNode, 9n, { peerUrls: ["http://new:2380"] }), "memberExists");
     assertRejected(

@@ -92,7 +92,7 @@ describe("ConfChangeV2", () => {
     );
   });
 
-  it("encodes a change that only leaves the joint configuration as zero bytes", () => {
+  it("encodes a change that only leaves the joint configuration as an empty buffer", () => {
     const leave: ConfChangeV2 = { transition: 0, changes: [], context: new Uint8Array(0) };
     assert.equal(encodeConfChangeV2(leave).length, 0);
     assert.equal(leavesJoint(decodeConfChangeV2(new Uint8Array(0))), true);
