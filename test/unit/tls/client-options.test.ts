@@ -80,7 +80,7 @@ describe("An outgoing TLS connection", () => {
     assert.equal(received, "");
   });
 
-  it("accepts any server certificate in self-signed mode", async () => {
+  it("accepts a server certificate from an unknown CA in self-signed mode", async () => {
     assert.equal(await dial({ isSelfSigned: true }, { ca: undefined }), "own");
   });
 });

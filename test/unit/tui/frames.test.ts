@@ -150,7 +150,7 @@ describe("The dashboard's Screen", () => {
     assert.match(frame(busy(), 80, 24, { abilities }), /x kill\/start +p pause/);
   });
 
-  it("shows as many alarms as fit, and counts the rest", () => {
+  it("shows the first two of six alarms, and counts the rest", () => {
     const errors = Array.from({ length: 6 }, (_, i) => `memberID:${0xb0 + i} alarm:CORRUPT`);
     const drawn = frame(modelOf([member(1, { status: status({ errors }) })]), 80, 24);
     assert.match(drawn, /✖ CORRUPT b0[\s\S]*✖ CORRUPT b1[\s\S]*and 4 more/);

@@ -47,7 +47,7 @@ describe("Watch event delivery", () => {
     );
   });
 
-  it("omits prev_kv from further events once one revision's previous values, summed over all watchers, exceed previousBytesMax", () => {
+  it("omits prev_kv from further events once one revision's previous values exceed previousBytesMax, even if each key has a different watcher", () => {
     const fixture = new WatchFixture({ previousBytesMax: 10 });
     const { stream, sink } = fixture.open();
     for (const key of ["a", "b", "c"]) {
@@ -308,7 +308,7 @@ describe("Watch event delivery when a Raft snapshot replaces the store", () => {
     assert.deepEqual(revisions, [2, 3, 4, 5, 6]);
   });
 
-  it("does not cancel an up-to-date watcher if the compacted revisions changed only keys that it does not watch", () => {
+  it("does not cancel an idle watcher if only revisions that the member had already applied are compacted", () => {
     const fixture = new WatchFixture();
     const { stream, sink } = fixture.open();
     stream.create(createRequest({ key: bytes("a") }));

@@ -381,7 +381,7 @@ describe("Progress notifications on a watch stream", () => {
     assert.deepEqual(sink.take(), [deliveryOf({ revision: 2 })]);
   });
 
-  it("are not sent periodically to a watcher that has undelivered events", () => {
+  it("are not sent periodically to a watcher that has undelivered events and a full send buffer", () => {
     const fixture = new WatchFixture();
     fixture.put("a");
     const { stream, sink } = fixture.open();

@@ -97,7 +97,7 @@ describe("Compaction in the disk storage engine", () => {
     await engine.close();
   });
 
-  it("does not rewrite the database files, even for a defragmentation request, if the disk is nearly full", async () => {
+  it("keeps running if a full disk prevents rewriting the database files, and rewrites them on a later defragment()", async () => {
     const database = new PlainDiskDatabase();
     await (await openWithOldVersions(database, 500)).sync();
     const noSpace = Object.assign(new Error("no space"), { code: "ENOSPC" });

@@ -460,7 +460,7 @@ describe("DiskEngine", () => {
     assert.ok(writeBytesMax > 0 && writeBytesMax < readBytesMax / 4, `a write had ${writeBytesMax} bytes`);
   });
 
-  it("reports a failed write once, and rejects all later reads and writes", async () => {
+  it("reports a failed write once, and rejects later syncs and reads", async () => {
     const failures: Error[] = [];
     const database = new PlainDiskDatabase();
     const engine = await open(database, (error) => failures.push(error));

@@ -86,7 +86,7 @@ describe('The disk engine\'s key counts per key range ("bucket")', () => {
     );
   });
 
-  it("stay correct if keys are created or deleted while a bucket is being split in two", () => {
+  it("keep the correct total if keys are created or deleted while a bucket is being split", () => {
     const counts = new KeyCounts();
     const keys = Array.from({ length: 3_000 }, (_, i) => keyOf(2 * i));
     for (const key of keys) counts.change(key, 1);

@@ -147,7 +147,7 @@ describe("Corruption of the write-ahead log", function () {
     assert.equal(result.silent, 0);
   });
 
-  it("overwriting an already synced disk sector with zeros or with another sector is either detected or causes no loss of entries", async () => {
+  it("overwriting a disk sector before the last two written ones with zeros or with the next sector is either detected or causes no loss of entries", async () => {
     const { files, expected } = await sampleLog(true);
     const [[path, content]] = [...files] as [[string, Buffer]];
     const result = counts();

@@ -14,7 +14,7 @@ describe("walFailure (explains write-ahead log errors)", () => {
     }
   });
 
-  it("advises checking the disk if the error is not about a lack of space", () => {
+  it("advises checking the disk if the error is EIO", () => {
     const failure = walFailure(new SimFsError("EIO", "fdatasync", "/data/wal/1"), "/data/wal");
     assert.match(failure.message, /cannot write to the write-ahead log in \/data\/wal: EIO: fdatasync/);
     assert.match(failure.hint, /Check the disk/);
