@@ -8,7 +8,7 @@ describe("The storage quota cost of a request", () => {
     assert.equal(putCost(putOf("key", "value")), 256 + 3 + 5);
   });
 
-  it("is the total size of the puts in a transaction's success or failure branch, whichever total is larger", () => {
+  it("is the total cost of the puts in a transaction's success or failure branch, whichever total is larger", () => {
     assert.equal(txnCost(txnOf({ success: [op.range("a"), op.del("b", "\0")] })), 0);
     assert.equal(
       txnCost(txnOf({ success: [op.put("a"), op.put("b")], failure: [op.put("a", "x".repeat(100))] })),

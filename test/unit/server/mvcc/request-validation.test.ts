@@ -52,7 +52,7 @@ describe("Request validation", () => {
     }
   });
 
-  it("accepts a range stream only in key order and without revision filters", () => {
+  it("rejects a range stream that has revision filters, or an explicit sort order other than ascending by key", () => {
     const code = (...args: Parameters<typeof rangeOf>): string =>
       codeOf(() => assertValidRangeStream(rangeOf(...args)));
     assert.equal(code("a"), "none");
@@ -103,14 +103,14 @@ describe("Request validation", () => {
     assert.equal(txnCode({ compare, success, failure: success }, limits.txnOpsMax), "none");
   });
 
-  it("rejects a transaction with any list longer than txnOpsMax, before any other check", () => {
+  it("rejects a transaction with any list longer than txnOpsMax, before validating the list's entries", () => {
     const tooMany = Array.from({ length: limits.txnOpsMax + 1 }, () => op.put(""));
     assert.equal(txnCode({ success: tooMany }, limits.txnOpsMax), "tooManyOps");
     assert.equal(txnCode({ failure: tooMany }, limits.txnOpsMax), "tooManyOps");
     assert.equal(txnCode({ compare: tooMany.map(() => compareOf("")) }, limits.txnOpsMax), "tooManyOps");
   });
 
-  it("reduces the operation limit of a nested transaction by the length of its parent's longest list (compare, success or failure)", () => {
+  it("reduces the operation limit of a nested transaction by the number of operations in the branches that enclose it", () => {
     const inner = op.txn({ success: [op.range("a"), op.range("b")] });
     assert.equal(txnCode({ success: [inner] }, 3), "none");
     assert.equal(txnCode({ success: [inner, op.range("c")] }, 3), "tooManyOps");

@@ -360,7 +360,7 @@ describe("MemberNode in a cluster of three", () => {
     assert.match(fixture.member.failures[0]?.message ?? "", /permanently removed/);
   });
 
-  it("exits one election timeout after applying its own removal", async () => {
+  it("exits about one election timeout after applying its own removal", async () => {
     const { term, raftIndex } = fixture.node;
     depose();
     const id = { proposer: OTHER, incarnationId: 1, sequence: 1 };

@@ -396,7 +396,7 @@ describe("Snapshots of a single MemberNode", () => {
   });
 });
 
-describe("MemberNode after a fatal error", () => {
+describe("MemberNode when a fatal error occurs", () => {
   /** Returns the number of disk operations that a startup performs. */
   const operationsOfStart = async (): Promise<number> => {
     const fixture = new NodeFixture();

@@ -89,7 +89,7 @@ describe("holds (evaluation of a transaction's compare)", () => {
     }
   });
 
-  it("follows etcd for invalid enum values: an unknown operator yields true, and an unknown field of an existing key compares as equal", () => {
+  it("follows etcd for invalid enum values: for an existing key, an unknown operator yields true and an unknown field compares as equal", () => {
     assert.equal(check(compareOf("a", { result: 9 })), true);
     assert.equal(check(compareOf("x", { result: 9, target: compareTarget.value })), false);
     assert.equal(check(compareOf("a", { target: 9, result: compareResult.equal })), true);

@@ -226,7 +226,7 @@ describe("Store.txn", () => {
     );
   });
 
-  it("runs a read-only transaction at the current revision, and fails an assertion on any other operation", () => {
+  it("runs a read-only transaction at the current revision, and fails an assertion if it contains a put or a nested transaction", () => {
     const { store } = createStore();
     store.put(putOf("a", "1"));
     const request = txnOf({

@@ -47,7 +47,7 @@ describe("Early election when a peer is detected as dead", () => {
     assert.deepEqual(events, ["forget", "campaign at 300"]);
   });
 
-  it("campaigns three times after the leader dies, then waits for the normal election timeout", () => {
+  it("campaigns only three times after the leader dies, even if no new leader is elected", () => {
     const { election, clock, events } = setUp(3n);
     election.onPeerGone(2n);
     clock.advance(10_000);

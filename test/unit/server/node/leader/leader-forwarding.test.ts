@@ -99,7 +99,7 @@ describe("Forwarding of operations to the leader", () => {
     assert.deepEqual(requested, ["member 7"]);
   });
 
-  it("fails an operation if no leader is found in time, if this member stops, or if the leader returns an error", async () => {
+  it('fails an operation if no leader is found in time, if this member stops, or if the leader returns an error such as "lease not found"', async () => {
     const { raw, state, forwarding, here, there, pass } = setUp();
     const timedOut = assert.rejects(forwarding.run(here, there), rejection("timeout"));
     await pass(110);
