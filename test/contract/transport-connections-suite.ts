@@ -348,7 +348,7 @@ export function describeConnections(name: string, create: TransportFactory): voi
       }
     });
 
-    it("rejects compressed messages that are corrupt or decompress beyond the limit (CVE-2026-48068, GHSA-5375-pq7m-f5r2, GHSA-99f4-grh7-6pcq)", async () => {
+    it("rejects a truncated gzip bomb, invalid gzip data and an unsupported encoding (CVE-2026-48068, GHSA-5375-pq7m-f5r2, GHSA-99f4-grh7-6pcq)", async () => {
       const { port } = await start({ "/t.T/Echo": echo });
       const { gzipSync } = await import("node:zlib");
       const bomb = gzipSync(Buffer.alloc(10_000_000));

@@ -312,7 +312,7 @@ describe("Member identity check at startup", function () {
     assert.deepEqual(await keysAt(empty), ["base"]);
   });
 
-  it("keeps a founding member that lost its disk from starting a new cluster, once a running peer has contacted it", async () => {
+  it("keeps a founding member that lost its disk from starting a new cluster if a peer is running when it first restarts", async () => {
     const [first, second] = hosts as [Host, Host];
     hosts = [first];
     spawn("memory", first);
