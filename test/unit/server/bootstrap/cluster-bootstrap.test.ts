@@ -298,7 +298,7 @@ describe("decideClusterStart, when joining an existing cluster", () => {
     assert.deepEqual(start.identity, { memberId: 30n, clusterId: 99n });
   });
 
-  it("fails if any peer reports that this member has served before, and ignores responses from other clusters", async () => {
+  it("fails if one peer reports that this member has served before even though another does not, and ignores responses from other clusters", async () => {
     const more = remoteMember(40n, 24_383, "d");
     const start = (first: readonly Member[], otherId: bigint) =>
       decideClusterStart({

@@ -28,7 +28,7 @@ const isWrongDirectoryError = (error: unknown): boolean => {
 };
 
 describe("Data directory checks on restart", () => {
-  it("fail if the name or peer URL in the flags identifies a member other than the directory's owner", () => {
+  it("fail if the name and peer URL in the flags, taken together, point to a member other than the directory's owner", () => {
     assert.throws(
       () => start({ name: "m2", peerUrls: [url(2)] }),
       /directory of member m3 .* describe member m2 /,

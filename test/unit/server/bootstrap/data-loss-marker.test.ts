@@ -26,7 +26,7 @@ describe("The marker file that records that a member has lost its data", () => {
     );
   const dataLossMessage = /has already been bootstrapped/;
 
-  it("makes every later start of the member fail", async () => {
+  it("makes every later start without --force-new-cluster fail", async () => {
     for (let i = 0; i < 2; i++) await assert.rejects(start(false), dataLossMessage);
   });
 

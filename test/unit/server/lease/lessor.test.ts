@@ -176,7 +176,7 @@ describe("Lessor: expiry on the leader", () => {
     assert.equal(lessor.nextWakeMs(), 6_000);
   });
 
-  it("reports a lease's remaining TTL in whole seconds, and as negative if the lease is overdue but not yet revoked", () => {
+  it("reports a lease's remaining TTL in whole seconds, and as negative if the lease is seconds overdue but not yet revoked", () => {
     const lessor = createLeader();
     lessor.attach(1n, key("b"));
     lessor.attach(1n, key("a"));

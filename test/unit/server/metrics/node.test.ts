@@ -52,7 +52,7 @@ describe("registerNodeMetrics", () => {
     assert.ok(!later.includes("etcd_debugging_server_alarms{"));
   });
 
-  it("omits the store, watch and proposal metrics if it is not given functions that supply their values", () => {
+  it("omits metrics such as the number of puts, watchers and pending proposals if it is not given functions that supply their values", () => {
     const registry = new MetricsRegistry();
     registerNodeMetrics(registry, { node: new FakeNode() }, versions);
     for (const name of [

@@ -189,7 +189,7 @@ describe("Store with the disk engine", () => {
     await (driver.engine as DiskEngine).close();
   });
 
-  it("enforces the read size limit (readBytesMax) only on requests that need the values, and not on keys_only ranges or version comparisons", async () => {
+  it("rejects reads that need more value data than the limit (readBytesMax), but allows version comparisons and unsorted keys_only ranges over the same keys", async () => {
     const engine = await DiskEngine.open({
       database: slowDatabase(3),
       cacheSizeBytes: 0,

@@ -209,7 +209,7 @@ describe("Hashing the key-value store (HashKV)", () => {
     release();
   });
 
-  it("returns the same hash for a revision before and after the store is compacted at that revision", async () => {
+  it("returns the same hash for a revision before and after a small store is compacted at that revision", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const prng = createPrng(seed);
       const { store, engine } = createStore();

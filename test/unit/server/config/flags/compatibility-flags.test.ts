@@ -19,7 +19,7 @@ function otherThanDefault(flag: FlagSpec): string {
 }
 
 describe("Flags that the server accepts only for compatibility with etcd", () => {
-  it("gives a reason for every flag that is not implemented", () => {
+  it("each have a stated reason for not being implemented", () => {
     for (const flag of compatibilityFlags) assert.notEqual(flag.reason ?? "", "", flag.name);
   });
 

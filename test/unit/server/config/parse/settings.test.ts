@@ -16,7 +16,7 @@ describe("The parsed server flags (Settings)", () => {
     assert.equal(settings.choice("storage"), "memory");
   });
 
-  it("lists flag values for the log, including defaults, but omits flags that have no effect and the --discovery-user credentials", () => {
+  it("lists flag values for the log, including defaults, but omits the ignored flag --max-wals and the --discovery-user credentials", () => {
     const given = new Map([
       ["name", { text: "n", source: "ETCD_NAME" }],
       ["v2-deprecation", { text: "gone", source: "--v2-deprecation" }],

@@ -48,7 +48,7 @@ describe("Parsing of flag values", () => {
     );
   });
 
-  it("parses integers within bounds and rejects all other text", () => {
+  it("parses signed integers, and for arbitrary text either returns an integer within bounds or throws a usage error", () => {
     assert.equal(parseInteger(raw("-5"), { min: -5, max: 5 }), -5);
     assert.equal(parseInteger(raw("+5"), { min: -5, max: 5 }), 5);
     fc.assert(
