@@ -243,7 +243,7 @@ describe("Admission of peer connections", () => {
       assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
     });
 
-    it("suspends client service after a disk loss if a peer from the old cluster has a leader or a longer log, unless a backup was restored", () => {
+    it("suspends client service after a disk loss if a peer from the old cluster has a leader or a longer log, provided that this member's id matches its --initial-* flags", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
       assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
       assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
