@@ -287,7 +287,7 @@ describe("FileSnapshotStore", () => {
   it("throws only StorageFailure or DecodeError when decoding random bytes as a header", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (noise, hasMagic) => {
-        const bytes = Buffer.concat([Buffer.from(hasMagic ? "MSTOSNAP\x01\0\0\0" : ""), noise]);
+        const bytes = Buffer.concat([Buffer.from(hasMagic ? "MSTOSNAP\x02\0\0\0" : ""), noise]);
         try {
           const size = snapshotHeaderBytes(bytes.subarray(0, 16), "file");
           if (bytes.length >= size) decodeSnapshotHeader(bytes.subarray(0, size), "file");
