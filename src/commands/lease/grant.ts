@@ -7,7 +7,7 @@ import { UsageError } from "../../lib/errors.ts";
 export default class LeaseGrant extends ConnectedCommand {
   static override summary = "Create a lease.";
   static override description =
-    "Keys written with put --lease are deleted when the lease expires or is revoked. The server raises a TTL below its minimum; the output shows the granted TTL.";
+    'Keys attached to the lease with "put --lease" are deleted when the lease expires or is revoked. If the requested TTL is shorter than the minimum that the server allows, the lease gets that minimum. The output shows the granted TTL.';
   static override examples = [
     "<%= config.bin %> <%= command.id %> 60",
     "<%= config.bin %> <%= command.id %> 5m -o json",

@@ -144,7 +144,10 @@ export class ServerMetrics implements MetricsPage {
   }
 }
 
-/** Registers the metrics of /health, /livez and /readyz, and returns their observer. */
+/**
+ * Registers the Prometheus metrics for the /health, /livez and /readyz endpoints. Returns the callbacks that
+ * record health check results in those metrics.
+ */
 function registerHealth(registry: MetricsRegistry): HealthObserver {
   const successes = registry
     .counter({

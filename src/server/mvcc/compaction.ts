@@ -56,8 +56,8 @@ export interface CompactionObserver {
 export interface CompactorOptions {
   readonly engine: Engine;
   /**
-   * Returns how many records have been appended to the store so far. Compaction uses this to count the
-   * records that it removed, even while writes continue.
+   * Returns how many key versions have been written to the store so far. Compaction needs this total to work
+   * out how many versions it removed, because concurrent writes also change the number of stored versions.
    */
   readonly recordsWritten: () => number;
   /** Yields to the event loop. */

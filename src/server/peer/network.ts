@@ -294,7 +294,10 @@ class Network implements SocketPeerNetwork {
   }
 
   #requireHandler(): PeerHandler {
-    assert(this.#handler !== undefined, "a peer was admitted before the network was started");
+    assert(
+      this.#handler !== undefined,
+      "the peer network must be started before it handles a snapshot from another member or an instruction to stop",
+    );
     return this.#handler;
   }
 }

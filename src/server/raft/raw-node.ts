@@ -253,9 +253,12 @@ export class RawNode {
   }
 
   /**
-   * Passes a message to the Raft state machine. Returns an error for a local message type that does not come
-   * from storage, a response from an unknown member, or a dropped proposal. Otherwise returns undefined, even
-   * if Raft ignores the message.
+   * Passes a message to Raft. Returns undefined, even if Raft ignores the message, except in these cases,
+   * which return an error:
+   *
+   * - The message type is for internal use within a member, and the sender is not this member's storage.
+   * - The message is a response from an unknown member.
+   * - The message is a proposal, and Raft drops it.
    */
   tryStep(message: Message): StepError | undefined {
     const { type, from } = message;

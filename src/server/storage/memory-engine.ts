@@ -381,8 +381,8 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Compacts the version history of one key at `revision`. Returns whether `record`, one version of that key,
-   * survives the compaction.
+   * Discards the old versions of one key that a compaction at the given revision makes obsolete. Returns true
+   * if the given version of the key (`record`) is kept.
    */
   #survives(record: VersionedRecord, history: KeyHistory, revision: number): boolean {
     if (!history.compact(revision) && this.#find(record.key) === history) {

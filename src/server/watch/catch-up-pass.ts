@@ -410,8 +410,7 @@ export class CatchUpPass {
   }
 
   /**
-   * Marks a batch of watch events as ready to send. Before the history scan moves on to the next revision,
-   * the batch is sent to each of its watchers whose stream has room.
+   * Marks a batch of past events as ready to send, and queues the lagging watchers that should receive it.
    */
   #finish(batch: WatchBatch<Watcher>): void {
     if (batch.isOverdue) return;

@@ -14,7 +14,7 @@ const keysOf = async (member: ScriptedMember): Promise<string[]> =>
   (await keyValues(member)).map(({ key }) => toUtf8(key));
 
 for (const hasDatabase of [false, true]) {
-  describe(`Members with lost or outdated data (${hasDatabase ? "on disk" : "in memory"})`, () => {
+  describe(`Cluster members that have lost their data or hold outdated data (${hasDatabase ? "disk" : "memory"} storage engine)`, () => {
     it("cannot form a quorum with a lagging member, so no acknowledged write is lost", async () => {
       const cluster = await served(hasDatabase);
       cluster.kill(1n, "dropped");
@@ -32,7 +32,7 @@ for (const hasDatabase of [false, true]) {
       assert.deepEqual(await keysOf(cluster.member(1n)), ["acked"]);
     });
 
-    it("fail to start with an empty disk, even if the other running member has not yet learned that the latest entries are committed", async () => {
+    it("refuse to restart after losing their disk, even if the only reachable peer does not know that the latest writes were committed", async () => {
       const cluster = new ScriptedCluster([1n, 2n, 3n], () => ({ hasDatabase }));
       for (const id of [1n, 2n]) await cluster.start(id);
       await cluster.until(() => [1n, 2n].every((id) => cluster.member(id).isServing));

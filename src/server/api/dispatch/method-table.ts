@@ -72,7 +72,10 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
       return [row.path, tracer === undefined ? withAudit : observedCall(withAudit, tracer(row.path))];
     }),
   );
-  assert(served.size === rpcTable.length, "every service method must have a row in the RPC table");
+  assert(
+    served.size === rpcTable.length,
+    "every gRPC method that the server implements must be listed in rpc-table.ts",
+  );
   return methods;
 }
 
@@ -85,7 +88,10 @@ function methodsOfService(
 
 function handlerFor({ path, kind }: RpcRow, served: MethodHandler | undefined): MethodHandler {
   assert(served !== undefined, `${path}: no service implements this method`);
-  assert(served.kind === kind, `${path}: the RPC table and the service disagree on the kind of method`);
+  assert(
+    served.kind === kind,
+    `${path}: the implementation of this gRPC method and its entry in rpc-table.ts disagree on whether or how it streams`,
+  );
   return served;
 }
 

@@ -44,11 +44,12 @@ export interface QuotaMemory {
 }
 
 /**
- * Monitors this member's storage quota, raises its NOSPACE alarm, and logs a warning at 80% usage.
+ * Monitors how much of its storage quota this member uses. Logs a warning at 80%, and raises the NOSPACE
+ * alarm when the quota is full.
  *
- * With `--quota-auto-clear`, the alarm is cleared once usage falls below 90%, but only if the quota had been
- * full or nearly full. An alarm that an operator raised for another reason therefore stays. With the same
- * flag, the leader also clears the alarms of removed members.
+ * With `--quota-auto-clear`, it clears the alarm after usage drops below 90%. It does not clear an alarm that
+ * was raised manually while there was enough space. The flag also makes the leader clear the NOSPACE alarms
+ * of removed members.
  */
 export class QuotaMonitor {
   readonly #node: MonitoredNode;

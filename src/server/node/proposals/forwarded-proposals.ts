@@ -42,8 +42,9 @@ const DECODED_BYTES_MAX = 16_777_216;
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /**
- * Upper bound of the random amount that a member adds to its run id if the system clock has gone back. The
- * run id is normally the start time of the process, and must increase with every restart.
+ * Limits the random increase of a run id, the number that identifies one run of a member's process. The id is
+ * normally the process's start time, so it can be too low after the system clock is set back. The member then
+ * takes the run id of its last applied command and adds a random amount from 1 to this limit.
  */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 

@@ -207,11 +207,10 @@ export class Proposer {
 }
 
 /**
- * Returns the encoded command to propose again if the first proposal is lost, or undefined if it must not be
- * retried.
+ * Returns the bytes to propose again if a Raft proposal is lost, or undefined if it must not be retried.
  *
- * Of the commands that only the leader may propose, only lease grants are retried. The retry omits the
- * grant's timestamp, because the old leader's time could distort the new leader's lease deadlines.
+ * A command that only the leader may propose is not retried, unless it is a lease grant. A grant is retried
+ * without its timestamp, because a timestamp from a former leader could distort lease expiry times.
  */
 function retryDataOf(
   { command, ...proposed }: ProposedCommand,

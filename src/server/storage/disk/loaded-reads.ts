@@ -157,8 +157,8 @@ export class LoadedReads implements EngineView {
   }
 
   /**
-   * Returns the page of keys that was prefetched from disk for the key range `interval`. No key in that range
-   * may have changed since the prefetch.
+   * Returns the batch of keys that was read from disk in advance for the given key range. Call this only if
+   * no key in the range has changed since that read.
    */
   page(interval: KeyInterval): KeyPage {
     const page = this.#pages.get(rangeName(interval, undefined));

@@ -147,7 +147,7 @@ describe("KeepAliveStream (the client's lease renewals)", () => {
     assert.deepEqual(lost, [33n]);
   });
 
-  it("reports all leases as lost and stops retrying if the server rejects the stream before any renewal was sent", () => {
+  it("reports all leases as lost and stops retrying if the reopened stream is rejected before any renewal was sent on it", () => {
     const lost: bigint[] = [];
     for (const id of [7n, 8n]) leases.keep(id).on("lost", () => lost.push(id));
     calls[0]!.open();

@@ -77,7 +77,7 @@ describe("Opening a data directory left by an earlier start", () => {
     assert.deepEqual(begin?.identity, before);
   });
 
-  it("falls back to the stored member id if the bootstrap flags are invalid, but fails and discards the data if the log is empty", async () => {
+  it("handles invalid bootstrap flags by using the stored member id if the Raft log has entries, and by failing and discarding the data if it has none", async () => {
     const waiting = await leftBehind({ term: 1, vote: 0n, commit: 1 }, [first]);
     assert.equal(await memberIn(waiting, rejected), before.memberId);
     const empty = await leftBehind(untouched, []);

@@ -75,9 +75,11 @@ export class InFlightResponses {
   }
 
   /**
-   * Closes all HTTP connections once their responses have been sent. Running requests get `graceMs` to
-   * finish, plus the time until pending writes have a result. After that, only complete responses get a
-   * limited time to reach the client. If `graceMs` is 0, all connections are closed at once.
+   * Closes all HTTP connections. If `graceMs` is 0, they are closed at once.
+   *
+   * Otherwise, it first waits up to `graceMs` for running requests to finish, and then briefly for pending
+   * key-value writes. Finally, it drops unfinished responses and allows a limited time for sending the
+   * finished ones.
    */
   async close(graceMs: number, writesSettled?: WaitForPendingWrites): Promise<void> {
     this.#isClosing = true;

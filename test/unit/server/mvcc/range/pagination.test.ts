@@ -25,8 +25,8 @@ function cursorOver(
   };
 }
 
-describe("Closing a reader of paged records", () => {
-  it("closes the storage cursor immediately, and only once, if no read is pending", async () => {
+describe("Closing a reader that fetches key-value records from a storage cursor", () => {
+  it("closes an idle cursor immediately, and does not close it again on a second call", async () => {
     const cursor = cursorOver(async (index) => pages[index] ?? []);
     const reader = new PageReader(cursor);
     await reader.next(1);
@@ -36,7 +36,7 @@ describe("Closing a reader of paged records", () => {
     assert.throws(() => reader.next(1), { name: "AssertionError" });
   });
 
-  it("closes the storage cursor only after a pending read has succeeded or failed", async () => {
+  it("keeps the cursor open until a read in progress has succeeded or failed", async () => {
     for (const isFailing of [false, true]) {
       const page = createDeferred<RecordPage>();
       const cursor = cursorOver(() => page.promise);

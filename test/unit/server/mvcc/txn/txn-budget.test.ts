@@ -35,7 +35,7 @@ describe("The limit on the keys that a transaction examines", () => {
     );
   });
 
-  it("counts the transaction's earlier puts as extra keys in each range that it reads", () => {
+  it("assumes that every put in a transaction adds one key to each range that the transaction reads afterwards", () => {
     const intervals: RequestOp[] = times(1_000, range);
     const countNone = (): number => 0;
     assert.equal(
