@@ -33,7 +33,7 @@ const alarmNames = new Map([
 ]);
 
 /**
- * Registers the metrics whose values are read from `sources`. The function is long because it has one entry
+ * Registers the metrics whose values are read from `sources`. Long: the function has one entry
  * per metric.
  */
 export function registerNodeMetrics(
