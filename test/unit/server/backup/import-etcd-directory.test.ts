@@ -179,7 +179,7 @@ describe("Importing a data directory that etcdutl has restored", function () {
     flipped[flipped.indexOf("localhost")]! ^= 1;
     const cases: [Record<string, Buffer>, (error: unknown) => boolean][] = [
       [{ [database]: files[database]! }, usageError(/no WAL was found in/)],
-      [{ ...files, [segment]: flipped }, usageError(/its WAL has data that a restore does not write/)],
+      [{ ...files, [segment]: flipped }, usageError(/its WAL was not written by a restore/)],
       [
         { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
         usageError(/etcd has run on it/),
@@ -214,7 +214,7 @@ describe("Importing a data directory that etcdutl has restored", function () {
       await assert.rejects(fixture.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
         assert.match(
           error.message,
-          /is an etcd data directory, and (etcd (is running|has run) on it|its WAL has data that a restore does not write)/,
+          /is an etcd data directory, and (etcd (is running|has run) on it|its WAL (has data that a restore does not write|was not written by a restore))/,
         );
         return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
       });
