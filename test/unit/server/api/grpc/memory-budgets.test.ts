@@ -97,12 +97,18 @@ describe("The gRPC server's memory limits across all connections", () => {
     );
     const [small, large, wellBehaved] = [await session(), await session(), await session()];
     const sendRequest = (from: ClientHttp2Session) => call(from, Buffer.alloc(0)).pause().end();
-    for (let i = 0; i < 2; i++) sendRequest(small);
-    for (let i = 0; i < 3; i++) sendRequest(large);
+    sendRequest(small);
+    for (let i = 0; i < 4; i++) sendRequest(large);
     await until(() => responseBudget.bytes > 4.9 * response.length);
     assert.ok(!large.destroyed && !responseBudget.isFull);
-    for (let i = 0; i < 2; i++) sendRequest(large);
-    await until(() => large.destroyed);
+    // The round trips let both connections use up their flow-control windows. The budget is then filled
+    // without further traffic, so that the server finds both connections stalled in the same check.
+    for (let i = 0; i < 5; i++) {
+      await Promise.all([small, large].map((each) => new Promise((resolve) => each.ping(resolve))));
+    }
+    const otherBytes = 1.5 * response.length;
+    responseBudget.add(otherBytes);
+    await until(() => large.destroyed).finally(() => responseBudget.add(-otherBytes));
     assert.equal(small.destroyed, false);
     const echo = call(wellBehaved, Buffer.from("hello"));
     echo.end();
