@@ -103,9 +103,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     assert.ok(!large.destroyed && !responseBudget.isFull);
     // The round trips let both connections use up their flow-control windows. The budget is then filled
     // without further traffic, so that the server finds both connections stalled in the same check.
-    for (let i = 0; i < 5; i++) {
-      await Promise.all([small, large].map((each) => new Promise((resolve) => each.ping(resolve))));
-    }
+    for (let i = 0; i < 10; i++) await once(call(wellBehaved, Buffer.from("hello")).end(), "data");
     const otherBytes = 1.5 * response.length;
     responseBudget.add(otherBytes);
     await until(() => large.destroyed).finally(() => responseBudget.add(-otherBytes));
