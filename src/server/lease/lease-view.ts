@@ -30,8 +30,8 @@ export class LeaseView implements LeaseSnapshot {
    */
   #readSerial = 0;
   /**
-   * The original state of leases that were changed or revoked after this snapshot was taken but before they
-   * were read from it. Keyed by the lease's serial number (its position in creation order).
+   * Copies of leases, saved just before a change or revocation so that this point-in-time snapshot can still
+   * return their old state. The map key is the lease's position in creation order.
    */
   readonly #saved = new Map<number, LeaseRecord>();
   #isReplaced = false;

@@ -78,8 +78,9 @@ export interface ApplierSink {
   leaseGranted(ttlSeconds: number): void;
   leaseRevoked(id: bigint): void;
   /**
-   * Called when the state machine skips a command proposed by this process. That happens if this member was
-   * removed from the cluster, or if the log shows that a newer process seems to be running as this member.
+   * Called when a command that this process proposed is skipped because this member was removed from the
+   * cluster, or because a newer process seems to be running with the same member id. Not called for commands
+   * that are skipped as duplicates.
    */
   outdated(): void;
   /**

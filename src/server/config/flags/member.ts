@@ -67,8 +67,8 @@ export const memberFlags: readonly FlagSpec[] = [
     default: "",
     support: "supported",
     help:
-      "Additional URLs that serve health checks and metrics. Unlike client URLs, they respond while the " +
-      "member waits for a quorum.",
+      "Additional URLs that serve health checks and metrics. During startup, they already respond " +
+      "while the member waits for a quorum, before the client URLs do.",
   },
   {
     name: "config-file",

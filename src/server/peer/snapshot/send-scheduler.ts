@@ -62,7 +62,7 @@ export class SendScheduler {
     const running = this.#inFlight.get(peer);
     // Abort a transfer from an earlier term, which the receiver would reject anyway.
     if (running !== undefined && running.message.term < message.term)
-      running.abort("a snapshot from a newer term is waiting");
+      running.abort("the snapshot transfer belongs to an earlier Raft term");
     if (urls !== undefined && this.#backoff.join(peer, () => onEnd(peer, false))) {
       state.close();
       return;

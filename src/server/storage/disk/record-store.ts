@@ -182,8 +182,8 @@ export class RecordStore {
   }
 
   /**
-   * Resolves once the database marks this set of key-value records as the member's current data. If the
-   * records came from a snapshot, the data that they replace can then be deleted.
+   * Resolves once the on-disk database has recorded that this store holds the member's current keys and
+   * values. If this store was loaded from a Raft snapshot, the member's previous data can then be deleted.
    */
   get rootWritten(): Promise<void> {
     return this.#rootWritten.promise;

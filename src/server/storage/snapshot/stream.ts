@@ -193,8 +193,8 @@ class SnapshotReader {
   }
 
   /**
-   * Returns the next `bytes` bytes and adds them to the digest. Throws StorageFailure, naming the part
-   * `what`, if the input ends first.
+   * Reads the given number of bytes from the snapshot and adds them to the running checksum. Throws
+   * StorageFailure if the snapshot ends too early.
    */
   async take(bytes: number, what: string): Promise<Buffer> {
     const taken = await this.takeUnhashed(bytes, what);

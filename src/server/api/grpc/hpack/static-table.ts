@@ -83,7 +83,10 @@ export const staticValues: readonly string[] = [
   ...rows.map((row, index) => row.slice(staticNames[index + 1]!.length + 1)),
 ];
 
-/** The lowest static table index of each header name. */
+/**
+ * Maps a header name to the index of its first entry in the static table of HPACK (HTTP/2 header
+ * compression).
+ */
 export const staticIndexOf: ReadonlyMap<string, number> = new Map(
   staticNames.map((name, index) => [name, index] as const).reverse(),
 );

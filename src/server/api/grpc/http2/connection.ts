@@ -357,7 +357,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   onFrame(type: number, flags: number, streamId: number, source: Buffer, start: number, end: number): void {
     if (!this.#hasSettings) {
       if (type !== frameType.settings || (flags & frameFlag.ack) !== 0)
-        failConnection(http2Error.protocolError, "first frame is not SETTINGS");
+        failConnection(http2Error.protocolError, "first HTTP/2 frame must be SETTINGS without the ACK flag");
       this.#hasSettings = true;
     }
     this.#headerFrames.assertNotInterrupted(type, streamId);

@@ -17,8 +17,9 @@ export interface ListShape {
 }
 
 /**
- * Formats a key-value pair like the CLI's `jsonl` output. A key or value that is not valid UTF-8 appears in
- * base64 as `keyB64` or `valueB64`. The lease id is a hexadecimal string.
+ * Formats a key-value pair as one line of JSON for an HTTP response. A key or value that is not valid UTF-8
+ * appears in base64 as `keyB64` or `valueB64`. The lease id is a hexadecimal string, included even if the
+ * client asked only for keys.
  */
 export function jsonRecord(kv: KeyValue, keysOnly: boolean): string {
   const record: Record<string, string | number> = { type: "put" };

@@ -28,11 +28,8 @@ import {
 import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
 /**
- * Encodes the KV responses that can contain many keys.
- *
- * Responses above about 1 MiB are normally queued and encoded one at a time, so that they do not block the
- * event loop. That threshold drops to 64 KiB while responses that clients have not yet read fill their memory
- * limit.
+ * Encodes the gRPC responses that can contain many keys. Large responses are normally queued and encoded one
+ * at a time, so that they do not block the event loop.
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;

@@ -130,7 +130,7 @@ describe("GET /livez and /readyz", () => {
     const ready = await fixture.call("GET", "/readyz?exclude=non_learner&exclude=nonsense&verbose");
     assert.equal(ready.status, 200);
     assert.match(ready.text, /\[\+\]non_learner excluded: ok\n/);
-    assert.ok(fixture.lines.some(({ message }) => message === "the request excludes unknown health checks"));
+    assert.ok(fixture.lines.some(({ message }) => message === "cannot skip health checks that do not exist"));
   });
 
   it("serve a single check by name, and 404 for an unknown name", async () => {

@@ -81,7 +81,7 @@ describe("Early election when a peer is detected as dead", () => {
     }
   });
 
-  it("forgets the leader but does not campaign on a learner", () => {
+  it("makes a learner forget a dead leader without starting an election", () => {
     const { election, clock, events } = setUp(9n);
     election.onPeerGone(2n);
     clock.advance(10_000);
