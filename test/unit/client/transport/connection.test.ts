@@ -288,7 +288,8 @@ describe("MetaStoreClient.close()", () => {
     await sleep(100);
     network.dropAll();
     const write = client.kv.put("a", "1");
-    const absent = connect(`127.0.0.1:${await unusedPort()}`);
+    // A free ephemeral port could be taken by a server of a parallel test, which would receive the write.
+    const absent = connect("127.0.0.1:1");
     const waiting = absent.kv.put("a", "1");
     const unmade = absent.watch("a").created;
     await sleep(100);
