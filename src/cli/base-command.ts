@@ -51,7 +51,7 @@ export abstract class BaseCommand extends Command {
 
   /**
    * If true, the command exits with code 0 when a write to stdout fails because the reader has closed the
-   * pipe. Set it for commands that only print. Other commands finish their work even if nobody reads their
+   * pipe. Set it for commands that only print. Other commands finish their work even if no process reads their
    * output.
    */
   protected exitsOnBrokenPipe = false;

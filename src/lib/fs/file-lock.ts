@@ -218,7 +218,7 @@ function processExists(pid: number): boolean {
 }
 
 /**
- * Returns a hash of the system's boot id and a process's start time. The hash tells apart two processes that
+ * Returns a hash of the system's boot id and a process's start time. The hash distinguishes two processes that
  * had the same process id. Returns "zombie" for a zombie process, and a placeholder if /proc cannot be read.
  */
 async function processStart(pid: number): Promise<string> {

@@ -65,7 +65,7 @@ interface Holder {
  * others.
  *
  * When the limit is reached, the server picks the busiest connection of the host with the most streams. That
- * connection may open no more streams, and is closed if another connection needs room.
+ * connection may open no more streams, and is closed if another connection needs capacity.
  *
  * Authenticated connections are normally spared. They are picked only if they fill nearly the whole limit, so
  * that one user cannot block all logins and health checks.
@@ -92,7 +92,7 @@ export class StreamLimit {
 
   /**
    * Starts counting a client connection's streams toward the process-wide limit on open streams. The `evict`
-   * callback must close the connection; it is called to make room for other connections.
+   * callback must close the connection; it is called to free capacity for other connections.
    */
   open(host: string, evict: () => void): StreamAccount {
     const holder: Holder = {
@@ -136,7 +136,7 @@ export class StreamLimit {
   }
 
   /**
-   * Makes room for a new stream by closing the busiest connections of the host that has the most streams.
+   * Frees capacity for a new stream by closing the busiest connections of the host that has the most streams.
    * Authenticated connections are normally left out of this choice. Returns false, and closes nothing, if the
    * requesting connection would be the first to be closed.
    */

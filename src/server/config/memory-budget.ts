@@ -56,7 +56,7 @@ export interface AvailableMemory {
  */
 export interface MemoryBudget extends AvailableMemory {
   /**
-   * Amount of stored data, in bytes, that fits in memory with room left to serve requests. With the memory
+   * Amount of stored data, in bytes, that fits in memory with capacity left to serve requests. With the memory
    * engine, this is the largest possible storage quota.
    */
   readonly storeBytes: number;

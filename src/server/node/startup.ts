@@ -71,7 +71,7 @@ export class Startup {
 
   /**
    * Makes sure that the cluster has applied at least one command, by proposing an empty transaction if
-   * necessary. The first command gives the cluster a fingerprint that tells it apart from other clusters. A
+   * necessary. The first command gives the cluster a fingerprint that distinguishes it from other clusters. A
    * member must have the fingerprint on disk before it publishes its own name.
    */
   async #ensureFirstCommand(): Promise<void> {

@@ -14,7 +14,7 @@ export interface StoreCapacity {
   /** The memory budget for stored data. With the memory engine, the storage quota cannot be larger. */
   readonly storeBytes: number;
   /**
-   * The largest amount of stored data, in bytes, that the member can load into memory, leaving no room for
+   * The largest amount of stored data, in bytes, that the member can load into memory, leaving no capacity for
    * serving requests.
    */
   readonly loadableBytes: number;

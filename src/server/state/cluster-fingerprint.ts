@@ -7,7 +7,7 @@
 import type { CommandId } from "./command-codec.ts";
 
 /**
- * Returns an identifier that tells apart clusters with the same cluster id. It is built from the first
+ * Returns an identifier that distinguishes clusters with the same cluster id. It is built from the first
  * command in the Raft log: the id of the member that proposed it, and the start time of that member's
  * process.
  */
@@ -16,7 +16,7 @@ export function clusterFingerprintOf({ proposer, incarnationId }: CommandId): st
 }
 
 /**
- * An identifier that tells apart clusters with the same cluster id. Clusters can share an id if they were
+ * An identifier that distinguishes clusters with the same cluster id. Clusters can share an id if they were
  * bootstrapped or restored with the same flags. The identifier is derived from the first command in the Raft
  * log, so it needs no log entry of its own.
  */
@@ -37,7 +37,7 @@ export class ClusterFingerprint {
   }
 
   /**
-   * Restores from a snapshot the identifier that tells this cluster apart from others with the same cluster
+   * Restores from a snapshot the identifier that distinguishes this cluster from others with the same cluster
    * id. The identifier (`text`) is empty if the cluster is new or was just restored from a backup.
    */
   restore(text: string): void {

@@ -14,7 +14,7 @@ const MISSING_RANGES_MAX = 1_000;
 
 /**
  * Records which of a member's commands have been applied, so that duplicates can be skipped. A member numbers
- * its commands anew after each restart, and only the latest run is tracked. All numbers up to `last` count as
+ * its commands again after each restart, and only the latest run is tracked. All numbers up to `last` count as
  * applied, except those in `missing`.
  */
 export interface AppliedSequences {

@@ -21,7 +21,7 @@ export interface RecoveredMembership {
    */
   readonly members: readonly Member[];
   /**
-   * An identifier that tells this cluster apart from others with the same cluster id. It is derived from the
+   * An identifier that distinguishes this cluster from others with the same cluster id. It is derived from the
    * first committed command in the Raft log, and is empty if there is none.
    */
   readonly clusterFingerprint: string;
@@ -29,7 +29,7 @@ export interface RecoveredMembership {
 
 /**
  * Derives the member list and the cluster fingerprint from the log that was read at startup. The fingerprint
- * is a value that tells apart clusters with the same ids.
+ * is a value that distinguishes clusters with the same ids.
  * @param entries - The log entries after the snapshot.
  * @param commit - The highest index that is known to be committed.
  */
@@ -52,7 +52,7 @@ export function recoverMembership(
 }
 
 /**
- * Derives the cluster fingerprint (a value that tells apart clusters with the same ids) from the first
+ * Derives the cluster fingerprint (a value that distinguishes clusters with the same ids) from the first
  * command among these log entries. Returns undefined if they contain no command.
  */
 export function firstFingerprintIn(entries: readonly Entry[]): string | undefined {

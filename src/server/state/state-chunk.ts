@@ -36,7 +36,7 @@ export interface StateMeta {
   readonly clusterVersion: number;
   readonly appliedSequences: readonly AppliedSequences[];
   /**
-   * A value that tells this cluster apart from any other cluster that has the same cluster id and member ids.
+   * A value that distinguishes this cluster from any other cluster that has the same cluster id and member ids.
    * Empty if it is not set yet.
    */
   readonly clusterFingerprint: string;

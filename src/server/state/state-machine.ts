@@ -192,7 +192,7 @@ export class StateMachine {
   }
 
   /**
-   * A string that tells this cluster apart from other clusters, even if they have the same cluster id and
+   * A string that distinguishes this cluster from other clusters, even if they have the same cluster id and
    * member ids. Empty until the first command is applied.
    */
   get clusterFingerprint(): string {

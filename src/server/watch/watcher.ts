@@ -11,7 +11,7 @@ import type { WatchBatch } from "./watch-batch.ts";
  * - synced: The watcher is up to date and receives each change as it happens.
  * - unsynced: The watcher is catching up, or waiting to catch up, by reading past revisions from the store.
  * - behind: The watcher's gRPC stream has too many unsent responses. The watcher receives nothing until the
- *   stream has room again, and only remembers the next revision that it needs.
+ *   stream has capacity again, and only remembers the next revision that it needs.
  */
 export type WatcherState = "synced" | "unsynced" | "behind";
 
@@ -24,7 +24,7 @@ export interface WatcherStream {
   readonly isFull: boolean;
   /** Sends a response on the watch stream and records whether the stream now applies backpressure. */
   deliver(delivery: WatchDelivery): void;
-  /** Stops delivering events to `watcher` until its watch stream has room for more responses. */
+  /** Stops delivering events to `watcher` until its watch stream has capacity for more responses. */
   park(watcher: Watcher): void;
   /** Removes a watcher that the server has cancelled. */
   forget(watcher: Watcher): void;

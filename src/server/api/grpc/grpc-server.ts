@@ -253,7 +253,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
   }
 
   /**
-   * Makes room for new connections by sending GOAWAY to one eighth of the idle connections, oldest first.
+   * Frees capacity for new connections by sending GOAWAY to one eighth of the idle connections, oldest first.
    * Their clients reconnect when they have a request. A selected connection that ignored an earlier GOAWAY is
    * destroyed.
    */

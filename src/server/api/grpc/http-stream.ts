@@ -14,7 +14,7 @@ import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 
 /**
  * Headers that are not copied when an HTTP/2 request is proxied to the internal HTTP/1.1 server. They either
- * apply to a single hop or are set anew for the proxied request.
+ * apply to a single hop or are set again for the proxied request.
  */
 const notForwardedFields = new Set(["te", "expect", "host", "content-length"]);
 const connectionSpecificFields = new Set([

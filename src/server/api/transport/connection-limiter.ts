@@ -43,7 +43,7 @@ export class ConnectionLimiter {
   readonly #log: Logger;
   readonly #reclaimers: (() => void)[] = [];
   /**
-   * Client connections that may be closed to make room when the connection limit is reached. They are keyed
+   * Client connections that may be closed to free capacity when the connection limit is reached. They are keyed
    * by a serial number.
    */
   readonly #silent = new IntMap<Socket>();
@@ -56,7 +56,7 @@ export class ConnectionLimiter {
   /**
    * Creates a limiter that allows `countMax` open connections.
    *
-   * @param evicts - Which connection is closed to make room for a new one. With "silent", it is the oldest
+   * @param evicts - Which connection is closed to free capacity for a new one. With "silent", it is the oldest
    *   that has sent nothing. With "any", it is simply the oldest, so no new connection is ever rejected; this
    *   suits short-lived health probes and metric scrapes.
    */
@@ -109,7 +109,7 @@ export class ConnectionLimiter {
   }
 
   /**
-   * Makes room for a new connection by closing the oldest one that has sent nothing (in "any" mode, simply
+   * Frees capacity for a new connection by closing the oldest one that has sent nothing (in "any" mode, simply
    * the oldest). Returns false if there is no such connection.
    */
   #closeSilent(): boolean {

@@ -39,7 +39,7 @@ export class IdentityChecks implements IdentityInfo {
   readonly #snapshotIndex: number;
   /**
    * The cluster's fingerprint, as found in the committed log at startup. A fingerprint is derived from a
-   * cluster's first command, and tells apart clusters that have the same ids. This copy is used until the
+   * cluster's first command, and distinguishes clusters that have the same ids. This copy is used until the
    * state machine has applied that command.
    */
   readonly #recoveredFingerprint: string;

@@ -35,7 +35,7 @@ export interface Handshake {
   /** The sender's --initial-advertise-peer-urls. */
   readonly peerUrls: readonly string[];
   /**
-   * A value that identifies the sender's cluster. It tells apart two clusters that have the same cluster id,
+   * A value that identifies the sender's cluster. It distinguishes two clusters that have the same cluster id,
    * for example because both were restored from one backup.
    */
   readonly fingerprint: string;

@@ -51,7 +51,7 @@ export interface WritePosition {
 }
 
 /**
- * Creates a write-ahead log segment file with room for at least `bodyBytes` bytes of records. The file is
+ * Creates a write-ahead log segment file with capacity for at least `bodyBytes` bytes of records. The file is
  * filled with zeros, given its header and made durable under a temporary name, so that a crash cannot leave
  * an incomplete segment.
  */
@@ -185,7 +185,7 @@ export class SegmentWriter {
   }
 
   /**
-   * Returns whether the current write-ahead log file has room for `bytes` more bytes, plus the marker that
+   * Returns whether the current write-ahead log file has capacity for `bytes` more bytes, plus the marker that
    * ends the file.
    */
   #hasSpace(bytes: number): boolean {

@@ -283,7 +283,7 @@ export class Wal {
   }
 
   /**
-   * Returns a frame (a group of records that is written to disk together) with room for `bytes` more bytes.
+   * Returns a frame (a group of records that is written to disk together) with capacity for `bytes` more bytes.
    * This is the last frame in the write queue, or a newly queued frame if the last one is too full.
    */
   #frameFor(bytes: number): FrameBuilder {

@@ -164,7 +164,7 @@ export class HeaderFrames {
 
   /**
    * Returns the HTTP/2 error code with which to reject a new stream, for example because too many streams are
-   * open. Returns undefined if the stream may go on to have its header fields validated.
+   * open. Returns undefined if the stream may have its header fields validated.
    */
   #rejectionCode(block: BlockStart, isTooLarge: boolean): Http2ErrorCode | undefined {
     if (this.#shutdown.isGoingAway) return http2Error.refusedStream;

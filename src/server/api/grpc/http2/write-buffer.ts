@@ -56,7 +56,7 @@ export class WriteBuffer {
   }
 
   /**
-   * Makes room for `bytes` contiguous bytes (at most 16 KiB) in the current write buffer, and returns the
+   * Frees capacity for `bytes` contiguous bytes (at most 16 KiB) in the current write buffer, and returns the
    * offset at which to write them.
    */
   reserve(bytes: number): number {

@@ -67,7 +67,7 @@ export class WatchOutput {
 
   /**
    * Creates the queue of outgoing responses for one Watch call, and takes over the gRPC stream's drain
-   * callback. `onWritable` is called when the queue has room again.
+   * callback. `onWritable` is called when the queue has capacity again.
    */
   constructor(
     stream: ServerStream,
