@@ -279,8 +279,16 @@ export class UsageError extends Error {
  * string property.
  */
 export function errorCode(error: unknown): string | undefined {
-  if (!(error instanceof Error) || !("code" in error)) return undefined;
+  if (!isError(error) || !("code" in error)) return undefined;
   return typeof error.code === "string" ? error.code : undefined;
+}
+
+/**
+ * Returns whether a value is an error, even one from another realm. Jest runs code in a `vm` context, in which
+ * the errors of Node's own modules are not instances of `Error`.
+ */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
 }
 
 /**
@@ -296,5 +304,5 @@ export function isDiskFull(error: unknown): boolean {
 }
 
 function systemCode(error: unknown): string {
-  return errorCode(error) ?? errorCode(error instanceof Error ? error.cause : undefined) ?? "";
+  return errorCode(error) ?? errorCode(isError(error) ? error.cause : undefined) ?? "";
 }

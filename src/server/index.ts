@@ -4,6 +4,7 @@
  */
 
 export { ETCD_API_VERSION } from "./api/index.ts";
+export { memberItself } from "./auth/index.ts";
 export {
   BackupFile,
   type BackupReport,
@@ -19,5 +20,6 @@ export {
 } from "./backup/index.ts";
 export type { ConfigInput, FlagSpec } from "./config/index.ts";
 export { type Config, defaultQuotaBytes, loadConfig, readGoFlags, serveFlags } from "./config/index.ts";
+export { FROM_HEADER } from "./peer/index.ts";
 export { type RunningServer, startServer } from "./server.ts";
 export { type DumpedEntry, dumpWal, type WalDump } from "./wal-dump.ts";

@@ -5,9 +5,9 @@
  */
 
 import { createDeferred } from "../lib/async/deferred.ts";
-import { type Clock, SystemClock } from "../lib/clock.ts";
-import { StorageFailure, UsageError } from "../lib/errors.ts";
-import { errorCode, type Fs, NodeFs } from "../lib/fs/fs.ts";
+import { SystemClock } from "../lib/clock.ts";
+import { isError, StorageFailure, UsageError } from "../lib/errors.ts";
+import { errorCode, NodeFs } from "../lib/fs/fs.ts";
 import { limits } from "../lib/limits.ts";
 import type { Logger } from "../lib/logger.ts";
 import { assertRestoredMembers, importEtcdDirectory } from "./backup/index.ts";
@@ -15,6 +15,7 @@ import type { MemberStorage, OpenedMember } from "./bootstrap/index.ts";
 import {
   createNode,
   createStartContext,
+  type Embedding,
   type FindMembers,
   openMember,
   openNetwork,
@@ -45,6 +46,7 @@ export interface RunningServer {
   readonly clusterId: bigint;
   readonly addresses: ServerAddresses;
   readonly log: Logger;
+  readonly node: MemberNode;
   /**
    * Resolves when the member hits a fatal error, such as a disk failure. It then serves no more requests, and
    * the process should exit.
@@ -52,6 +54,8 @@ export interface RunningServer {
   readonly fatal: Promise<Error>;
   /** Waits briefly for in-flight requests, closes everything and unlocks the data directory. */
   close(): Promise<void>;
+  /** Closes everything like `close`, but neither transfers leadership nor waits for in-flight requests. */
+  kill(): Promise<void>;
 }
 
 const STOP_GRACE_MS = 1_000;
@@ -64,6 +68,7 @@ const LEADER_TRANSFER_TIMEOUT_MS = 500;
  * to 10 seconds.
  *
  * @param findMembers - Implements cluster discovery. Used only with --discovery-endpoints.
+ * @param embedding - Given if the member runs inside an application instead of a process of its own.
  * @throws UsageError for problems that the operator can fix, such as a port in use or a locked data
  *   directory.
  * @throws StorageFailure if the stored data is corrupt or cannot be accessed.
@@ -73,19 +78,25 @@ export async function startServer(
   config: Config,
   signal?: AbortSignal,
   findMembers?: FindMembers,
+  embedding?: Embedding,
 ): Promise<RunningServer> {
-  const clock = new SystemClock();
-  const log = createServerLog({ ...config.log, clock });
+  const { clock, fs } = embedding ?? { clock: new SystemClock(), fs: new NodeFs() };
+  const log = createServerLog({ ...config.log, clock, destination: embedding?.logDestination });
   for (const warning of config.warnings) log.warn(warning);
   // The full list of settings is useful to log processors, but too long for the console format.
   if (config.log.format === "json") log.info("starting an etcd server", config.settings);
-  const hold = clock.holdProcess();
+  const hold = new SystemClock().holdProcess();
   const earlyPorts = await openEarlyPorts(config, clock, log.forModule("api"));
   try {
-    const fs = new NodeFs();
     const resolvedConfig = await withDiscoveredMembers(config, fs, log, findMembers, signal);
-    const server = await start(resolvedConfig, earlyPorts, clock, fs, log, signal);
-    return { ...server, close: () => server.close().finally(() => hold.cancel()) };
+    const startedMs = clock.nowMs();
+    const context = await createStartContext(resolvedConfig, clock, fs, log, embedding);
+    const server = await start(context, earlyPorts, startedMs, signal);
+    return {
+      ...server,
+      close: () => server.close().finally(() => hold.cancel()),
+      kill: () => server.kill().finally(() => hold.cancel()),
+    };
   } catch (error) {
     for (const port of earlyPorts) port?.close();
     hold.cancel();
@@ -114,25 +125,24 @@ interface Components {
 }
 
 async function start(
-  config: Config,
+  context: StartContext,
   earlyPorts: EarlyPorts,
-  clock: Clock,
-  fs: Fs,
-  log: ServerLog,
+  startedMs: number,
   signal: AbortSignal | undefined,
 ): Promise<RunningServer> {
+  const { config, log, metrics, tls, failpointHooks, tracing } = context;
   const fatal = createDeferred<Error>();
   const onFatal = (error: Error): void => {
     log.error("fatal error; this member is stopping", { error });
     fatal.resolve(error);
   };
-  const startedMs = clock.nowMs();
-  const context = await createStartContext(config, clock, fs, log);
-  const { metrics, tls, failpointHooks, tracing } = context;
   let node: MemberNode | undefined;
   const member = await openMember(context, importEtcdDirectory, (failure) =>
     node === undefined ? onFatal(failure) : node.fail(failure),
-  );
+  ).catch(async (error: unknown) => {
+    await closeServices(context);
+    throw error;
+  });
   const { close, identity } = member.storage;
   const parts: Components = { log, metrics, tls, failpointHooks, tracing, storage: { close } };
   const onAbort = (): void => void node?.stop();
@@ -140,6 +150,7 @@ async function start(
     tls.watch();
     const recovered = await recoverLog(context, member.storage, fatal.promise, assertRestoredMembers);
     parts.network = await openNetwork(context, member.storage, () => node);
+    context.embedding?.onPeerPorts(identity.memberId, parts.network.ports);
     await member.bootstrapCheck.waitForOldClusterToEnd(context, signal);
     node = createNode(context, member, recovered, parts.network, onFatal);
     parts.node = node;
@@ -154,9 +165,14 @@ async function start(
       ...identity,
       addresses,
       log,
+      node,
       fatal: fatal.promise,
       close: () => {
         closing ??= closeGracefully(parts);
+        return closing;
+      },
+      kill: () => {
+        closing ??= closeAbruptly(parts);
         return closing;
       },
     };
@@ -178,7 +194,7 @@ async function serve(
   earlyPorts: EarlyPorts,
   startedMs: number,
 ): Promise<ServerAddresses> {
-  const { config, metrics, tls, tracing, fs, clock, log } = context;
+  const { config, metrics, tls, tracing, fs, clock, log, embedding } = context;
   const { markVersion, paths } = storage;
   const versions = new ClusterVersionMonitor(node, {
     clock,
@@ -195,7 +211,13 @@ async function serve(
       await new CorruptionCheck(node, clock, log.forModule("corruption")).assertMatchesPeers();
   };
   const shared = { node, config, metrics, tls: tls.client, tracer: tracing?.tracer, fs, clock };
-  parts.listeners = await openListeners({ ...shared, earlyPorts, beforeClients, log: log.forModule("api") });
+  parts.listeners = await openListeners({
+    ...shared,
+    earlyPorts,
+    beforeClients,
+    isEmbedded: embedding !== undefined,
+    log: log.forModule("api"),
+  });
   await node.publish(advertisedUrls(config, parts.listeners.clientPorts));
   // Record the cluster version on disk before logging that the member is ready. A script that waits for that
   // line may stop the member and delete its directory immediately.
@@ -214,6 +236,14 @@ async function closeGracefully(parts: Components): Promise<void> {
   await listeners?.close(STOP_GRACE_MS, () => node!.drainProposals(limits.stopWritesMsMax));
   await close(parts);
   log.info("closed the server");
+  log.close();
+}
+
+/** Closes the client connections and stops the node at the same moment, then closes all components. */
+async function closeAbruptly(parts: Components): Promise<void> {
+  const { log, node, versions, listeners, backgroundTasks } = parts;
+  await Promise.all([listeners?.close(0), node?.stop(), backgroundTasks?.stop(), versions?.stop()]);
+  await close(parts);
   log.close();
 }
 
@@ -237,18 +267,18 @@ async function abortStartup(
   return error;
 }
 
-async function close({
-  storage,
-  node,
-  network,
+async function close(parts: Components): Promise<void> {
+  await parts.node?.stop();
+  await parts.network?.close();
+  await parts.storage.close().finally(() => closeServices(parts));
+}
+
+async function closeServices({
   metrics,
   tls,
   failpointHooks,
   tracing,
-}: Components): Promise<void> {
-  await node?.stop();
-  await network?.close();
-  await storage.close();
+}: Components | StartContext): Promise<void> {
   metrics.close();
   tls.close();
   failpointHooks?.close();
@@ -296,8 +326,7 @@ function advertisedUrls(config: Config, clientPorts: readonly number[]): readonl
  * hint. Other errors are returned unchanged.
  */
 function asUsageError(error: unknown): unknown {
-  if (error instanceof UsageError || error instanceof StorageFailure || !(error instanceof Error))
-    return error;
+  if (error instanceof UsageError || error instanceof StorageFailure || !isError(error)) return error;
   switch (errorCode(error)) {
     case "EADDRINUSE":
       return new UsageError(

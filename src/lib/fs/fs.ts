@@ -115,8 +115,16 @@ export class NodeFs implements Fs {
    * a separate sync.
    */
   readonly #durableFlag: number | undefined;
+  readonly #withDescriptor: typeof withDescriptor;
 
-  constructor(platform = process.platform) {
+  /**
+   * Creates the file system.
+   *
+   * @param hasDescriptorReserve - Whether to keep spare file descriptors open for the rest of the process's
+   *   life, so that files can be opened even if connections have used up the limit.
+   */
+  constructor(platform = process.platform, hasDescriptorReserve = true) {
+    this.#withDescriptor = hasDescriptorReserve ? withDescriptor : (runAsync) => runAsync();
     // On macOS only fcntl(F_FULLFSYNC) flushes the drive's cache. libuv uses it for fsync and fdatasync; O_DSYNC does not.
     this.#durableFlag = platform === "darwin" ? undefined : nodeFs.constants.O_DSYNC;
   }
@@ -128,7 +136,7 @@ export class NodeFs implements Fs {
     if (options.access === "create") flags |= O_CREAT | O_EXCL;
     const isDurable = options.durable === true;
     if (isDurable) flags |= durableFlag ?? 0;
-    const fd = await openDescriptor(path, flags);
+    const fd = await this.#openDescriptor(path, flags);
     return new NodeFile(fd, isDurable && durableFlag === undefined);
   }
 
@@ -144,7 +152,7 @@ export class NodeFs implements Fs {
   }
 
   async readDirectory(path: string): Promise<string[]> {
-    const names = await withDescriptor(
+    const names = await this.#withDescriptor(
       () => nodeFs.promises.readdir(path),
       () => nodeFs.readdirSync(path),
     );
@@ -201,7 +209,7 @@ export class NodeFs implements Fs {
   async syncDirectory(path: string): Promise<void> {
     // Skip the sync on Windows, where Node cannot sync a directory.
     if (process.platform === "win32") return;
-    const directory = new NodeFile(await openDescriptor(path, nodeFs.constants.O_RDONLY), false);
+    const directory = new NodeFile(await this.#openDescriptor(path, nodeFs.constants.O_RDONLY), false);
     try {
       await directory.syncAll();
     } finally {
@@ -216,15 +224,15 @@ export class NodeFs implements Fs {
   lock(path: string): Promise<FsLock> {
     return lockFile(path);
   }
-}
 
-function openDescriptor(path: string, flags: number): Promise<number> {
-  const mode = 0o600;
-  const openAsync = (): Promise<number> =>
-    new Promise((resolve, reject) => {
-      nodeFs.open(path, flags, mode, (error, opened) => (error ? reject(error) : resolve(opened)));
-    });
-  return withDescriptor(openAsync, () => nodeFs.openSync(path, flags, mode));
+  #openDescriptor(path: string, flags: number): Promise<number> {
+    const mode = 0o600;
+    const openAsync = (): Promise<number> =>
+      new Promise((resolve, reject) => {
+        nodeFs.open(path, flags, mode, (error, opened) => (error ? reject(error) : resolve(opened)));
+      });
+    return this.#withDescriptor(openAsync, () => nodeFs.openSync(path, flags, mode));
+  }
 }
 
 class NodeFile implements FsFile {

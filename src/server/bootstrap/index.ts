@@ -10,4 +10,4 @@ export { type FindMembers, withDiscoveredMembers } from "./discovery.ts";
 export type { OpenedMember } from "./first-start.ts";
 export { openMember, recoverLog } from "./open-member.ts";
 export { dataFormatOf, type MemberState, type MemberStorage, recover } from "./open-storage.ts";
-export { createStartContext, type StartContext } from "./start-context.ts";
+export { createStartContext, type Embedding, type StartContext } from "./start-context.ts";

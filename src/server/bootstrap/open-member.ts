@@ -43,7 +43,7 @@ const DUPLICATE_PROBE_TIMEOUT_MS = 1_000;
  * @throws StorageFailure if the data cannot be read or written.
  */
 export async function openMember(
-  { config, clock, fs, log, metrics, failpointHooks, queryMembers }: StartContext,
+  { config, clock, fs, log, metrics, failpointHooks, queryMembers, embedding }: StartContext,
   importEtcdDirectory: (options: {
     fs: Fs;
     log: Logger;
@@ -84,7 +84,7 @@ export async function openMember(
           onRewriteSkipped: (error) => log.warn(error.message),
           onFailure,
         }),
-      segmentBytes: SEGMENT_BYTES,
+      segmentBytes: embedding?.segmentBytes ?? SEGMENT_BYTES,
       capacity: config.memory,
       onSync: metrics.timings.walSynced,
     });

@@ -10,11 +10,26 @@ import { secretUint32 } from "../../lib/secure-random.ts";
 import { ETCD_API_VERSION, PRODUCT_VERSION, rpcTable } from "../api/index.ts";
 import type { Config } from "../config/index.ts";
 import type { FailpointHooks } from "../failpoints/index.ts";
-import type { ServerLog } from "../logging/index.ts";
+import type { ServerLog, ServerLogOptions } from "../logging/index.ts";
 import { ServerMetrics } from "../metrics/index.ts";
 import { type ClusterMembers, fetchMembers } from "../peer/index.ts";
 import { type MemberTls, openMemberTls } from "../secrets/index.ts";
 import { openTracing, type Tracing } from "../tracing/index.ts";
+
+/**
+ * What an application supplies when it runs a member in its own process. Such a member leaves the process
+ * alone: it handles no signals and collects no `process_*` or `nodejs_*` metrics.
+ */
+export interface Embedding {
+  readonly clock: Clock;
+  readonly fs: Fs;
+  /** Receives the log lines instead of the outputs in the configuration. */
+  readonly logDestination: ServerLogOptions["destination"];
+  /** Size of a WAL segment, in bytes. Default: 16 MiB. */
+  readonly segmentBytes?: number | undefined;
+  /** Called when the peer ports are open, before the member contacts its peers or waits for a quorum. */
+  readonly onPeerPorts: (memberId: bigint, ports: readonly number[]) => void;
+}
 
 /** The configuration and shared services from which a member's components are built. */
 export interface StartContext {
@@ -27,6 +42,8 @@ export interface StartContext {
   readonly tls: MemberTls;
   readonly failpointHooks: FailpointHooks | undefined;
   readonly tracing: Tracing | undefined;
+  /** Undefined if the member has the process to itself. */
+  readonly embedding?: Embedding | undefined;
   /**
    * Fetches the member list from the first of `peerUrls` that returns one. `timeoutMs` applies to each URL.
    * Rejects if none returns a list.
@@ -43,12 +60,14 @@ export async function createStartContext(
   clock: Clock,
   fs: Fs,
   log: ServerLog,
+  embedding?: Embedding,
 ): Promise<StartContext> {
   const metrics = new ServerMetrics({
     clock,
     versions: { server: ETCD_API_VERSION, product: PRODUCT_VERSION },
     methods: rpcTable,
     isExtensive: config.isMetricsExtensive,
+    isEmbedded: embedding !== undefined,
   });
   const tracing = config.tracing && (await openTracing(config.tracing, clock, log.forModule("tracing")));
   const prng = createPrng(secretUint32());
@@ -57,7 +76,7 @@ export async function createStartContext(
     config.failpoints &&
     (await (await import("../failpoints/index.ts")).openFailpoints(config.failpoints, clock, prng, log));
   return {
-    ...{ config, clock, fs, log, prng, metrics, tls, failpointHooks, tracing },
+    ...{ config, clock, fs, log, prng, metrics, tls, failpointHooks, tracing, embedding },
     queryMembers: (urls, timeoutMs) => fetchMembers(urls, tls.peer, timeoutMs, clock),
   };
 }

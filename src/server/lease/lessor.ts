@@ -80,6 +80,11 @@ const IDLE_SHARE_OF_TTL = 0.4;
  * monotonic time in milliseconds.
  */
 export class Lessor implements LeaseDirectory {
+  /**
+   * Milliseconds that callers must add to the monotonic clock to get the `nowMs` arguments of this class. It is
+   * zero unless a test cluster has skipped lease time.
+   */
+  skippedMs = 0;
   /** All leases by id, in the order in which this member learned of them. */
   readonly #leases = new Map<bigint, Lease>();
   #lastSerial = 0;

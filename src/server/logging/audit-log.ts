@@ -31,9 +31,10 @@ export class AuditLog {
   /**
    * Opens the outputs of the audit log.
    *
+   * @param reopensOnSignal - Whether to install the handler for SIGHUP.
    * @throws {@link UsageError} if an output cannot be opened.
    */
-  constructor(outputs: readonly string[], clock: Clock, logger: Logger) {
+  constructor(outputs: readonly string[], clock: Clock, logger: Logger, reopensOnSignal = true) {
     this.#time = new LogTime(clock);
     this.#clock = clock;
     this.#logger = logger;
@@ -44,7 +45,7 @@ export class AuditLog {
       const hint = "Set --audit-log to a file that this user owns, or can create.";
       throw new UsageError(`cannot open the audit log: ${(error as Error).message}`, hint);
     }
-    process.on("SIGHUP", this.#reopen);
+    if (reopensOnSignal) process.on("SIGHUP", this.#reopen);
   }
 
   write(fields: LogFields): void {

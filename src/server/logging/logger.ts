@@ -18,8 +18,8 @@ export interface ServerLogOptions {
   /** Log destinations: "stderr", "stdout" or file paths. */
   readonly outputs: readonly string[];
   readonly clock: Clock;
-  /** If set, log lines go to this destination instead of the configured files or streams. Used by tests. */
-  readonly destination?: LogDestination;
+  /** If set, log lines go to this destination instead of the configured files or streams. */
+  readonly destination?: LogDestination | undefined;
 }
 
 /**

@@ -24,6 +24,11 @@ export interface ServerMetricsOptions {
    * Whether the server was started with `--metrics=extensive`, which enables additional Prometheus metrics.
    */
   readonly isExtensive: boolean;
+  /**
+   * Whether the member runs inside an application. The `process_*` and `nodejs_*` metrics are then left out,
+   * because their collectors can never be stopped.
+   */
+  readonly isEmbedded?: boolean;
 }
 
 /**
@@ -46,12 +51,12 @@ export class ServerMetrics implements MetricsPage {
   readonly #scrapes: CounterFamily;
   #scrapesInFlight = 0;
 
-  constructor({ clock, versions, methods, isExtensive }: ServerMetricsOptions) {
+  constructor({ clock, versions, methods, isExtensive, isEmbedded }: ServerMetricsOptions) {
     this.#versions = versions;
     this.timings = registerTimings(this.#registry, clock);
     this.transport = new TransportMetrics(this.#registry, methods, isExtensive);
     this.health = registerHealth(this.#registry);
-    this.#registry.collectProcessMetrics();
+    if (isEmbedded !== true) this.#registry.collectProcessMetrics();
     registerMemoryMetrics(this.#registry);
     this.#lag = new EventLoopLag(clock);
     this.#registry.pulledGauge(

@@ -161,7 +161,7 @@ export class Applier {
     isLoaded = true,
   ): MaybePromise<void> {
     let nowMs = this.#clock.nowMs();
-    this.#state.lessor.observe(nowMs);
+    this.#state.lessor.observe(nowMs + this.#state.lessor.skippedMs);
     for (const [i, entry] of entries.entries()) {
       const endMs = this.#applyEntry(entry, commands?.[i], nowMs, isLoaded);
       if (endMs instanceof Promise) return this.#applyRemaining(endMs, entries, i);

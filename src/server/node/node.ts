@@ -336,6 +336,11 @@ export class MemberNode implements ServerNode {
     return this.#parts.leaderOperations.leases.leases();
   }
 
+  /** Moves lease time forward on the leader, for tests (see `LeaseManager.skipTime`). */
+  skipLeaseTime(durationMs: number): Promise<void> {
+    return this.#parts.leaderOperations.leases.skipTime(durationMs);
+  }
+
   get leaseCount(): number {
     return this.#state.lessor.size;
   }

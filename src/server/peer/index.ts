@@ -9,6 +9,7 @@ export {
   fetchMembers,
   findDuplicateProcess,
 } from "./admission/fetch-members.ts";
+export { FROM_HEADER } from "./http/headers.ts";
 export { type PeerLimits, peerLimits } from "./limits.ts";
 export { createPeerNetwork, type SocketPeerNetwork } from "./network.ts";
 export * from "./types.ts";

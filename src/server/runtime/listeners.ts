@@ -66,6 +66,8 @@ export interface ListenersOptions {
   readonly tls: TlsSource | undefined;
   readonly tracer: Tracing["tracer"] | undefined;
   readonly earlyPorts?: EarlyPorts;
+  /** Whether the member runs inside an application, and therefore must not handle signals. */
+  readonly isEmbedded?: boolean;
   /**
    * A callback that runs during startup, after the metrics ports have opened. The member starts serving
    * clients only after the callback has finished.
@@ -183,9 +185,9 @@ function addressesInUse(
 }
 
 /** Opens the audit log. Returns undefined if `--audit-log` is not set. */
-function openAuditLog({ config, metrics, clock, log }: ListenersOptions): AuditLog | undefined {
+function openAuditLog({ config, metrics, isEmbedded, clock, log }: ListenersOptions): AuditLog | undefined {
   if (config.auditOutputs.length === 0) return undefined;
-  const auditLog = new AuditLog(config.auditOutputs, clock, log);
+  const auditLog = new AuditLog(config.auditOutputs, clock, log, isEmbedded !== true);
   metrics.observeAudit(auditLog);
   return auditLog;
 }

@@ -8,7 +8,7 @@ import { gunzip, inflate } from "node:zlib";
 import { AssertionError } from "../../../lib/assert.ts";
 import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { Timer } from "../../../lib/clock.ts";
-import { type GrpcCode, grpcCode } from "../../../lib/errors.ts";
+import { errorCode, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";
 import type { CallContext, TransportOptions } from "../transport/transport.ts";
@@ -410,7 +410,7 @@ function isOneMessage(source: Buffer, start: number, end: number, messageBytesMa
 }
 
 function isOutputTooLarge(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "ERR_BUFFER_TOO_LARGE";
+  return errorCode(error) === "ERR_BUFFER_TOO_LARGE";
 }
 
 function decompressedTooLargeText(bytesMax: number): string {

@@ -170,7 +170,7 @@ export class LeaseManager {
     if (this.#lessor.isPrimary && this.#term === term) return;
     this.#term = term;
     this.#epoch = newEpoch();
-    this.#lessor.promote(this.#clock.nowMs());
+    this.#lessor.promote(this.#nowMs());
     this.#takeOver(this.#epoch);
     this.stop();
     this.#timers = [
@@ -214,7 +214,7 @@ export class LeaseManager {
       id: id === 0n ? this.#nextId() : id,
       ttl: Math.max(ttlSeconds, this.#minTtlSeconds),
     } as const;
-    const leaseTimeMs = this.#lessor.proposalLeaseTimeMs(this.#clock.nowMs());
+    const leaseTimeMs = this.#lessor.proposalLeaseTimeMs(this.#nowMs());
     if (leaseTimeMs !== LEASE_TIME_UNKNOWN) {
       try {
         return await this.#proposeAsLeader({ ...grant, leaseTimeMs }, caller, call);
@@ -237,7 +237,7 @@ export class LeaseManager {
    */
   async renew(id: bigint): Promise<number> {
     for (;;) {
-      const nowMs = this.#clock.nowMs();
+      const nowMs = this.#nowMs();
       const outcome = this.#lessor.renew(id, nowMs);
       switch (outcome.kind) {
         case "renewed":
@@ -271,7 +271,7 @@ export class LeaseManager {
    * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
   async #renewAgain(id: bigint): Promise<boolean> {
-    const renew = (): RenewOutcome["kind"] => this.#lessor.renew(id, this.#clock.nowMs()).kind;
+    const renew = (): RenewOutcome["kind"] => this.#lessor.renew(id, this.#nowMs()).kind;
     const outcome = renew();
     if (outcome !== "needsFloat") return outcome === "renewed";
     await this.#float(id);
@@ -285,7 +285,7 @@ export class LeaseManager {
    */
   async timeToLive(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
     await this.#confirmLeadership();
-    const found = this.#lessor.timeToLive(id, this.#clock.nowMs(), withKeys);
+    const found = this.#lessor.timeToLive(id, this.#nowMs(), withKeys);
     if (found === undefined) return { header: undefined, id, ttl: -1, grantedTtl: 0, keys: [] };
     return {
       header: undefined,
@@ -304,7 +304,7 @@ export class LeaseManager {
     if (this.#nextListing === undefined) {
       const listing = this.#listed.then(() => {
         this.#nextListing = undefined;
-        return runSliced(this.#lessor.leases(this.#clock.nowMs()), () => yieldToEventLoop(this.#clock));
+        return runSliced(this.#lessor.leases(this.#nowMs()), () => yieldToEventLoop(this.#clock));
       });
       this.#nextListing = listing;
       this.#listed = listing.then(
@@ -313,6 +313,30 @@ export class LeaseManager {
       );
     }
     return this.#nextListing;
+  }
+
+  /**
+   * Moves lease time forward, for tests. Resolves once the leases that have expired as a result are revoked
+   * and the new time is replicated.
+   * @throws RequestError if this member is not the leader throughout. The time may have moved nevertheless.
+   */
+  async skipTime(durationMs: number): Promise<void> {
+    const epoch = this.#epoch;
+    await this.#confirmLeadership();
+    this.#lessor.takeOver(Number.POSITIVE_INFINITY);
+    this.#lessor.skippedMs += durationMs;
+    do {
+      await this.#confirmLeadership();
+      this.#revokeDue();
+    } while (epoch.revokesInFlight > 0 || epoch.isTicking);
+    this.#tick();
+    do await this.#confirmLeadership();
+    while (epoch.isTicking);
+    if (epoch !== this.#epoch) throw new RequestError("leaderChanged");
+  }
+
+  #nowMs(): number {
+    return this.#clock.nowMs() + this.#lessor.skippedMs;
   }
 
   /**
@@ -396,7 +420,7 @@ export class LeaseManager {
     if (!this.#lessor.isPrimary) return;
     const { due } = this.#epoch;
     const capacity = limits.leaseRevokesPerScanMax - due.length;
-    if (capacity > 0) due.push(...this.#lessor.dueForRevoke(this.#clock.nowMs(), capacity));
+    if (capacity > 0) due.push(...this.#lessor.dueForRevoke(this.#nowMs(), capacity));
     this.#revokeNext(this.#epoch);
   }
 
@@ -448,7 +472,7 @@ export class LeaseManager {
   #tick(): void {
     const epoch = this.#epoch;
     if (!this.#lessor.isPrimary || epoch.isTicking) return;
-    const tick = this.#lessor.nextTick(this.#clock.nowMs(), this.#leasesPerCommandMax);
+    const tick = this.#lessor.nextTick(this.#nowMs(), this.#leasesPerCommandMax);
     if (tick === undefined) return;
     epoch.isTicking = true;
     this.#proposeAsLeader({ kind: "leaseTick", ...tick })
