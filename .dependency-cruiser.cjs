@@ -23,7 +23,7 @@ const layers = [
 ];
 
 /** The modules above the server's layers: the client library and the command-line program. */
-const applications = "^src/(client|cli|monitor|tui|playground|commands|index\\.ts)";
+const applications = "^src/(client|cli|monitor|tui|playground|testing|commands|index\\.ts)";
 
 const layerRules = layers.map(([name, path], position) => ({
   name: `${name}-imports-lower-layers`,
@@ -34,7 +34,7 @@ const layerRules = layers.map(([name, path], position) => ({
 }));
 
 const modules = [
-  ...["tls", "codec", "client", "monitor", "tui", "playground"],
+  ...["tls", "codec", "client", "monitor", "tui", "playground", "testing"],
   ...[
     ...["raft", "storage", "storage/disk", "storage/snapshot", "storage/wal", "auth", "mvcc", "lease", "watch"],
     ...["state", "backup-format", "node", "peer", "api", "config", "failpoints", "logging", "metrics"],
@@ -78,6 +78,20 @@ module.exports = {
       severity: "error",
       from: { path: "^src/(client|cli|monitor|tui|playground)/" },
       to: { path: "^src/server/" },
+    },
+    {
+      name: "testing-is-a-separate-entry-point",
+      comment: "Only users import metastore-kv/testing, so that importing the client never loads the server.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/testing/" },
+      to: { path: "^src/testing/" },
+    },
+    {
+      name: "testing-shares-the-client",
+      comment: "The build shares src/index.ts with the client library. Any other path would bundle a second client.",
+      severity: "error",
+      from: { path: "^src/testing/" },
+      to: { path: "^src/(client|cli|monitor|tui|playground|commands)/" },
     },
     {
       name: "client-below-cli",

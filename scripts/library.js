@@ -1,7 +1,7 @@
-// Builds the client library for `import` and `require`. grpc-js is bundled in, so users of the library need
-// no other package.
+// Builds the client library and metastore-kv/testing for `import` and `require`. All dependencies are bundled
+// in, so users of the library need no other package.
 import { execFileSync } from "node:child_process";
-import { cpSync, readdirSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -27,6 +27,46 @@ const importedBuiltins = {
   },
 };
 
+/** Makes metastore-kv/testing import the client's bundle and the server's bundle instead of containing copies. */
+const sharedBundles = (serverPath) => ({
+  name: "shared-bundles",
+  setup(bundle) {
+    bundle.onResolve({ filter: /^\.\.\/index\.ts$/ }, () => ({ path: "../index.js", external: true }));
+    bundle.onResolve({ filter: /^\.\.\/server\/index\.ts$/ }, () => ({ path: serverPath, external: true }));
+  },
+});
+
+/**
+ * Writes metastore-kv/testing for both module systems, and the server that they share. The server is CommonJS
+ * without `import()`, which Jest does not support by default. It must be in the same folder as
+ * password-worker.js.
+ */
+async function buildTesting(dist) {
+  await build({
+    ...commonOptions,
+    entryPoints: [join(repository, "src/server/index.ts")],
+    outfile: join(dist, "server.cjs"),
+    format: "cjs",
+    minifyWhitespace: true,
+    supported: { "dynamic-import": false },
+    define: { "import.meta.url": "moduleUrl" },
+    banner: { js: '"use strict"; const moduleUrl = require("node:url").pathToFileURL(__filename).href;' },
+    plugins: [excludeUnusedModules],
+  });
+  for (const [format, folder, serverPath] of [
+    ["esm", "testing", "../server.cjs"],
+    ["cjs", "cjs/testing", "../../server.cjs"],
+  ]) {
+    await build({
+      ...commonOptions,
+      entryPoints: [join(repository, "src/testing/index.ts")],
+      outdir: join(dist, folder),
+      format,
+      plugins: [sharedBundles(serverPath)],
+    });
+  }
+}
+
 /** Writes the ES module and its type declarations to `dist`, and the CommonJS equivalents to `dist`/cjs. */
 export async function buildLibrary(dist) {
   // TypeScript 7 compiles ten times as fast as TypeScript 6. Version 6 remains a dependency for the tools
@@ -34,6 +74,8 @@ export async function buildLibrary(dist) {
   const compiler = join(repository, "node_modules/typescript-native/bin/tsc");
   const flags = ["-p", "tsconfig.build.json", "--outDir", dist];
   execFileSync(process.execPath, [compiler, ...flags], { cwd: repository, stdio: "inherit" });
+  // No public type refers to the server.
+  rmSync(join(dist, "server"), { recursive: true });
   const forRequire = join(dist, "cjs");
   for (const types of readdirSync(dist))
     cpSync(join(dist, types), join(forRequire, types), { recursive: true });
@@ -41,4 +83,5 @@ export async function buildLibrary(dist) {
   await build({ ...options, outdir: dist, format: "esm", plugins: [excludeUnusedModules, importedBuiltins] });
   await build({ ...options, outdir: forRequire, format: "cjs", plugins: [excludeUnusedModules] });
   writeFileSync(join(forRequire, "package.json"), '{ "type": "commonjs" }\n');
+  await buildTesting(dist);
 }

@@ -1,0 +1,28 @@
+/** Tracks the clients of a test cluster or embedded server, so that they end with it. */
+
+import { type ConnectOptions, connect, type MetaStoreClient } from "../index.ts";
+
+/** The clients that one cluster or server has created. */
+export class Clients {
+  readonly #endpoints: readonly string[];
+  /** Undefined after `destroy`. */
+  #clients: MetaStoreClient[] | undefined = [];
+
+  constructor(endpoints: readonly string[]) {
+    this.#endpoints = endpoints;
+  }
+
+  connect(options: ConnectOptions = {}): MetaStoreClient {
+    if (typeof options !== "object" || options === null)
+      throw new TypeError(`connect: the options must be an object, not ${String(options)}`);
+    if (this.#clients === undefined) throw new Error("connect: the cluster or server is closed");
+    const client = connect({ ...options, endpoints: options.endpoints ?? this.#endpoints });
+    this.#clients.push(client);
+    return client;
+  }
+
+  destroy(): void {
+    for (const client of this.#clients ?? []) client.close();
+    this.#clients = undefined;
+  }
+}

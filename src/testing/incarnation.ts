@@ -1,0 +1,90 @@
+/** Runs the production server once, from its start to its stop, inside the calling process. */
+
+import { readFileSync } from "node:fs";
+import { UsageError } from "../index.ts";
+import { createDeferred } from "../lib/async/deferred.ts";
+import { isError } from "../lib/errors.ts";
+import type { Fs } from "../lib/fs/fs.ts";
+import { loadConfig, type RunningServer, startServer } from "../server/index.ts";
+import { MemberClock } from "./member-clock.ts";
+import type { MemberOptions } from "./types.ts";
+
+export interface IncarnationOptions {
+  readonly flags: NonNullable<MemberOptions["flags"]>;
+  readonly log: MemberOptions["log"];
+  readonly fs: Fs;
+  readonly segmentBytes?: number;
+  readonly onPeerPorts?: (memberId: bigint, ports: readonly number[]) => void;
+}
+
+/** One lifetime of a member. It corresponds to one process of `metastore serve`. */
+export class Incarnation {
+  readonly name: string;
+  readonly clock: MemberClock;
+  /** Resolves when the member serves clients. Rejects if the start fails or `stop` is called first. */
+  readonly ready: Promise<RunningServer>;
+  /** Resolves at the first fatal error. The owner must then call `stop`. */
+  readonly fatal: Promise<Error>;
+  readonly #starting = new AbortController();
+  #stopping: Promise<void> | undefined;
+
+  /** Starts the member. Throws UsageError if a flag is invalid. */
+  constructor({ flags, log, fs, segmentBytes, onPeerPorts = () => {} }: IncarnationOptions) {
+    const config = configOf({ "log-level": log === undefined ? "error" : "info", ...flags });
+    const fatal = createDeferred<Error>();
+    const fail = (error: unknown): void => fatal.resolve(publicError(error));
+    const write = (line: string): void => {
+      try {
+        log?.(line.trimEnd(), config.name);
+      } catch (error) {
+        fail(error);
+      }
+    };
+    this.name = config.name;
+    this.fatal = fatal.promise;
+    this.clock = new MemberClock(fail);
+    const embedding = { clock: this.clock, fs, logDestination: { write }, segmentBytes, onPeerPorts };
+    this.ready = startServer(config, this.#starting.signal, undefined, embedding).then(
+      (server) => {
+        void server.fatal.then(fail);
+        return server;
+      },
+      (error: unknown) => Promise.reject(publicError(error)),
+    );
+  }
+
+  /** Stops the member, or cancels its start. Only the first call decides how. */
+  stop(how: "close" | "kill"): Promise<void> {
+    this.#stopping ??= this.#stop(how);
+    return this.#stopping;
+  }
+
+  async #stop(how: "close" | "kill"): Promise<void> {
+    this.#starting.abort();
+    this.clock.resume();
+    const server = await this.ready.catch(() => undefined);
+    try {
+      await server?.[how]();
+    } finally {
+      this.clock.cancelAll();
+    }
+  }
+}
+
+function configOf(flags: IncarnationOptions["flags"]): ReturnType<typeof loadConfig> {
+  try {
+    return loadConfig({ flags, env: {}, readFile: (path) => readFileSync(path, "utf8") });
+  } catch (error) {
+    throw publicError(error);
+  }
+}
+
+/**
+ * Converts an error of the server for the caller. The server's bundle has its own copy of `UsageError`, which
+ * is replaced by the class that `metastore-kv` exports.
+ */
+function publicError(error: unknown): Error {
+  if (!isError(error)) return new Error(String(error));
+  const isUsageError = error.name === "UsageError" && "hint" in error;
+  return isUsageError ? new UsageError(error.message, String(error.hint)) : error;
+}

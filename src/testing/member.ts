@@ -1,0 +1,178 @@
+/** One member of a test cluster: its proxies, its current incarnation and the faults that apply to it. */
+
+import { createDeferred } from "../lib/async/deferred.ts";
+import { FROM_HEADER, type RunningServer } from "../server/index.ts";
+import { Incarnation, type IncarnationOptions } from "./incarnation.ts";
+import { type Route, TcpProxy } from "./proxy.ts";
+import { ScratchFs } from "./scratch-fs.ts";
+import type { TestMember } from "./types.ts";
+
+/** Size of a WAL segment. A new segment is filled with zeros, so a small one makes the start faster. */
+const SEGMENT_BYTES = 256 * 1024;
+const SENDER_PATTERN = new RegExp(`^${FROM_HEADER}: ([0-9a-f]+)\r$`, "im");
+
+/** What a member needs from its cluster. */
+export interface MemberHost {
+  readonly members: readonly Member[];
+  readonly log: IncarnationOptions["log"];
+  flagsFor(member: Member): IncarnationOptions["flags"];
+  /** Throws if the cluster is closed. */
+  assertOpen(call: string): void;
+  /** Waits until every member that can reach a majority serves clients. */
+  waitUntilServing(call: string): Promise<void>;
+  onFatal(error: Error, member: Member): void;
+}
+
+export class Member implements TestMember {
+  readonly name: string;
+  id = 0n;
+  endpoint = "";
+  peerUrl = "";
+  /** The running server. Undefined while the member is starting or stopped. */
+  server: RunningServer | undefined;
+  readonly #host: MemberHost;
+  readonly #clientProxy = new TcpProxy(() => () => (this.#isPaused ? "hold" : "forward"));
+  readonly #peerProxy = new TcpProxy((head) => this.#routeFrom(head));
+  #incarnation: Incarnation | undefined;
+  /** Settles when the previous incarnation has released the data directory. */
+  #stopped: Promise<void> = Promise.resolve();
+  /** Number of calls of `kill`. A restart is abandoned if the member is killed again before it begins. */
+  #kills = 0;
+  #isIsolated = false;
+
+  constructor(name: string, host: MemberHost) {
+    this.name = name;
+    this.#host = host;
+  }
+
+  /** Whether the member is running or starting, and can exchange messages with the others. */
+  get isReachable(): boolean {
+    return this.isActive && !(this.#isIsolated && this.#host.members.length > 1);
+  }
+
+  /** Whether the member is running or starting, and not paused. */
+  get isActive(): boolean {
+    return this.#incarnation !== undefined && !this.#isPaused;
+  }
+
+  get #isPaused(): boolean {
+    return this.#incarnation?.clock.isPaused ?? false;
+  }
+
+  async openPorts(): Promise<void> {
+    this.endpoint = await this.#clientProxy.listen();
+    this.peerUrl = `http://${await this.#peerProxy.listen()}`;
+  }
+
+  /**
+   * Starts a new incarnation. Resolves once it listens for peers, which needs no quorum, and rejects if the start
+   * fails before that. A later failure is reported to the cluster as fatal.
+   */
+  start(): Promise<void> {
+    const listening = createDeferred<void>();
+    let isListening = false;
+    const incarnation = new Incarnation({
+      ...{ flags: this.#host.flagsFor(this), log: this.#host.log },
+      ...{ fs: new ScratchFs(), segmentBytes: SEGMENT_BYTES },
+      onPeerPorts: (id, [port]) => {
+        this.id = id;
+        if (this.#incarnation === incarnation) this.#peerProxy.targetPort = port;
+        isListening = true;
+        listening.resolve();
+      },
+    });
+    this.#incarnation = incarnation;
+    const fail = (error: Error): void => {
+      listening.reject(error);
+      if (this.#incarnation !== incarnation) return;
+      // The fatal error is reported instead of any error that the broken member causes while it stops.
+      this.kill().catch(() => {});
+      if (isListening) this.#host.onFatal(error, this);
+    };
+    void incarnation.fatal.then(fail);
+    incarnation.ready.then((server) => {
+      if (this.#incarnation !== incarnation) return;
+      this.server = server;
+      this.#clientProxy.targetPort = Number(server.addresses.client[0]?.split(":")[1]);
+    }, fail);
+    return listening.promise;
+  }
+
+  kill(): Promise<void> {
+    const incarnation = this.#incarnation;
+    this.#kills++;
+    if (incarnation === undefined) return this.#stopped;
+    this.#incarnation = undefined;
+    this.server = undefined;
+    // The connections are cut first, so that nothing that the server does while it stops can be observed.
+    this.#clientProxy.targetPort = undefined;
+    this.#peerProxy.targetPort = undefined;
+    this.#updateRoutes();
+    this.#stopped = incarnation.stop("kill");
+    return this.#stopped;
+  }
+
+  async restart(): Promise<void> {
+    this.#host.assertOpen("restart");
+    const stopped = this.kill();
+    const kills = this.#kills;
+    await stopped;
+    if (kills !== this.#kills)
+      throw new Error(`restart: member ${this.name} was killed or restarted again before it could start`);
+    await this.start();
+    await this.#host.waitUntilServing("restart");
+  }
+
+  async pause(): Promise<void> {
+    if (this.#incarnation === undefined)
+      throw new Error(`pause: member ${this.name} is not running; call restart() first`);
+    this.#incarnation.clock.pause();
+    this.#updateRoutes();
+  }
+
+  async resume(): Promise<void> {
+    this.#incarnation?.clock.resume();
+    this.#updateRoutes();
+  }
+
+  async isolate(): Promise<void> {
+    this.#isIsolated = true;
+    this.#updateRoutes();
+  }
+
+  async heal(): Promise<void> {
+    this.#isIsolated = false;
+    this.#updateRoutes();
+  }
+
+  dropClientConnections(): void {
+    this.#clientProxy.resetConnections();
+  }
+
+  async close(): Promise<void> {
+    await this.kill().finally(() => Promise.all([this.#clientProxy.close(), this.#peerProxy.close()]));
+  }
+
+  /**
+   * Returns the route of a connection to this member's peer port. `head` is the start of an HTTP request. Only
+   * Raft traffic names its sender; the queries of a starting member do not, and are never held by an isolation.
+   */
+  #routeFrom(head: Buffer): Route {
+    const senderId = SENDER_PATTERN.exec(head.toString("latin1"))?.[1];
+    const sender = this.#host.members.find(({ id }) => id.toString(16) === senderId);
+    if (sender === undefined) {
+      const isRaft = senderId !== undefined;
+      return () => (this.#isPaused || (isRaft && this.#isIsolated) ? "hold" : "forward");
+    }
+    const incarnation = sender.#incarnation;
+    return () => {
+      if (incarnation === undefined || sender.#incarnation !== incarnation) return "reset";
+      return this.isReachable && sender.isReachable ? "forward" : "hold";
+    };
+  }
+
+  #updateRoutes(): void {
+    this.#clientProxy.update();
+    for (const member of this.#host.members) member.#peerProxy.update();
+  }
+}

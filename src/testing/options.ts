@@ -1,0 +1,57 @@
+/** Run-time validation of the arguments of `metastore-kv/testing`, for callers that TypeScript does not check. */
+
+import { inspect } from "node:util";
+
+/** The description of a valid value, for error messages, and a predicate that accepts such values. */
+export type Rule = readonly [description: string, matches: (value: unknown) => boolean];
+
+const isObject = (value: unknown): value is object => typeof value === "object" && value !== null;
+const callback: Rule = ["a function", (value) => typeof value === "function"];
+const isFlagValue = (value: unknown): boolean => ["string", "number", "boolean"].includes(typeof value);
+
+const memberRules: Record<string, Rule> = {
+  flags: [
+    "an object whose values are strings, numbers or booleans",
+    (value) => isObject(value) && Object.values(value).every(isFlagValue),
+  ],
+  log: callback,
+  onFatal: callback,
+};
+
+export function integerRule(min: number, max: number): Rule {
+  return [
+    `an integer from ${min} to ${max}`,
+    (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
+  ];
+}
+
+/** Throws TypeError if the argument `name` of `call` breaks the rule. */
+export function checkArgument(
+  call: string,
+  name: string,
+  value: unknown,
+  [description, matches]: Rule,
+): void {
+  if (!matches(value)) throw new TypeError(`${call}: ${name} must be ${description}, not ${inspect(value)}`);
+}
+
+/** Throws TypeError if an option is unknown or invalid. `ownRules` adds to the rules for `MemberOptions`. */
+export function checkOptions(call: string, options: object, ownRules: Record<string, Rule>): void {
+  checkArgument(call, "the options", options, ["an object", isObject]);
+  const rules = new Map(Object.entries({ ...ownRules, ...memberRules }));
+  for (const [name, value] of Object.entries(options)) {
+    const rule = rules.get(name);
+    if (rule === undefined)
+      throw new TypeError(
+        `${call}: unknown option "${name}"; valid options are ${[...rules.keys()].join(", ")}`,
+      );
+    if (value !== undefined) checkArgument(call, name, value, rule);
+  }
+}
+
+/** Throws TypeError if `flags` contains one of the `reserved` flags, which `call` sets itself. */
+export function checkReservedFlags(call: string, flags: object, reserved: readonly string[]): void {
+  const name = reserved.find((each) => Object.hasOwn(flags, each));
+  if (name !== undefined)
+    throw new TypeError(`${call}: remove the flag "${name}", because ${call} controls that setting`);
+}

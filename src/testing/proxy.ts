@@ -1,0 +1,102 @@
+/**
+ * The TCP proxies through which all traffic of a test cluster flows. They give each member ports that outlast
+ * its restarts, and they are where network faults are injected.
+ */
+
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+
+const HOST = "127.0.0.1";
+
+/** Decides what happens to one connection. The proxy asks again at each `update`. */
+export type Route = () => "forward" | "hold" | "reset";
+
+interface Link {
+  readonly front: Socket;
+  back: Socket | undefined;
+  route: Route;
+  isForwarding: boolean;
+}
+
+/** Listens on a free port and relays each connection to `targetPort`. */
+export class TcpProxy {
+  /** The port to which connections are relayed. While it is undefined, they are reset. */
+  targetPort: number | undefined;
+  readonly #links = new Set<Link>();
+  readonly #routeFor: (firstChunk: Buffer) => Route;
+  readonly #server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#accept(socket));
+
+  /** Creates the proxy. `routeFor` receives the first bytes of each connection, which identify its sender. */
+  constructor(routeFor: (firstChunk: Buffer) => Route) {
+    this.#routeFor = routeFor;
+  }
+
+  /** Opens the port and returns its address as HOST:PORT. */
+  async listen(): Promise<string> {
+    await once(this.#server.listen(0, HOST), "listening");
+    // A failure to accept a connection concerns only that connection's client.
+    this.#server.on("error", () => {});
+    return `${HOST}:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  /** Applies the routes of all connections again. Call this after a route or `targetPort` has changed. */
+  update(): void {
+    for (const link of this.#links) this.#apply(link);
+  }
+
+  resetConnections(): void {
+    for (const link of this.#links) this.#reset(link);
+  }
+
+  async close(): Promise<void> {
+    this.resetConnections();
+    await new Promise((resolve) => this.#server.close(resolve));
+  }
+
+  #accept(front: Socket): void {
+    const link: Link = { front, back: undefined, route: () => "hold", isForwarding: false };
+    this.#links.add(link);
+    this.#watch(link, front);
+    const onEmpty = (): void => this.#reset(link);
+    front.once("end", onEmpty).once("data", (chunk: Buffer) => {
+      front.off("end", onEmpty).pause().unshift(chunk);
+      link.route = this.#routeFor(chunk);
+      this.#apply(link);
+    });
+    this.#apply(link);
+  }
+
+  #watch(link: Link, socket: Socket): void {
+    socket.on("error", () => {}).once("close", () => this.#apply(link));
+  }
+
+  #apply(link: Link): void {
+    const { front } = link;
+    const action = link.route();
+    const isAbandoned = front.destroyed && (link.back?.destroyed ?? true);
+    if (this.targetPort === undefined || action === "reset" || isAbandoned) {
+      this.#reset(link);
+    } else if (action === "hold") {
+      if (link.isForwarding) link.back?.unpipe(front.unpipe(link.back));
+      link.isForwarding = false;
+    } else if (front.errored !== null || link.back?.errored) {
+      this.#reset(link);
+    } else if (!link.isForwarding) {
+      link.isForwarding = true;
+      link.back ??= this.#dial(link, this.targetPort);
+      front.pipe(link.back).pipe(front);
+    }
+  }
+
+  #dial(link: Link, port: number): Socket {
+    const back = connect({ host: HOST, port, noDelay: true, allowHalfOpen: true });
+    this.#watch(link, back);
+    return back;
+  }
+
+  #reset(link: Link): void {
+    this.#links.delete(link);
+    link.front.destroy();
+    link.back?.destroy();
+  }
+}
