@@ -3,6 +3,9 @@
  * dump.
  */
 
+// metastore-kv/testing is a separate bundle. It must use the server's copy of NodeFs, because the server
+// recognizes the errors of NodeFs by their classes.
+export { NodeFs } from "../lib/fs/fs.ts";
 export { ETCD_API_VERSION } from "./api/index.ts";
 export { memberItself } from "./auth/index.ts";
 export {

@@ -1,6 +1,6 @@
 /** Implements `startServer`, which runs one durable member inside an application. */
 
-import { NodeFs } from "../lib/fs/fs.ts";
+import { NodeFs } from "../server/index.ts";
 import { Clients } from "./clients.ts";
 import { Incarnation } from "./incarnation.ts";
 import { checkArgument, checkOptions, checkReservedFlags, integerRule, type Rule } from "./options.ts";

@@ -1,6 +1,7 @@
 /** The file system of a test cluster, whose files are temporary. */
 
-import { type FsFile, NodeFs, type OpenOptions } from "../lib/fs/fs.ts";
+import type { FsFile, OpenOptions } from "../lib/fs/fs.ts";
+import { NodeFs } from "../server/index.ts";
 
 /**
  * The real file system without waiting for the disk. The data survives the restart of a member, which is all
