@@ -139,7 +139,9 @@ export class Connection {
       const changed = await new Promise<boolean>((resolve) => {
         channel.watchConnectivityState(state, wallMs(deadlineMs), (error) => resolve(error === undefined));
       });
-      if (!changed) {
+      // A timer can fire slightly early. The caller would then use the last moment before its deadline to send
+      // a write to another member, and would never learn the outcome.
+      if (!changed && performance.now() >= deadlineMs) {
         const text = `no connection within ${Math.ceil(timeoutMs)} ms`;
         throw new CallFailure(grpcCode.unavailable, text, false);
       }

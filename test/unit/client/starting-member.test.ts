@@ -39,10 +39,26 @@ describe("Failover from a starting member that accepts connections but does not 
 
   it('fails a write as "not applied" instead of sending it on an idle connection that the network has silently dropped', async () => {
     const network = await startFakeNetwork(Number(endpoints[1]!.split(":")[1]));
-    const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 1_500 });
+    const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 60_000 });
     await client.maintenance.status({ endpointIndex: 1 }).catch(() => undefined);
     network.dropExisting();
-    await assert.rejects(client.kv.put("a", "b"), { outcome: "not-applied" });
+    await assert.rejects(client.kv.put("a", "b", { timeoutMs: 1_500 }), { outcome: "not-applied" });
+  });
+
+  it("does not send a write in the last moment before its deadline if the connect timer fires early", async () => {
+    const network = await startFakeNetwork(Number(endpoints[1]!.split(":")[1]));
+    const client = open({ endpoints: [endpoints[0]!, network.endpoint], timeoutMs: 60_000 });
+    await client.maintenance.status({ endpointIndex: 1 }).catch(() => undefined);
+    network.dropExisting();
+    // Node's timers can fire up to a millisecond before `performance.now()` reaches their due time.
+    const original = globalThis.setTimeout;
+    const early = (callback: () => void, delayMs: number) => original(callback, delayMs * 0.8);
+    globalThis.setTimeout = early as typeof setTimeout;
+    try {
+      await assert.rejects(client.kv.put("a", "b", { timeoutMs: 300 }), { outcome: "not-applied" });
+    } finally {
+      globalThis.setTimeout = original;
+    }
   });
 
   it("renews a lease through another member long before the connect timeout", async () => {
