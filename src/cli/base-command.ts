@@ -195,7 +195,7 @@ export abstract class ConnectedCommand extends BaseCommand {
   }
 
   protected override async dispose(): Promise<void> {
-    this.#connected?.client.close();
+    this.#connected?.client.destroy();
   }
 }
 

@@ -7,8 +7,7 @@ import { Flags } from "@oclif/core";
 import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
-import { parseBoolean } from "./dispatch/boolean-flags.ts";
-import { parseDuration } from "./input/duration.ts";
+import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
 import { readCaFile, readPair } from "./input/pem-files.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
 
@@ -103,28 +102,13 @@ export interface ConnectionFlagValues {
   readonly "password-file"?: string | undefined;
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
-/**
- * Returns the value of a CLI setting. The command-line flag takes precedence, then the setting's
- * `METASTORE_*` environment variable, then its `ETCDCTL_*` variable. An empty variable counts as unset.
- */
-function setting(
-  flag: string | undefined,
-  name: string,
-  environment: Environment,
-  etcdctlName = name,
-): string | undefined {
-  return flag ?? (environment[`METASTORE_${name}`] || environment[`ETCDCTL_${etcdctlName}`] || undefined);
-}
-
 /**
  * Returns the boolean flags that environment variables turn on. Put them before the user's arguments, so that
  * an explicit flag wins.
  * @throws UsageError if a variable is not a boolean.
  */
 export function flagsFromEnvironment(environment: Environment): string[] {
-  const value = setting(undefined, "INSECURE_SKIP_TLS_VERIFY", environment);
+  const value = environmentSetting(environment, "INSECURE_SKIP_TLS_VERIFY");
   const isOn = value === undefined ? false : parseBoolean(value);
   if (isOn !== undefined) return isOn ? ["--insecure-skip-tls-verify"] : [];
   throw new UsageError(
@@ -142,7 +126,7 @@ export async function toConnectOptions(
   environment: Environment,
   readInput: (path: string) => Promise<Buffer>,
 ): Promise<ConnectOptions & { readonly timeoutMs: number }> {
-  const timeout = setting(flags.timeout, "TIMEOUT", environment, "COMMAND_TIMEOUT") ?? "5s";
+  const timeout = flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT") ?? "5s";
   // Clamp the timeout to the longest delay that Node's timers support, so that callers can use it directly.
   const timeoutMs = Math.min(parseDuration(timeout), TIMER_MS_MAX);
   if (timeoutMs === 0)
@@ -150,7 +134,7 @@ export async function toConnectOptions(
   const tls = await toTlsOptions(flags, environment);
   const user = await toUser(flags, environment, readInput);
   return {
-    endpoints: setting(flags.endpoints?.join(","), "ENDPOINTS", environment) ?? "127.0.0.1:2379",
+    endpoints: flags.endpoints?.join(",") ?? environmentSetting(environment, "ENDPOINTS") ?? "127.0.0.1:2379",
     timeoutMs,
     connectTimeoutMs: Math.min(timeoutMs, 2_000),
     // A user or script is waiting, so fail quickly if no server responds.
@@ -164,9 +148,9 @@ async function toTlsOptions(
   flags: ConnectionFlagValues,
   environment: Environment,
 ): Promise<TlsOptions | undefined> {
-  const ca = setting(flags.cacert, "CACERT", environment);
-  const cert = setting(flags.cert, "CERT", environment);
-  const key = setting(flags.key, "KEY", environment);
+  const ca = flags.cacert ?? environmentSetting(environment, "CACERT");
+  const cert = flags.cert ?? environmentSetting(environment, "CERT");
+  const key = flags.key ?? environmentSetting(environment, "KEY");
   const insecureSkipVerify = flags["insecure-skip-tls-verify"];
   if ((cert === undefined) !== (key === undefined)) {
     throw new UsageError(
@@ -187,7 +171,7 @@ async function toUser(
   environment: Environment,
   readInput: (path: string) => Promise<Buffer>,
 ): Promise<{ name: string; password: string } | undefined> {
-  const user = setting(flags.user, "USER", environment);
+  const user = flags.user ?? environmentSetting(environment, "USER");
   const file = flags["password-file"];
   if (user === undefined) {
     if (file === undefined) return undefined;
@@ -203,7 +187,7 @@ async function toUser(
     }
     return { name, password: (await readInput(file)).toString("utf8").replace(/\r?\n$/, "") };
   }
-  const password = inName ?? setting(undefined, "PASSWORD", environment);
+  const password = inName ?? environmentSetting(environment, "PASSWORD");
   if (password === undefined) {
     throw new UsageError(
       `no password for user ${JSON.stringify(user)}`,

@@ -3,6 +3,7 @@
  * DESIGN.md.
  */
 
+export { formatDuration, parseDuration } from "../lib/settings.ts";
 export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts";
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
 export {
@@ -30,7 +31,6 @@ export { isTooLarge } from "./errors/error-report.ts";
 export { CommandError, ExitWith, exitCode, exitCodeMeanings } from "./errors/exit-codes.ts";
 export { ExplainedError } from "./errors/explained-error.ts";
 export { tooLargeHint } from "./errors/request-errors.ts";
-export { formatDuration, parseDuration } from "./input/duration.ts";
 export {
   keyArg,
   parseWholeNumber,

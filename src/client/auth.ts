@@ -106,7 +106,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} with `etcdCode` `"rootUserMissing"` or `"rootRoleMissing"` unless a user
    *   `root` with the role `root` exists.
    */
-  enable(options: CallOptions = {}): Promise<Header> {
+  async enable(options: CallOptions = {}): Promise<Header> {
     return this.#change("AuthEnable", encodeEmptyMessage, {}, options);
   }
 
@@ -117,7 +117,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails.
    */
-  disable(options: CallOptions = {}): Promise<Header> {
+  async disable(options: CallOptions = {}): Promise<Header> {
     return this.#change("AuthDisable", encodeEmptyMessage, {}, options);
   }
 
@@ -131,7 +131,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userExists"`.
    */
-  userAdd(name: string, password: string | undefined, options: CallOptions = {}): Promise<Header> {
+  async userAdd(name: string, password: string | undefined, options: CallOptions = {}): Promise<Header> {
     const request = {
       name,
       password: password ?? "",
@@ -149,7 +149,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
    */
-  userDelete(name: string, options: CallOptions = {}): Promise<Header> {
+  async userDelete(name: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("UserDelete", encodeAuthUserDeleteRequest, { name }, options);
   }
 
@@ -162,7 +162,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"`.
    */
-  userChangePassword(name: string, password: string, options: CallOptions = {}): Promise<Header> {
+  async userChangePassword(name: string, password: string, options: CallOptions = {}): Promise<Header> {
     return this.#change(
       "UserChangePassword",
       encodeAuthUserChangePasswordRequest,
@@ -181,7 +181,7 @@ export class AuthClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"userNotFound"` or
    *   `"roleNotFound"`.
    */
-  userGrantRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
+  async userGrantRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("UserGrantRole", encodeAuthUserGrantRoleRequest, { user: name, role }, options);
   }
 
@@ -194,7 +194,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotGranted"`.
    */
-  userRevokeRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
+  async userRevokeRole(name: string, role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("UserRevokeRole", encodeAuthUserRevokeRoleRequest, { name, role }, options);
   }
 
@@ -231,7 +231,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleExists"`.
    */
-  roleAdd(role: string, options: CallOptions = {}): Promise<Header> {
+  async roleAdd(role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("RoleAdd", encodeAuthRoleAddRequest, { name: role }, options);
   }
 
@@ -243,7 +243,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"roleNotFound"`.
    */
-  roleDelete(role: string, options: CallOptions = {}): Promise<Header> {
+  async roleDelete(role: string, options: CallOptions = {}): Promise<Header> {
     return this.#change("RoleDelete", encodeAuthRoleDeleteRequest, { role }, options);
   }
 
@@ -283,7 +283,7 @@ export class AuthClient {
    * @returns The response header.
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"permissionNotGranted"`.
    */
-  roleRevokePermission(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
+  async roleRevokePermission(role: string, target: KeyTarget, options: CallOptions = {}): Promise<Header> {
     const { key, rangeEnd } = toInterval(target);
     return this.#change(
       "RoleRevokePermission",
@@ -363,9 +363,10 @@ export class AuthClient {
     request: T,
     options: CallOptions,
   ): Promise<R> {
+    const call = `auth.${name.replace(/^Auth/, "").replace(/^./, (letter) => letter.toLowerCase())}`;
     for (const [field, value] of Object.entries(request))
-      if (["name", "role", "user", "password"].includes(field)) checkText(`auth.${name}`, field, value);
-    checkOptions(`auth.${name}`, options, callOptionKinds);
+      if (["name", "role", "user", "password"].includes(field)) checkText(call, field, value);
+    checkOptions(call, options, callOptionKinds);
     const method: UnaryMethod<T, R> = { path: `/etcdserverpb.Auth/${name}`, isRead, encode, decode };
     return this.#caller.callWithRetries(method, request, options);
   }

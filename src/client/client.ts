@@ -1,58 +1,95 @@
 /** The entry point of the client library. It wires the service clients to one shared pool of connections. */
 
+import { createDeferred } from "../lib/async/deferred.ts";
+import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { AuthClient } from "./auth.ts";
 import { ClusterClient } from "./cluster.ts";
-import type { KeyTarget } from "./kv/key.ts";
-import { KvClient } from "./kv/kv.ts";
+import { withEnvironment } from "./environment.ts";
+import type { MetaStoreError } from "./errors.ts";
+import { allKeys, toByteString } from "./kv/key.ts";
 import { KeepAliveStream } from "./lease/keep-alive-stream.ts";
 import { LeaseClient } from "./lease/lease.ts";
 import { MaintenanceClient } from "./maintenance.ts";
-import { type ConnectOptions, resolveOptions } from "./options.ts";
+import { Namespace } from "./namespace.ts";
+import { type CallOptions, type ConnectOptions, callOptionKinds, resolveOptions } from "./options.ts";
+import { Scope } from "./scope.ts";
 import { Authenticator } from "./transport/authenticator.ts";
 import { parseEndpoints } from "./transport/endpoint.ts";
 import { EndpointPool } from "./transport/endpoint-pool.ts";
+import { InFlightCalls } from "./transport/in-flight.ts";
 import { keepAlivePath, watchPath } from "./transport/methods.ts";
 import { ResumingStream, type StreamHandlers } from "./transport/resuming-stream.ts";
 import { UnaryCaller } from "./transport/unary-caller.ts";
-import { checkArgument, kinds } from "./validate.ts";
+import { checkArgument, checkOptions, kinds } from "./validate.ts";
 import { WatchStream } from "./watch/watch-stream.ts";
-import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
 /**
  * A client for MetaStore or any other server that implements the etcd v3 API. Create it with {@link connect},
  * share it throughout the process, and call {@link MetaStoreClient.close | close} when it is no longer
  * needed.
  */
-export class MetaStoreClient {
-  /** Reads, writes and transactions. */
-  readonly kv: KvClient;
-  /** Leases and their keep-alives. */
-  readonly lease: LeaseClient;
+export class MetaStoreClient extends Namespace {
+  /** The low-level API for leases. It mirrors etcd's Lease service. */
+  readonly leases: LeaseClient;
   /** Authentication, users, roles and permissions. */
   readonly auth: AuthClient;
   /** Cluster membership. */
   readonly cluster: ClusterClient;
   /** Status, health, alarms, backups and other operations on members. */
   readonly maintenance: MaintenanceClient;
+  readonly #scope: Scope;
   readonly #pool: EndpointPool;
-  readonly #watchStream: WatchStream;
   readonly #keepAliveStream: KeepAliveStream;
+  readonly #closed = createDeferred<void>();
+  #closeTimer: NodeJS.Timeout | undefined;
 
   /** @internal */
   constructor(options: ConnectOptions) {
     const resolved = resolveOptions(options);
-    this.#pool = new EndpointPool(parseEndpoints(options.endpoints ?? "127.0.0.1:2379"), resolved);
+    const pool = new EndpointPool(parseEndpoints(options.endpoints!), resolved);
     const authenticator = new Authenticator(resolved.user);
-    const caller = new UnaryCaller(this.#pool, authenticator, resolved);
+    const inFlight = new InFlightCalls();
+    const caller = new UnaryCaller(pool, authenticator, resolved, inFlight, false);
+    const innerCaller = new UnaryCaller(pool, authenticator, resolved, inFlight, true);
     const openStream = (path: string) => (handlers: StreamHandlers) =>
-      new ResumingStream(path, this.#pool, authenticator, resolved, handlers);
-    this.kv = new KvClient(caller);
-    this.#watchStream = new WatchStream(openStream(watchPath), (key) => this.kv.revisionAt(key));
-    this.#keepAliveStream = new KeepAliveStream(openStream(keepAlivePath));
-    this.lease = new LeaseClient(caller, this.#keepAliveStream, this.#pool, resolved);
+      new ResumingStream(path, pool, authenticator, resolved, handlers);
+    const watchStream = new WatchStream(openStream(watchPath), (key) => scope.kv.revisionAt(key));
+    const keepAliveStream = new KeepAliveStream(openStream(keepAlivePath));
+    const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);
+    const parts = { caller, innerCaller, innerLeases, watchStream, inFlight, timeoutMs: resolved.timeoutMs };
+    const scope: Scope = new Scope(parts, toByteString(options.namespace ?? ""));
+    super(scope);
+    this.#scope = scope;
+    this.#pool = pool;
+    this.#keepAliveStream = keepAliveStream;
+    this.leases = new LeaseClient(caller, keepAliveStream, pool, resolved);
     this.auth = new AuthClient(caller);
     this.cluster = new ClusterClient(caller);
-    this.maintenance = new MaintenanceClient(caller, this.#pool, authenticator, resolved);
+    this.maintenance = new MaintenanceClient(caller, pool, authenticator, resolved);
+  }
+
+  /**
+   * Waits until the client has connected and authenticated, and the cluster can serve a linearizable read.
+   * Calling this is optional. It reports a wrong address, certificate or password at startup instead of at the
+   * first call.
+   *
+   * @param options - Timeout and cancellation.
+   * @throws {@link MetaStoreError} if the cluster cannot be used. The message gives the reason, and `etcdCode`
+   *   is `"authFailed"` for a wrong user name or password.
+   *
+   * @example
+   * ```ts
+   * await client.ready({ timeoutMs: 3_000 });
+   * ```
+   */
+  async ready(options: CallOptions = {}): Promise<void> {
+    checkOptions("ready", options, callOptionKinds);
+    await this.#scope
+      .run("ready", allKeys, () => this.#scope.kv.range("health", { ...options, countOnly: true }))
+      .catch((error: MetaStoreError) => {
+        // A user who may not read this key has still connected and authenticated.
+        if (error.etcdCode !== "permissionDenied") throw error;
+      });
   }
 
   /**
@@ -78,37 +115,46 @@ export class MetaStoreClient {
   }
 
   /**
-   * Watches a key or a range of keys for changes. The watch resumes automatically after a lost connection,
-   * without missing or repeating events.
+   * Closes the client gracefully. Watches end and new calls are rejected, but calls in flight may finish. Locks,
+   * sessions and lease objects abort their signals and are then released. Leases from
+   * {@link MetaStoreClient.leases | leases} are not revoked; they expire after their TTL.
    *
-   * @param target - A key, or a range such as `prefix("config/")`.
-   * @param options - The start revision, filters and cancellation.
-   * @returns The watcher. Iterate over it or listen to its `event` event. Failures of the watch are reported
-   *   through it.
-   * @throws TypeError if an argument has the wrong type or an option is unknown.
-   *
-   * @example Wait for a key to be written
-   * ```ts
-   * const watcher = client.watch("jobs/42/done");
-   * await watcher.created;
-   * await client.kv.put("jobs/42/done", "yes");
-   * for await (const event of watcher) {
-   *   if (event.type === "put") break; // Leaving the loop cancels the watch.
-   * }
-   * ```
+   * @param options - `timeoutMs` is the maximum time to wait, in milliseconds. Calls that are still in flight
+   *   after it reject with the code `"CANCELLED"`. The default is the client's `timeoutMs`.
+   * @returns A promise that resolves when the connections have been closed.
    */
-  watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
-    return this.#watchStream.watch(target, options);
+  async close(options: Pick<CallOptions, "timeoutMs"> = {}): Promise<void> {
+    checkOptions("close", options, { timeoutMs: kinds.above0 });
+    const { inFlight, watchStream, timeoutMs } = this.#scope.parts;
+    if (!inFlight.closing.aborted) {
+      this.#closeTimer = setTimeout(
+        () => this.destroy(),
+        Math.min(options.timeoutMs ?? timeoutMs, TIMER_MS_MAX),
+      );
+      inFlight.drain(() => this.destroy());
+      watchStream.close();
+    }
+    return this.#closed.promise;
   }
 
   /**
-   * Closes the client. Watches and keep-alives end, calls in flight reject with the code `"CANCELLED"`, and
-   * all connections are closed. Leases are not revoked; they expire after their TTL.
+   * Closes the client immediately. Watches and keep-alives end, and calls in flight reject with the code
+   * `"CANCELLED"`. Locks, sessions and lease objects abort their signals, but their keys remain until their leases
+   * expire.
    */
-  close(): void {
-    this.#watchStream.close();
+  destroy(): void {
+    const { inFlight, watchStream } = this.#scope.parts;
+    clearTimeout(this.#closeTimer);
+    inFlight.drain();
+    watchStream.close();
     this.#keepAliveStream.close();
     this.#pool.close();
+    this.#closed.resolve();
+  }
+
+  /** Closes the client gracefully at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
   }
 }
 
@@ -117,18 +163,21 @@ export class MetaStoreClient {
  * that call.
  *
  * @param options - The options, or only the endpoints as a comma-separated string such as
- *   `"n1:2379,n2:2379"`.
+ *   `"n1:2379,n2:2379"`. Without endpoints, the settings come from `METASTORE_ENDPOINTS` and the other
+ *   environment variables in {@link ConnectOptions}.
  * @returns The client.
- * @throws {@link UsageError} if an endpoint is not a valid address or there is none.
+ * @throws {@link UsageError} if an endpoint or an environment variable is invalid.
  * @throws TypeError if an option is unknown or has the wrong type.
  *
  * @example
  * ```ts
  * const client = connect({ endpoints: ["127.0.0.1:2379"], timeoutMs: 2_000 });
- * await client.kv.put("greeting", "hello");
- * client.close();
+ * await client.put("greeting", "hello");
+ * await client.close();
  * ```
  */
 export function connect(options: ConnectOptions | string = {}): MetaStoreClient {
-  return new MetaStoreClient(typeof options === "string" ? { endpoints: options } : options);
+  const given = typeof options === "string" ? { endpoints: options } : options;
+  checkArgument("connect", "the options", given, kinds.object);
+  return new MetaStoreClient(withEnvironment(given, process.env));
 }

@@ -57,6 +57,10 @@ export interface MetaStoreErrorFields {
   readonly outcome?: Outcome;
   /** The underlying error, if any. */
   readonly cause?: unknown;
+  /** The method that failed, such as `"put"`. The error's message then starts with the method and the key. */
+  readonly operation?: string | undefined;
+  /** The key that the method was called with, including the prefix of any namespace. */
+  readonly key?: string | undefined;
 }
 
 /**
@@ -95,6 +99,16 @@ export class MetaStoreError extends Error {
    * repeat the call.
    */
   readonly retryable: boolean;
+  /**
+   * The method that failed, such as `"put"` or `"lock"`. It is undefined for the low-level API, such as
+   * `kv.put()`, whose messages are exactly the server's.
+   */
+  readonly operation: string | undefined;
+  /**
+   * The key, prefix or lock name that `operation` was called with, including the prefix of any namespace.
+   */
+  readonly key: string | undefined;
+  readonly #fields: MetaStoreErrorFields;
 
   /**
    * Creates an error. Applications need this only to simulate failures in tests.
@@ -102,16 +116,64 @@ export class MetaStoreError extends Error {
    * @param fields - The status, text and origin of the error.
    */
   constructor(fields: MetaStoreErrorFields) {
-    super(fields.message, fields.cause === undefined ? undefined : { cause: fields.cause });
+    const subject = fields.key ? `${fields.operation} ${JSON.stringify(fields.key)}` : fields.operation;
+    const message = fields.operation === undefined ? fields.message : `${subject}: ${fields.message}`;
+    super(message, fields.cause === undefined ? undefined : { cause: fields.cause });
+    this.#fields = fields;
+    this.operation = fields.operation;
+    this.key = fields.key;
     this.code = statusNames[fields.grpc as GrpcCode] ?? "UNKNOWN";
     this.etcdCode = errorNameOf(fields.message);
     this.endpoint = fields.endpoint;
     this.outcome = fields.outcome ?? "not-applied";
     this.retryable = this.outcome === "not-applied" && isRetryable(fields.grpc, fields.message);
   }
+
+  /** @internal Returns a copy of this error in which some fields are replaced. */
+  with(changes: Partial<MetaStoreErrorFields>): MetaStoreError {
+    return createError({ ...this.#fields, ...changes });
+  }
+}
+
+/**
+ * The error for a write that failed in a way that leaves its outcome unknown, such as a timeout. The write may
+ * have been applied, or may still be applied. The client never retries such a write: read the current state
+ * before writing again.
+ */
+export class OutcomeUnknownError extends MetaStoreError {
+  /** Always `"OutcomeUnknownError"`. */
+  override readonly name = "OutcomeUnknownError";
+
+  /**
+   * Creates an error. Applications need this only to simulate failures in tests.
+   *
+   * @param fields - The status, text and origin of the error.
+   */
+  constructor(fields: Omit<MetaStoreErrorFields, "outcome">) {
+    super({ ...fields, outcome: "unknown" });
+  }
+}
+
+/** Returns an OutcomeUnknownError if the outcome is unknown, and a plain MetaStoreError otherwise. */
+export function createError(fields: MetaStoreErrorFields): MetaStoreError {
+  return fields.outcome === "unknown" ? new OutcomeUnknownError(fields) : new MetaStoreError(fields);
+}
+
+/**
+ * Returns a copy of a low-level error that names the operation and the key. Any other error is returned
+ * unchanged.
+ */
+export function inContext(error: unknown, operation: string, key: () => string): unknown {
+  const isLowLevel = error instanceof MetaStoreError && error.operation === undefined;
+  return isLowLevel && !(error instanceof CompactedError) ? error.with({ operation, key: key() }) : error;
 }
 
 export const closedText = "the client is closed";
+
+/** Returns the error for a call that is made after the client has begun to close. */
+export function closedError(): MetaStoreError {
+  return new MetaStoreError({ grpc: grpcCode.canceled, message: closedText, endpoint: "" });
+}
 
 /**
  * The error with which a watch fails if it needs revisions that have been compacted. Read the range again and

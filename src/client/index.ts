@@ -1,6 +1,5 @@
 /** The public API of the client library. Every export appears in docs/reference/client-api and needs a doc comment. */
 
-export { AssertionError } from "../lib/assert.ts";
 export type { ByteString } from "../lib/bytes.ts";
 export { DecodeError, type ErrorName, UsageError } from "../lib/errors.ts";
 export type { AuthClient, AuthStatus, GrantedPermission, PermissionType } from "./auth.ts";
@@ -18,8 +17,15 @@ export {
   MetaStoreError,
   type MetaStoreErrorFields,
   type Outcome,
+  OutcomeUnknownError,
   type StatusName,
 } from "./errors.ts";
+export { type Codec, type Entry, json, type SchemaResult, type StandardSchema, text } from "./keys/codec.ts";
+export { ConflictError, ExistsError, InvalidValueError, NotFoundError } from "./keys/errors.ts";
+export type { Listing, ListOptions, Page } from "./keys/list.ts";
+export type { GetOptions } from "./keys/read.ts";
+export type { UpdateOptions, View } from "./keys/view.ts";
+export type { ConditionOptions, CreateOptions, Deleted, WriteOptions, Written } from "./keys/write.ts";
 export { allKeys, type Bytes, between, fromKey, KeyRange, type KeyTarget, prefix } from "./kv/key.ts";
 export { type Header, KeyValue } from "./kv/key-value.ts";
 export type { KvClient } from "./kv/kv.ts";
@@ -46,7 +52,8 @@ export type {
   MemberCallOptions,
   StatusResponse,
 } from "./maintenance.ts";
-export type { CallOptions, ConnectOptions, TlsOptions, User } from "./options.ts";
+export type { Namespace } from "./namespace.ts";
+export type { CallOptions, ConnectionEvent, ConnectOptions, TlsOptions, User } from "./options.ts";
 export type { SnapshotDownload } from "./snapshot-download.ts";
 export { type Endpoint, parseEndpoints } from "./transport/endpoint.ts";
 export type { WatchEvent } from "./watch/watch-event.ts";

@@ -1,7 +1,6 @@
 /** The client for etcd's Maintenance service, and the status and health checks of all endpoints. */
 
 import { alarmAction, alarmType } from "../codec/index.ts";
-import { assert } from "../lib/assert.ts";
 import { errorTable } from "../lib/errors.ts";
 import { MetaStoreError } from "./errors.ts";
 import { type Header, jsonable, toHeader } from "./kv/key-value.ts";
@@ -86,7 +85,7 @@ export interface HashKvResponse {
 export interface MemberCallOptions extends CallOptions {
   /**
    * The member to call, as an index into {@link MetaStoreClient.endpoints}. An index beyond the end throws an
-   * {@link AssertionError}.
+   * `RangeError`.
    *
    * @defaultValue The endpoint that the client currently uses
    */
@@ -385,10 +384,11 @@ export class MaintenanceClient {
     checkOptions("maintenance", options, memberCallOptionKinds);
     const { endpointIndex } = options;
     if (endpointIndex === undefined) return undefined;
-    assert(
-      endpointIndex < this.#pool.size,
-      "endpointIndex must be less than the number of the client's endpoints",
-    );
+    const { size } = this.#pool;
+    if (endpointIndex >= size)
+      throw new RangeError(
+        `maintenance: endpointIndex is ${endpointIndex}, but must be less than the number of endpoints (${size})`,
+      );
     return this.#pool.at(endpointIndex);
   }
 }

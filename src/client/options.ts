@@ -1,20 +1,21 @@
 /** The options of `connect()` and of individual calls, with their validation and defaults. */
 
 import { TIMER_MS_MAX } from "../lib/clock.ts";
+import { type Bytes, checkBytes } from "./kv/key.ts";
 import { checkOptions, checkText, kinds, type OptionKinds } from "./validate.ts";
 
-/** TLS settings of a client. */
+/** TLS settings of a client. Certificates and keys are the contents of PEM files, as strings or bytes. */
 export interface TlsOptions {
   /**
    * The CA certificates to trust, in PEM.
    *
    * @defaultValue Node's default root certificates
    */
-  readonly ca?: Buffer;
+  readonly ca?: string | Buffer;
   /** The client certificate in PEM, for servers that require one. It must be given together with `key`. */
-  readonly cert?: Buffer;
+  readonly cert?: string | Buffer;
   /** The private key of the client certificate, in PEM. */
-  readonly key?: Buffer;
+  readonly key?: string | Buffer;
   /**
    * Accepts any server certificate. Use this only in tests, because it allows an attacker to impersonate the
    * server.
@@ -32,14 +33,41 @@ export interface User {
   readonly password: string;
 }
 
-/** Options of {@link connect}. */
+/** A change in the state of the connection to one endpoint. */
+export interface ConnectionEvent {
+  /**
+   * What has happened.
+   *
+   * - `"connected"`: a connection was established.
+   * - `"disconnected"`: an established connection was lost. The client reconnects when it needs the endpoint.
+   * - `"unreachable"`: an attempt to connect failed. Further failures are reported only after the next success.
+   */
+  readonly type: "connected" | "disconnected" | "unreachable";
+  /** The endpoint's address, such as `host:port`. */
+  readonly endpoint: string;
+}
+
+/**
+ * Options of {@link connect}.
+ *
+ * If `endpoints` is omitted, the client reads the following environment variables, as the CLI does. An option
+ * takes precedence over its variables. If a variable is not set, etcdctl's variable for the same setting is
+ * used, such as `ETCDCTL_ENDPOINTS`.
+ *
+ * | Option | Variables |
+ * |---|---|
+ * | `endpoints` | `METASTORE_ENDPOINTS` |
+ * | `tls` | `METASTORE_CACERT`, `METASTORE_CERT` and `METASTORE_KEY` (file paths), `METASTORE_INSECURE_SKIP_TLS_VERIFY` |
+ * | `user` | `METASTORE_USER` (`name` or `name:password`), `METASTORE_PASSWORD` |
+ * | `timeoutMs` | `METASTORE_TIMEOUT` (a duration such as `5s`) |
+ */
 export interface ConnectOptions {
   /**
    * The addresses of the members, as an array or a comma-separated string. Each has the form `host`,
    * `host:port`, `[ipv6]:port`, `http://host:port`, `https://host:port`, `unix://path` or `unixs://path`. The
    * default port is 2379.
    *
-   * @defaultValue `"127.0.0.1:2379"`
+   * @defaultValue `METASTORE_ENDPOINTS`, or else `"127.0.0.1:2379"`
    */
   readonly endpoints?: string | readonly string[];
   /**
@@ -73,6 +101,13 @@ export interface ConnectOptions {
    * @defaultValue No limit other than `timeoutMs`
    */
   readonly retryRoundsMax?: number;
+  /**
+   * A prefix for all keys of this client, such as `"shop/"`. See {@link Namespace}. It does not apply to
+   * `leases`, `auth`, `cluster` and `maintenance`.
+   */
+  readonly namespace?: Bytes;
+  /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
+  readonly onEvent?: (event: ConnectionEvent) => void;
 }
 
 /** The timeout and cancellation options that most calls accept. */
@@ -99,6 +134,8 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   timeoutMs: kinds.above0,
   connectTimeoutMs: kinds.above0,
   retryRoundsMax: kinds.above0,
+  namespace: kinds.bytes,
+  onEvent: kinds.callback,
 };
 const tlsOptionKinds: OptionKinds<TlsOptions> = {
   ca: kinds.bytes,
@@ -114,6 +151,7 @@ export interface ResolvedOptions {
   readonly retryRoundsMax: number;
   readonly tls: TlsOptions | undefined;
   readonly user: User | undefined;
+  readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
 }
 
 /**
@@ -123,7 +161,8 @@ export interface ResolvedOptions {
  */
 export function resolveOptions(options: ConnectOptions): ResolvedOptions {
   checkOptions("connect", options, connectOptionKinds);
-  if (options.tls) checkOptions("connect: tls", options.tls, tlsOptionKinds);
+  if (options.namespace !== undefined) checkBytes("connect", "namespace", options.namespace);
+  if (options.tls) checkTls(options.tls);
   if (options.user) {
     checkOptions("connect: user", options.user, userKinds);
     checkText("connect: user", "name", options.user.name);
@@ -135,7 +174,33 @@ export function resolveOptions(options: ConnectOptions): ResolvedOptions {
     retryRoundsMax: options.retryRoundsMax ?? Number.POSITIVE_INFINITY,
     tls: options.tls,
     user: options.user,
+    onEvent: options.onEvent,
   };
+}
+
+function checkTls(tls: TlsOptions): void {
+  checkOptions("connect: tls", tls, tlsOptionKinds);
+  for (const name of ["ca", "cert", "key"] as const) {
+    const pem = tls[name];
+    // The message does not quote the string, because it may be a private key.
+    if (typeof pem === "string" && !pem.includes("-----BEGIN "))
+      throw new TypeError(`connect: tls: ${name} must be the contents of a PEM file, not its path`);
+  }
+}
+
+/**
+ * Makes several calls share one timeout, which starts now. Returns a function that gives the options for the
+ * next call.
+ */
+export function sharedDeadline(
+  { timeoutMs, signal }: CallOptions,
+  defaultTimeoutMs: number,
+): () => CallOptions & { readonly timeoutMs: number } {
+  const deadlineMs = performance.now() + (timeoutMs ?? defaultTimeoutMs);
+  return () => ({
+    timeoutMs: Math.max(deadlineMs - performance.now(), Number.MIN_VALUE),
+    ...(signal && { signal }),
+  });
 }
 
 /** Returns the timeout of one call, in milliseconds. */

@@ -3,6 +3,8 @@
  * check.
  */
 
+import { types } from "node:util";
+
 /**
  * A run-time type check for an argument or option: a predicate, and a description of the expected type for
  * error messages.
@@ -15,7 +17,16 @@ export interface Kind {
 export const kinds = {
   flag: { description: "true or false", matches: (value) => typeof value === "boolean" },
   text: { description: "a string", matches: (value) => typeof value === "string" },
-  bytes: { description: "a Buffer", matches: (value): boolean => Buffer.isBuffer(value) },
+  bytes: {
+    description: "a string or a Uint8Array",
+    matches: (value): boolean => typeof value === "string" || types.isUint8Array(value),
+  },
+  count: {
+    description: "a positive integer",
+    matches: (value) => Number.isSafeInteger(value) && (value as number) > 0,
+  },
+  callback: { description: "a function", matches: (value) => typeof value === "function" },
+  any: { description: "any value", matches: () => true },
   whole: {
     description: "a non-negative integer",
     matches: (value) => Number.isSafeInteger(value) && (value as number) >= 0,

@@ -86,7 +86,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
     const leaseFlag = flags.lease === undefined ? undefined : parseLeaseId(flags.lease);
     const connected = await this.connect(flags);
     const { client } = connected;
-    const granted = ttl === undefined ? undefined : (await client.lease.grant(ttl)).id;
+    const granted = ttl === undefined ? undefined : (await client.leases.grant(ttl)).id;
     const lease = granted ?? leaseFlag ?? 0n;
     const options = {
       lease,
@@ -106,7 +106,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       // been applied, because revoking it would delete the key, whose previous value is already gone.
       const isOutcomeUnknown = (error as MetaStoreError).outcome === "unknown";
       if (granted !== undefined && !isOutcomeUnknown)
-        await client.lease.revoke(granted).catch(() => undefined);
+        await client.leases.revoke(granted).catch(() => undefined);
       throw withSize(error as MetaStoreError, value);
     }
     await print(out, args.key, lease, result, flags.prev);
@@ -142,7 +142,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
 
 /** Adds the value's size to a "request too large" error, because the server does not report it. */
 function withSize(error: MetaStoreError, value: Buffer | string): Error {
-  if (error.name !== "MetaStoreError" || !isTooLarge(error)) return error;
+  if (!("etcdCode" in error) || !isTooLarge(error)) return error;
   const message = `the request is too large: the value has ${Buffer.byteLength(value)} bytes`;
   return new CommandError(error.code, exitCode.runtime, message, tooLargeHint);
 }

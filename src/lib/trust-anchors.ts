@@ -9,6 +9,6 @@ import type { SecureContextOptions } from "node:tls";
  * Returns the TLS options that make every certificate in `ca` a trust anchor, as in etcd. By default OpenSSL accepts only chains
  * that end in a self-signed root. If `ca` is undefined, Node's default roots are trusted.
  */
-export function trustAnchorOptions(ca: Buffer | undefined): SecureContextOptions {
+export function trustAnchorOptions(ca: string | Buffer | undefined): SecureContextOptions {
   return ca === undefined ? {} : { ca, allowPartialTrustChain: true };
 }

@@ -116,7 +116,7 @@ export class MemberPoller {
   }
 
   close(): void {
-    this.client.close();
+    this.client.destroy();
   }
 
   async #requestStatus(timeoutMs: number): Promise<PollResult> {

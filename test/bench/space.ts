@@ -96,7 +96,7 @@ async function main(): Promise<void> {
     await backUp(folder, server, raw, baseline);
   } finally {
     raw.close();
-    client.close();
+    client.destroy();
     await server.kill();
     if (flags.folder === undefined) rmSync(folder, { recursive: true, force: true });
   }
@@ -136,7 +136,7 @@ async function backUp(
       try {
         return (await client.maintenance.hashKv(revision, { timeoutMs: 60_000 })).hash;
       } finally {
-        client.close();
+        client.destroy();
       }
     }),
   );

@@ -18,6 +18,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import * as library from "../../src/index.ts";
 import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
 import { startTestServer, type TestServer } from "./support/cli-process.ts";
 
@@ -55,10 +56,12 @@ const examples = [...guideExamples, ...commentExamples];
 function toProgram({ code }: Example, endpoint: string): string {
   const imports = code.includes('from "metastore-kv"')
     ? ""
-    : 'import { between, CompactedError, compare, connect, MetaStoreError, op, prefix } from "metastore-kv";\n';
+    : `import { ${Object.keys(library)
+        .filter((name) => !code.includes(`const ${name} `))
+        .join(", ")} } from "metastore-kv";\n`;
   const body = code.includes("const client =")
     ? code
-    : `const client = connect("${documentedEndpoint}");\n${code}client.close();\n`;
+    : `const client = connect("${documentedEndpoint}");\n${code}await client.close();\n`;
   return `${imports}${body}`.replaceAll(documentedEndpoint, endpoint);
 }
 

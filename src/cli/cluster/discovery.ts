@@ -52,7 +52,7 @@ export async function findMembers(
     const registry = new Registry(client, service.token, id);
     return await retryUntilSuccess(log, signal, () => registry.join(entry, log, signal));
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

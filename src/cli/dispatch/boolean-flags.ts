@@ -3,6 +3,7 @@
  */
 
 import { UsageError } from "../../lib/errors.ts";
+import { parseBoolean } from "../../lib/settings.ts";
 
 /** The parts of a command's flag definitions that identify its boolean flags. */
 type FlagKinds = Readonly<
@@ -58,12 +59,6 @@ function splitShortFlags(word: string, flags: FlagKinds): string[] {
   if (end === -1 && letters.length > 0) return letters.map((letter) => `-${letter}`);
   if (end <= 0 || kindOf(letters[end]!) === undefined) return [word];
   return [...letters.slice(0, end), letters.slice(end).join("")].map((each) => `-${each}`);
-}
-
-/** Parses a boolean in Go's spellings (1, t, true, 0, f, false). Returns undefined for any other text. */
-export function parseBoolean(value: string): boolean | undefined {
-  if (/^(1|t|true)$/i.test(value)) return true;
-  return /^(0|f|false)$/i.test(value) ? false : undefined;
 }
 
 /**

@@ -20,7 +20,7 @@ import { type Diagnosis, ExplainedError } from "./explained-error.ts";
  * error unchanged.
  */
 export async function withDiagnosis(error: Error, context: CallContext): Promise<Error> {
-  if (error.name !== "MetaStoreError") return error;
+  if (!("etcdCode" in error)) return error;
   const failure = error as MetaStoreError;
   const diagnosis = await diagnoseConnection(failure, context);
   return diagnosis === undefined ? error : new ExplainedError(failure, diagnosis);

@@ -31,6 +31,11 @@ export interface ErrorReport {
   readonly outcome?: string;
 }
 
+/** Returns true for a MetaStoreError or one of its subclasses, without loading the client library. */
+function isCallError(error: Error): error is MetaStoreError {
+  return "etcdCode" in error;
+}
+
 /**
  * Converts any error to a report. Most errors are distinguished by `name`, because importing their classes
  * would slow down the start of every command.
@@ -40,10 +45,8 @@ export function toErrorReport(error: unknown): ErrorReport {
   if (error instanceof CommandError) {
     return { ...plainReport(error.exitCode, error.code, error.message), hint: error.hint };
   }
+  if (isCallError(error)) return callReport(error);
   switch (error.name) {
-    case "MetaStoreError":
-    case "CompactedError":
-      return callReport(error as MetaStoreError);
     case "ExplainedError": {
       const { cause, explanation } = error as ExplainedError;
       return { ...callReport(cause), ...explanation };

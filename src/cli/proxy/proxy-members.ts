@@ -23,7 +23,7 @@ export class ProxyMembers {
 
   /** Replaces the proxy's own client connection to the cluster with one that uses the new TLS options. */
   setTls(tls: TlsOptions | undefined): void {
-    this.#client.close();
+    this.#client.destroy();
     this.#client = this.#library.connect({ ...this.#options, endpoints: this.#known, ...(tls && { tls }) });
   }
 
@@ -63,6 +63,6 @@ export class ProxyMembers {
   }
 
   close(): void {
-    this.#client.close();
+    this.#client.destroy();
   }
 }

@@ -84,7 +84,7 @@ export class ProxyUpstream {
   constructor(endpoints: readonly Endpoint[], tls: TlsOptions | undefined) {
     this.#endpoints = endpoints;
     this.#tls = tls;
-    this.#trust = { rules: {}, material: { ca: tls?.ca } };
+    this.#trust = { rules: {}, material: { ca: tls?.ca === undefined ? undefined : Buffer.from(tls.ca) } };
   }
 
   /** Replaces the endpoints for new connections. Existing connections are not affected. */
@@ -100,7 +100,7 @@ export class ProxyUpstream {
   async setTls(tls: TlsOptions | undefined): Promise<void> {
     const previous = this.#trust.material;
     this.#tls = tls;
-    this.#trust.material = { ca: tls?.ca };
+    this.#trust.material = { ca: tls?.ca === undefined ? undefined : Buffer.from(tls.ca) };
     await closeRejectedConnections(this.#trust, previous, new SystemClock());
   }
 

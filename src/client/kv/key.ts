@@ -2,8 +2,9 @@
  * Keys and key ranges as the public API accepts them, and their conversion to etcd's (key, range_end) form.
  */
 
+import { types } from "node:util";
 import { type ByteString, EMPTY, fromBytes, fromUtf8, OPEN_END, prefixEnd } from "../../lib/bytes.ts";
-import { describeValue } from "../validate.ts";
+import { checkArgument, checkText, describeValue, kinds } from "../validate.ts";
 
 /**
  * A key or value. A string is encoded as UTF-8 and must not contain unpaired surrogates. A `Uint8Array` or
@@ -96,8 +97,25 @@ export function toByteString(bytes: Bytes): ByteString {
       "key or value is not valid Unicode (unpaired surrogate); pass a Uint8Array to store arbitrary bytes",
     );
   }
-  if (bytes instanceof Uint8Array) return fromBytes(bytes);
+  if (types.isUint8Array(bytes)) return fromBytes(bytes);
   throw new TypeError(`a key or value must be a string or a Uint8Array, not ${describeValue(bytes)}`);
+}
+
+/** Throws a TypeError that names the argument if `value` is not valid {@link Bytes}. */
+export function checkBytes(call: string, name: string, value: unknown): void {
+  checkArgument(call, name, value, kinds.bytes);
+  if (typeof value === "string") checkText(call, name, value);
+}
+
+/** Throws a TypeError that names the argument if `key` is empty or is not valid {@link Bytes}. */
+export function checkKey(call: string, key: unknown, name = "the key"): void {
+  checkBytes(call, name, key);
+  if ((key as Bytes).length === 0) throw new TypeError(`${call}: ${name} must not be empty`);
+}
+
+/** Throws a TypeError if `target` is neither a range nor a valid key. */
+export function checkTarget(call: string, target: unknown): void {
+  if (!(target instanceof KeyRange)) checkKey(call, target);
 }
 
 /** Converts a key or a key range to the `key` and `rangeEnd` fields of an etcd request. */

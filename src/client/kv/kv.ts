@@ -6,6 +6,7 @@ import { methods } from "../transport/methods.ts";
 import type { UnaryCaller } from "../transport/unary-caller.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Bytes, KeyRange, type KeyTarget } from "./key.ts";
+import type { KeyPrefix } from "./key-prefix.ts";
 import { type Header, type KeyValue, toHeader } from "./key-value.ts";
 import type { TxnRequest, TxnResponse } from "./messages.ts";
 import {
@@ -30,16 +31,18 @@ import {
 import { isReadOnlyTxn, TxnBuilder } from "./txn.ts";
 
 /**
- * Reads and writes keys. Available as {@link MetaStoreClient.kv}.
+ * Reads and writes keys. Available as {@link Namespace.kv}.
  *
  * Reads are linearizable by default. Writes resolve once they are durable on a majority of the voting
  * members. The client retries a write only if it is certain that the write was not applied.
  */
 export class KvClient {
   readonly #caller: UnaryCaller;
+  readonly #prefix: KeyPrefix;
 
   /** @internal */
-  constructor(caller: UnaryCaller) {
+  constructor(caller: UnaryCaller, prefix: KeyPrefix) {
+    this.#prefix = prefix;
     this.#caller = caller;
   }
 
@@ -88,14 +91,15 @@ export class KvClient {
    * ```
    */
   async range(target: KeyTarget, options: RangeOptions & CallOptions = {}): Promise<RangeResult> {
+    const request = this.#prefix.addTo(toRangeRequest(target, options));
     return toRangeResult(
-      await this.#caller.callWithRetries(methods.range, toRangeRequest(target, options), options),
+      this.#prefix.removeFrom(await this.#caller.callWithRetries(methods.range, request, options)),
     );
   }
 
   /**
    * @internal Returns the store's current revision, obtained by a linearizable read of `key`. Pass a key that
-   *   the user has permission to read.
+   *   the user has permission to read. The namespace's prefix is not added.
    */
   async revisionAt(key: ByteString): Promise<number> {
     const request = toRangeRequest(new KeyRange(key, EMPTY), { limit: 1, keysOnly: true });
@@ -117,14 +121,15 @@ export class KvClient {
    *
    * @example Register a service for as long as its lease lives
    * ```ts
-   * const { id } = await client.lease.grant(10); // seconds
+   * const { id } = await client.leases.grant(10); // seconds
    * const { header } = await client.kv.put("services/api", "10.0.0.1:80", { lease: id });
    * console.log(header.revision);
    * ```
    */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
+    const request = this.#prefix.addTo(toPutRequest(key, value, options));
     return toPutResult(
-      await this.#caller.callWithRetries(methods.put, toPutRequest(key, value, options), options),
+      this.#prefix.removeFrom(await this.#caller.callWithRetries(methods.put, request, options)),
     );
   }
 
@@ -145,8 +150,10 @@ export class KvClient {
    * ```
    */
   async delete(target: KeyTarget, options: DeleteOptions & CallOptions = {}): Promise<DeleteResult> {
-    const request = toDeleteRangeRequest(target, options);
-    return toDeleteResult(await this.#caller.callWithRetries(methods.deleteRange, request, options));
+    const request = this.#prefix.addTo(toDeleteRangeRequest(target, options));
+    return toDeleteResult(
+      this.#prefix.removeFrom(await this.#caller.callWithRetries(methods.deleteRange, request, options)),
+    );
   }
 
   /**
@@ -199,7 +206,10 @@ export class KvClient {
    */
   async rawTxn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
     checkOptions("txn", options, callOptionKinds);
-    return this.#caller.callWithRetries(methods.txn, request, options, isReadOnlyTxn(request));
+    const prefixed = this.#prefix.addToTxn(request);
+    return this.#prefix.removeFromTxn(
+      await this.#caller.callWithRetries(methods.txn, prefixed, options, isReadOnlyTxn(request)),
+    );
   }
 
   /**

@@ -1,4 +1,4 @@
-/** The object that `lease.keepAlive()` returns. keep-alive-stream.ts sends its renewals. */
+/** The object that `leases.keepAlive()` returns. keep-alive-stream.ts sends its renewals. */
 
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { errorTable, grpcCode } from "../../lib/errors.ts";
@@ -118,6 +118,11 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
     this.#arm();
     this.#feed.stopped();
     if (!this.#isLost) this.emitSafely("end");
+  }
+
+  /** Stops renewing the lease at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.stop();
   }
 
   /** @internal Records that the server has renewed the lease for `ttl` seconds, and emits `renewed`. */

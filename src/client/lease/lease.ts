@@ -95,13 +95,13 @@ export class LeaseClient {
    *
    * @example Write a key that expires after a minute
    * ```ts
-   * const { id } = await client.lease.grant(60);
+   * const { id } = await client.leases.grant(60);
    * await client.kv.put("sessions/alice", "active", { lease: id });
    * ```
    */
   async grant(ttl: number, options: LeaseGrantOptions = {}): Promise<LeaseGrantResult> {
-    checkArgument("lease.grant", "the TTL", ttl, kinds.whole);
-    checkOptions("lease.grant", options, { ...callOptionKinds, id: kinds.id });
+    checkArgument("leases.grant", "the TTL", ttl, kinds.whole);
+    checkOptions("leases.grant", options, { ...callOptionKinds, id: kinds.id });
     // A write is repeated only if it was not applied, so the lease cannot have begun before the last attempt was sent.
     let sentMs = 0;
     const onSend = (): void => {
@@ -122,8 +122,8 @@ export class LeaseClient {
    * @throws {@link MetaStoreError} if the call fails, for example with `etcdCode` `"leaseNotFound"`.
    */
   async revoke(id: bigint, options: CallOptions = {}): Promise<Header> {
-    checkArgument("lease.revoke", "the id", id, kinds.id);
-    checkOptions("lease.revoke", options, callOptionKinds);
+    checkArgument("leases.revoke", "the id", id, kinds.id);
+    checkOptions("leases.revoke", options, callOptionKinds);
     const response = await this.#caller.callWithRetries(methods.leaseRevoke, { id }, options);
     this.#keepAliveStream.revoked(id);
     return toHeader(response.header);
@@ -138,8 +138,8 @@ export class LeaseClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async timeToLive(id: bigint, options: TimeToLiveOptions = {}): Promise<LeaseStatus | undefined> {
-    checkArgument("lease.timeToLive", "the id", id, kinds.id);
-    checkOptions("lease.timeToLive", options, { ...callOptionKinds, keys: kinds.flag });
+    checkArgument("leases.timeToLive", "the id", id, kinds.id);
+    checkOptions("leases.timeToLive", options, { ...callOptionKinds, keys: kinds.flag });
     const request = { id, keys: options.keys ?? false };
     const response = await this.#caller.callWithRetries(methods.leaseTimeToLive, request, options);
     if (response.ttl === -1 && response.grantedTtl === 0) return undefined;
@@ -160,7 +160,7 @@ export class LeaseClient {
    * @throws {@link MetaStoreError} if the call fails.
    */
   async list(options: CallOptions = {}): Promise<bigint[]> {
-    checkOptions("lease.list", options, callOptionKinds);
+    checkOptions("leases.list", options, callOptionKinds);
     const response = await this.#caller.callWithRetries(methods.leaseLeases, undefined, options);
     return response.leases.map((lease) => lease.id);
   }
@@ -177,18 +177,18 @@ export class LeaseClient {
    *
    * @example
    * ```ts
-   * const { id } = await client.lease.grant(10);
-   * const keepAlive = client.lease.keepAlive(id);
+   * const { id } = await client.leases.grant(10);
+   * const keepAlive = client.leases.keepAlive(id);
    * keepAlive.on("lost", (error) => console.error("lease lost:", error.message));
    * await client.kv.put("services/api", "10.0.0.1:80", { lease: id });
    *
    * // On shutdown:
    * keepAlive.stop();
-   * await client.lease.revoke(id);
+   * await client.leases.revoke(id);
    * ```
    */
   keepAlive(id: bigint): LeaseKeepAlive {
-    checkArgument("lease.keepAlive", "the id", id, kinds.id);
+    checkArgument("leases.keepAlive", "the id", id, kinds.id);
     return this.#keepAliveStream.keep(id);
   }
 
@@ -202,8 +202,8 @@ export class LeaseClient {
    *   not exist.
    */
   async keepAliveOnce(id: bigint, options: Pick<CallOptions, "timeoutMs"> = {}): Promise<number> {
-    checkArgument("lease.keepAliveOnce", "the id", id, kinds.id);
-    checkOptions("lease.keepAliveOnce", options, { timeoutMs: kinds.above0 });
+    checkArgument("leases.keepAliveOnce", "the id", id, kinds.id);
+    checkOptions("leases.keepAliveOnce", options, { timeoutMs: kinds.above0 });
     const timeoutMs = timeoutMsOf(options, this.#options);
     // Only the call's timeout applies, not the lease's expiry time.
     const keepAlive = this.#keepAliveStream.keep(id, Number.POSITIVE_INFINITY);

@@ -2,6 +2,7 @@
 
 import { Metadata } from "@grpc/grpc-js";
 import { decoder, encoder } from "../../codec/index.ts";
+import { grpcCode } from "../../lib/errors.ts";
 import { isTokenRejection } from "../errors.ts";
 import { CallFailure } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
@@ -103,7 +104,10 @@ export class Authenticator {
       this.#metadata = metadata;
       return metadata;
     } catch (error) {
-      if (!(error instanceof CallFailure)) throw error;
+      if (!(error instanceof CallFailure)) {
+        const text = `the response to ${authenticatePath} is invalid: ${(error as Error).message}`;
+        throw new CallFailure(grpcCode.internal, text, false);
+      }
       // Like etcd's clients, continue without a token if the cluster has authentication disabled.
       if (error.message === authOffText) {
         this.#metadata = new Metadata();

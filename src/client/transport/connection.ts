@@ -11,6 +11,7 @@ import {
 } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedText } from "../errors.ts";
+import type { ConnectionEvent } from "../options.ts";
 import { abortedFailure, onAbort } from "./abort.ts";
 import { CallFailure, toCallFailure } from "./call-failure.ts";
 import { toChannelOptions } from "./dialer.ts";
@@ -81,6 +82,8 @@ export class Connection {
     this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
   );
   readonly #readyMsMax: number;
+  readonly #onEvent: ((event: ConnectionEvent) => void) | undefined;
+  #lastEvent: ConnectionEvent["type"] | undefined;
   #client: Client | undefined;
   /** The sockets of the current channel, including those that are still connecting. */
   #sockets = new Set<Socket>();
@@ -95,8 +98,14 @@ export class Connection {
    *
    * @param connectTimeoutMs - Maximum time that a call waits for the connection to be established.
    */
-  constructor(endpoint: Endpoint, credentials: ChannelCredentials, connectTimeoutMs: number) {
+  constructor(
+    endpoint: Endpoint,
+    credentials: ChannelCredentials,
+    connectTimeoutMs: number,
+    onEvent?: (event: ConnectionEvent) => void,
+  ) {
     this.endpoint = endpoint;
+    this.#onEvent = onEvent;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
     this.#credentials = new ObservedCredentials(credentials);
   }
@@ -142,6 +151,7 @@ export class Connection {
       // A timer can fire slightly early. The caller would then use the last moment before its deadline to send
       // a write to another member, and would never learn the outcome.
       if (!changed && performance.now() >= deadlineMs) {
+        this.#report("unreachable");
         const text = `no connection within ${Math.ceil(timeoutMs)} ms`;
         throw new CallFailure(grpcCode.unavailable, text, false);
       }
@@ -265,7 +275,28 @@ export class Connection {
       onTimeout: () => this.#stopReconnecting(),
     });
     this.#client = new Client(this.endpoint.target, this.#credentials, { ...channelOptions, ...dialOptions });
+    if (this.#onEvent) this.#observe(this.#client);
     return this.#client;
+  }
+
+  /** Reports each change in the state of a gRPC channel until the channel is closed. */
+  #observe(client: Client): void {
+    if (client !== this.#client) return;
+    const channel = client.getChannel();
+    const state = channel.getConnectivityState(false);
+    this.#report(state === connectivityState.READY ? "connected" : "disconnected");
+    if (state === connectivityState.TRANSIENT_FAILURE) this.#report("unreachable");
+    channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => this.#observe(client));
+  }
+
+  /** Passes a connection event to the application, unless it adds nothing to the previous event. */
+  #report(type: ConnectionEvent["type"]): void {
+    const onEvent = this.#onEvent;
+    if (!onEvent || this.#closed || type === this.#lastEvent) return;
+    if (type === "disconnected" && this.#lastEvent !== "connected") return;
+    this.#lastEvent = type;
+    // The listener runs later, so that it cannot disturb the connection by throwing or by closing the client.
+    process.nextTick(onEvent, { type, endpoint: this.endpoint.name });
   }
 
   /**
@@ -288,6 +319,7 @@ export class Connection {
     const sockets = this.#sockets;
     this.#client = undefined;
     this.#sockets = new Set();
+    this.#report("disconnected");
     for (const end of [...this.#calls, ...this.#duplexCalls]) end(failure);
     const close = (): void => {
       client?.close();

@@ -25,6 +25,7 @@ const parallelDialDelayMsMax = 500;
 export class EndpointPool {
   readonly #tls: TlsOptions | undefined;
   readonly #connectTimeoutMs: number;
+  readonly #onEvent: ResolvedOptions["onEvent"];
   /** TLS credentials, created on first use because loading the system's CAs is slow. */
   #secure: ChannelCredentials | undefined;
   /** The connections in the order in which the endpoints were given. */
@@ -38,7 +39,8 @@ export class EndpointPool {
   #retired: readonly Connection[] = [];
   readonly #closing = new AbortController();
 
-  constructor(endpoints: readonly Endpoint[], { tls, connectTimeoutMs }: ResolvedOptions) {
+  constructor(endpoints: readonly Endpoint[], { tls, connectTimeoutMs, onEvent }: ResolvedOptions) {
+    this.#onEvent = onEvent;
     setMaxListeners(0, this.#closing.signal);
     this.#tls = tls;
     this.#connectTimeoutMs = connectTimeoutMs;
@@ -148,8 +150,8 @@ export class EndpointPool {
   #connect(endpoint: Endpoint): Connection {
     const tls = this.#tls;
     if (!(endpoint.secure ?? tls !== undefined))
-      return new Connection(endpoint, credentials.createInsecure(), this.#connectTimeoutMs);
+      return new Connection(endpoint, credentials.createInsecure(), this.#connectTimeoutMs, this.#onEvent);
     this.#secure ??= tlsCredentials(tls);
-    return new Connection(endpoint, this.#secure, this.#connectTimeoutMs);
+    return new Connection(endpoint, this.#secure, this.#connectTimeoutMs, this.#onEvent);
   }
 }

@@ -28,8 +28,11 @@ export function tlsCredentials(tls: TlsOptions | undefined): ChannelCredentials 
   return made;
 }
 
-function createCredentials({ ca, cert, key, insecureSkipVerify }: TlsOptions): ChannelCredentials {
-  const verification = { rejectUnauthorized: insecureSkipVerify !== true };
+function createCredentials(tls: TlsOptions): ChannelCredentials {
+  const [ca, cert, key] = [tls.ca, tls.cert, tls.key].map((pem) =>
+    pem === undefined ? undefined : Buffer.from(pem),
+  );
+  const verification = { rejectUnauthorized: tls.insecureSkipVerify !== true };
   // createSsl() supplies gRPC's default roots and rejects half of a key pair, but it cannot trust an intermediate CA.
   if (ca === undefined || (cert === undefined) !== (key === undefined)) {
     return credentials.createSsl(ca, key, cert, verification);

@@ -2,7 +2,13 @@
 
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { DecodeError, grpcCode } from "../../lib/errors.ts";
-import { isLearnerRejection, isMemberUnavailable, MetaStoreError, outcomeOfWrite } from "../errors.ts";
+import {
+  createError,
+  isLearnerRejection,
+  isMemberUnavailable,
+  type MetaStoreError,
+  outcomeOfWrite,
+} from "../errors.ts";
 import { type CallOptions, type ResolvedOptions, timeoutMsOf } from "../options.ts";
 import { abortedFailure, unlessAborted } from "./abort.ts";
 import type { Authenticator } from "./authenticator.ts";
@@ -10,6 +16,7 @@ import { backoffMs } from "./backoff.ts";
 import { CallFailure } from "./call-failure.ts";
 import type { Connection } from "./connection.ts";
 import type { EndpointPool } from "./endpoint-pool.ts";
+import type { InFlightCalls } from "./in-flight.ts";
 import type { UnaryMethod } from "./methods.ts";
 
 /**
@@ -52,8 +59,23 @@ export class UnaryCaller {
   readonly #pool: EndpointPool;
   readonly #authenticator: Authenticator;
   readonly #options: ResolvedOptions;
+  readonly #inFlight: InFlightCalls;
+  readonly #isAllowedWhileClosing: boolean;
 
-  constructor(pool: EndpointPool, authenticator: Authenticator, options: ResolvedOptions) {
+  /**
+   * Creates a caller whose calls are counted in `inFlight`.
+   *
+   * @param isAllowedWhileClosing - True if calls may still start during a graceful close.
+   */
+  constructor(
+    pool: EndpointPool,
+    authenticator: Authenticator,
+    options: ResolvedOptions,
+    inFlight: InFlightCalls,
+    isAllowedWhileClosing: boolean,
+  ) {
+    this.#inFlight = inFlight;
+    this.#isAllowedWhileClosing = isAllowedWhileClosing;
     this.#pool = pool;
     this.#authenticator = authenticator;
     this.#options = options;
@@ -70,6 +92,21 @@ export class UnaryCaller {
     request: Request,
     options: CallOptions & CallTarget = {},
     isRead: boolean = method.isRead,
+  ): Promise<Response> {
+    if (!this.#isAllowedWhileClosing) this.#inFlight.assertOpen();
+    this.#inFlight.begin();
+    try {
+      return await this.#retry(method, request, options, isRead);
+    } finally {
+      this.#inFlight.end();
+    }
+  }
+
+  async #retry<Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    options: CallOptions & CallTarget,
+    isRead: boolean,
   ): Promise<Response> {
     const bytes = method.encode(request);
     const { signal, onSend } = options;
@@ -143,6 +180,12 @@ export class UnaryCaller {
     );
     for (let isRenewed = false; ; isRenewed = true) {
       const metadata = await unlessAborted(this.#authenticator.metadata(connection, tokenDeadlineMs), signal);
+      if (performance.now() >= deadlineMs)
+        throw new CallFailure(
+          grpcCode.deadlineExceeded,
+          "the timeout expired before the request was sent",
+          false,
+        );
       onSend?.();
       try {
         return await connection.unary(path, bytes, metadata, deadlineMs, signal);
@@ -208,7 +251,7 @@ function decodeResponse<Request, Response>(
     return method.decode(response);
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
-    throw new MetaStoreError({
+    throw createError({
       grpc: grpcCode.internal,
       message: `cannot decode the response to ${method.path}: ${error.message}`,
       endpoint: connection.endpoint.name,
@@ -226,7 +269,7 @@ function toMetaStoreError(
 ): MetaStoreError {
   const mayBeApplied = !isRead && failure.isSent && !failure.isUnapplied;
   const isUnsure = mayBeApplied && outcomeOfWrite(failure.grpc, failure.message) === "unknown";
-  return new MetaStoreError({
+  return createError({
     grpc: failure.grpc,
     message: failure.message,
     endpoint: connection.endpoint.name,

@@ -4,6 +4,7 @@
  */
 
 import type { Event, ResponseHeader, WatchCreateRequest, WatchId, WatchResponse } from "../../codec/index.ts";
+import type { KeyPrefix } from "../kv/key-prefix.ts";
 import type { Watcher } from "./watcher.ts";
 
 /**
@@ -23,6 +24,7 @@ export class Subscription {
    */
   isTokenRenewed = false;
   readonly #request: WatchCreateRequest;
+  readonly #prefix: KeyPrefix;
   /**
    * The first revision whose events the watcher has not received yet. For a watch without a start revision,
    * it is 0 until the server has created the watch.
@@ -40,7 +42,8 @@ export class Subscription {
   #seenRevision = 0;
   #clusterId: bigint | undefined;
 
-  constructor(watcher: Watcher, request: WatchCreateRequest) {
+  constructor(watcher: Watcher, request: WatchCreateRequest, prefix: KeyPrefix) {
+    this.#prefix = prefix;
     this.watcher = watcher;
     this.#request = request;
     this.#nextRevision = request.startRevision;
@@ -98,6 +101,7 @@ export class Subscription {
     events = events.slice(0, wholeCount);
     if (events.length === 0) return;
     this.#reached(events.at(-1)!.kv.modRevision);
+    for (const event of events) this.#prefix.removeFrom(event);
     this.watcher.deliver(events);
   }
 

@@ -12,6 +12,7 @@ import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
 import { CompactedError, isRejection, MetaStoreError } from "../errors.ts";
 import { type KeyTarget, toInterval } from "../kv/key.ts";
+import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { CallFailure } from "../transport/call-failure.ts";
@@ -70,8 +71,8 @@ export class WatchStream {
     this.#readRevision = readRevision;
   }
 
-  watch(target: KeyTarget, options: WatchOptions): Watcher {
-    const request = toCreateRequest(target, options);
+  watch(target: KeyTarget, options: WatchOptions, prefix: KeyPrefix): Watcher {
+    const request = prefix.addTo(toCreateRequest(target, options));
     const watcher = new Watcher({
       cancel: () => this.#cancel(subscription),
       requestProgress: () => {
@@ -81,7 +82,7 @@ export class WatchStream {
       pause: () => this.#pause(subscription),
       resume: () => this.#create(subscription),
     });
-    const subscription = new Subscription(watcher, request);
+    const subscription = new Subscription(watcher, request, prefix);
     // Cancel on the next tick, so that the caller can still attach an "end" listener.
     if (options.signal?.aborted) process.nextTick(() => watcher.cancel());
     else {

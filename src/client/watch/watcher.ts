@@ -12,7 +12,7 @@ import { MetaStoreError } from "../errors.ts";
 import { EventQueue } from "./event-queue.ts";
 import { toWatchEvent, type WatchEvent } from "./watch-event.ts";
 
-/** Options of {@link MetaStoreClient.watch}. */
+/** Options of {@link Namespace.watch}. */
 export interface WatchOptions {
   /**
    * The first revision to report. To continue from a read, pass that read's `header.revision + 1`.
@@ -78,7 +78,7 @@ export interface WatcherFeed {
 }
 
 /**
- * A watch on a key or a range. Create it with {@link MetaStoreClient.watch}.
+ * A watch on a key or a range. Create it with {@link Namespace.watch}.
  *
  * Consume the events with `for await`, or listen to `event` (see {@link WatcherEvents}). Events arrive in
  * revision order, without gaps or duplicates, even across reconnections. If there are several iterators, each
@@ -126,6 +126,11 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     if (this.#isEnded) return;
     this.#feed.cancel();
     this.finish(undefined);
+  }
+
+  /** Cancels the watch at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.cancel();
   }
 
   /**

@@ -69,7 +69,7 @@ async function checkAllMembers({ client, library, options }: Connected): Promise
   try {
     return await all.maintenance.endpointHealth();
   } finally {
-    all.close();
+    all.destroy();
   }
 }
 

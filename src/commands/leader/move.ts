@@ -66,6 +66,6 @@ async function move(
   try {
     await leaderClient.maintenance.moveLeader(target.id);
   } finally {
-    leaderClient.close();
+    leaderClient.destroy();
   }
 }

@@ -28,7 +28,7 @@ export default class LeaseGrant extends ConnectedCommand {
       throw new UsageError(`invalid TTL ${args.ttl}`, "use a whole number of seconds, at least 1s");
     }
     const { client } = await this.connect(flags);
-    const lease = await client.lease.grant(ttlMs / 1_000);
+    const lease = await client.leases.grant(ttlMs / 1_000);
     if (out.isJson)
       await out.json({ id: toHexId(lease.id), ttl: lease.ttl, revision: lease.header.revision });
     else await out.line(`lease ${toHexId(lease.id)} granted with TTL(${lease.ttl}s)`);

@@ -27,9 +27,9 @@ export default class LeaseKeepAlive extends ConnectedCommand {
     // The process that reads the output may be the lease's owner, so stop renewing when it exits.
     if (!flags.once) await this.exitWhenPipeCloses();
     // The first renewal checks, within --timeout, that a server is reachable and the lease exists.
-    await printRenewal(out, id, await client.lease.keepAliveOnce(id));
+    await printRenewal(out, id, await client.leases.keepAliveOnce(id));
     if (flags.once) return;
-    const keepAlive = client.lease.keepAlive(id);
+    const keepAlive = client.leases.keepAlive(id);
     keepAlive.on("disconnected", (error) =>
       out.notice(`lost the connection to ${error.endpoint}: ${error.message}; reconnecting`),
     );

@@ -14,7 +14,7 @@ export default class LeaseList extends ConnectedCommand {
     const { flags } = await this.parse(LeaseList);
     const out = this.outputFor(flags);
     const { client } = await this.connect(flags);
-    const ids = (await client.lease.list()).map(toHexId);
+    const ids = (await client.leases.list()).map(toHexId);
     if (out.format === "json") await out.json({ leases: ids.map((id) => ({ id })) });
     else if (out.format === "jsonl") for (const id of ids) await out.json({ id });
     else for (const id of ids) await out.line(id);

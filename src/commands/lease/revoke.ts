@@ -22,7 +22,7 @@ export default class LeaseRevoke extends ConnectedCommand {
     const out = this.outputFor(flags);
     const id = parseLeaseId(args.id);
     const { client } = await this.connect(flags);
-    const header = await client.lease.revoke(id).catch((error: MetaStoreError) => {
+    const header = await client.leases.revoke(id).catch((error: MetaStoreError) => {
       if (error.etcdCode !== "leaseNotFound" || flags["must-exist"]) throw error;
       return undefined;
     });

@@ -28,7 +28,7 @@ export default class LeaseShow extends ConnectedCommand {
     const out = this.outputFor(flags);
     const id = parseLeaseId(args.id);
     const { client } = await this.connect(flags);
-    const lease = await client.lease.timeToLive(id, { keys: flags.keys });
+    const lease = await client.leases.timeToLive(id, { keys: flags.keys });
     if (lease === undefined) {
       throw new CommandError(
         "NOT_FOUND",

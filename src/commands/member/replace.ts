@@ -112,7 +112,7 @@ Start the new member with an empty data directory while this command is waiting.
   }
 
   protected override async dispose(): Promise<void> {
-    this.#remaining?.close();
+    this.#remaining?.destroy();
     await super.dispose();
   }
 }
@@ -134,7 +134,7 @@ async function findRunningMembers(
     }
     return running;
   } finally {
-    all.close();
+    all.destroy();
   }
 }
 

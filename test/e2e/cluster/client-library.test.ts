@@ -79,7 +79,7 @@ class Observer {
     });
     this.watcher.on("disconnected", () => this.#recordActivity());
     this.watcher.on("error", (error) => this.failures.push(error));
-    client.lease.keepAlive(lease).on("lost", (error) => this.failures.push(error));
+    client.leases.keepAlive(lease).on("lost", (error) => this.failures.push(error));
   }
 
   #recordActivity(): void {
@@ -128,7 +128,7 @@ async function assertWatchAndLeaseSurvive(cluster: Cluster, options: ConnectOpti
   const client = connect({ ...options, endpoints: networks.map(({ endpoint }) => endpoint) });
   try {
     const { header } = await direct.kv.put(key, "0");
-    const { id } = await client.lease.grant(10);
+    const { id } = await client.leases.grant(10);
     await client.kv.put("survival/lease", "", { lease: id });
     const observer = new Observer(client, id, header.revision + 1);
     const counter = new Counter(direct);
@@ -143,8 +143,8 @@ async function assertWatchAndLeaseSurvive(cluster: Cluster, options: ConnectOpti
     assert.ok(observer.silenceMs < silenceMsMax, `the watch was silent for ${observer.silenceMs} ms`);
     assert.equal((await direct.kv.get("survival/lease"))?.version, 1);
   } finally {
-    client.close();
-    direct.close();
+    client.destroy();
+    direct.destroy();
   }
 }
 

@@ -89,7 +89,7 @@ describe("Alert rules of docs/operations/monitoring.md", function () {
       await assert.rejects(client.kv.put("b", Buffer.alloc(100_000)), /database space exceeded/);
       await waitUntilFiring("MetaStoreAlarm", server);
     } finally {
-      client.close();
+      client.destroy();
       await server.kill();
     }
   });

@@ -157,7 +157,7 @@ async function withClient<T>(
   try {
     return await Promise.race([use(client), server.exited.then(() => assert.fail("the member exited"))]);
   } finally {
-    client.close();
+    client.destroy();
   }
 }
 

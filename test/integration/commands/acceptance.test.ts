@@ -28,7 +28,7 @@ describe("CLI commands against a single server", function () {
     client = connect({ endpoints: server.endpoint });
   });
   after(async () => {
-    client.close();
+    client.destroy();
     assert.equal(await server.stop(), 0);
     cleanUp();
   });
@@ -92,7 +92,7 @@ describe("CLI commands against a single server", function () {
   });
 
   it('"get --keys" omits the key\'s lease id from its JSON output', async () => {
-    await client.kv.put("leased", "v", { lease: (await client.lease.grant(60)).id });
+    await client.kv.put("leased", "v", { lease: (await client.leases.grant(60)).id });
     assert.equal("lease" in JSON.parse(await text(["get", "leased", "--keys", "-o", "jsonl"])), false);
   });
 

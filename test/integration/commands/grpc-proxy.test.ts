@@ -61,14 +61,14 @@ describe("metastore grpc-proxy", function () {
   });
 
   after(() => {
-    for (const client of clients) client.close();
+    for (const client of clients) client.destroy();
     for (const child of children) child.kill("SIGKILL");
     cleanUp();
   });
 
   it("forwards reads, large writes, watches, leases and errors", async () => {
     const client = through(address);
-    const { id } = await client.lease.grant(60);
+    const { id } = await client.leases.grant(60);
     const watcher = client.watch("a");
     await watcher.created;
     const large = "x".repeat(1_000_000);
@@ -76,7 +76,7 @@ describe("metastore grpc-proxy", function () {
     const seen: string[] = [];
     for await (const { type, kv } of watcher) {
       seen.push(type === "put" ? String(kv.value) : type);
-      if (seen.length === 2) await client.lease.revoke(id);
+      if (seen.length === 2) await client.leases.revoke(id);
       if (seen.length === 3) break;
     }
     assert.deepEqual(seen, ["small", large, "delete"]);

@@ -87,7 +87,7 @@ describe("metastore playground", function () {
     const client = connect({ endpoints: ready.endpoints });
     await client.kv.put("greeting", "hello");
     assert.equal((await client.kv.get("greeting"))?.string(), "hello");
-    client.close();
+    client.destroy();
     assert.ok(existsSync(join(ready.dataDir, "n1")));
     child.kill("SIGTERM");
     assert.deepEqual(await once(child, "exit"), [0, null], printed());

@@ -44,11 +44,11 @@ async function enableAuth({ auth }: MetaStoreClient): Promise<void> {
 }
 
 /** Writes a varied history: puts, leases, deletions, several keys in one revision, and a compaction in the middle. */
-async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
-  const leases = [await lease.grant(3_000), await lease.grant(4_000)];
+async function fill({ kv, leases }: MetaStoreClient): Promise<void> {
+  const granted = [await leases.grant(3_000), await leases.grant(4_000)];
   for (let i = 0; i < 60; i++) {
     const value = `${i}`.padEnd(i * 37, "v");
-    const { id } = leases[i % 2]!;
+    const { id } = granted[i % 2]!;
     await kv
       .txn()
       .do(
@@ -65,7 +65,7 @@ async function fill({ kv, lease }: MetaStoreClient): Promise<void> {
 }
 
 /** Returns everything that a client can read: keys, history, leases, users and roles. */
-async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Promise<unknown> {
+async function contentOf({ kv, leases, maintenance, auth }: MetaStoreClient): Promise<unknown> {
   const { revision: newest } = (await kv.range("none")).header;
   const history: unknown[] = [];
   // Skip the compacted revision, for which etcd returns the hash cached by the compaction until it restarts.
@@ -74,8 +74,8 @@ async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Pro
     const { hash, compactRevision } = await maintenance.hashKv(revision);
     history.push({ revision, hash, compactRevision, kvs: kvs.map((each) => JSON.stringify(each)) });
   }
-  const ids = (await lease.list()).toSorted((left, right) => (left < right ? -1 : 1));
-  const leases = await Promise.all(ids.map((id) => lease.timeToLive(id, { keys: true })));
+  const ids = (await leases.list()).toSorted((left, right) => (left < right ? -1 : 1));
+  const statuses = await Promise.all(ids.map((id) => leases.timeToLive(id, { keys: true })));
   const { kvs } = await kv.range(allKeys);
   assert.ok(kvs.length > MANY_KEYS);
   return {
@@ -86,7 +86,7 @@ async function contentOf({ kv, lease, maintenance, auth }: MetaStoreClient): Pro
     history,
     users: await Promise.all((await auth.userList()).map(async (name) => [name, await auth.userGet(name)])),
     roles: await Promise.all((await auth.roleList()).map(async (name) => [name, await auth.roleGet(name)])),
-    leases: leases.map((each) => [each?.id, each?.grantedTtl, each?.keys.map(String).toSorted()]),
+    leases: statuses.map((each) => [each?.id, each?.grantedTtl, each?.keys.map(String).toSorted()]),
   };
 }
 
@@ -104,7 +104,7 @@ describe("Migration as in docs/operations/migrate-from-etcd.md", function () {
     skip(this, "etcd, etcdctl and etcdutl are not on the PATH");
   });
   after(async () => {
-    for (const client of clients) client.close();
+    for (const client of clients) client.destroy();
     await Promise.all(running.map((each) => each.stop()));
     cleanUp();
   });

@@ -57,15 +57,15 @@ describe("snapshot commands", function () {
     folder = temporaryFolder();
     backup = join(folder, "first.snap");
     server = await startTestServer();
-    const { kv, lease } = clientOf(server.endpoint);
+    const { kv, leases } = clientOf(server.endpoint);
     for (let i = 0; i < 40; i++) await kv.put(`key/${i % 25}`, `value ${i}`.padEnd(900, "."));
     await kv.delete("key/3");
-    const leased = await lease.grant(3_600);
+    const leased = await leases.grant(3_600);
     await kv.put("leased", "x", { lease: leased.id });
     await succeeds(["snapshot", "save", backup], server.endpoint);
   });
   after(() => {
-    for (const client of clients) client.close();
+    for (const client of clients) client.destroy();
     stopFakeServers();
     cleanUp();
   });
@@ -252,12 +252,12 @@ describe("snapshot commands", function () {
     await clientOf(endpoints[0]!).kv.put("after", "restore");
     const { revision } = JSON.parse(await succeeds(["snapshot", "status", backup, "-o", "json"]));
     for (const endpoint of endpoints) {
-      const { kv, maintenance, lease } = clientOf(endpoint);
+      const { kv, maintenance, leases } = clientOf(endpoint);
       assert.equal((await kv.get("after"))?.string(), "restore");
       assert.equal((await kv.get("key/7"))?.string().trimEnd().startsWith("value 32"), true);
       const hash = (await clientOf(server.endpoint).maintenance.hashKv(revision)).hash;
       assert.equal((await maintenance.hashKv(revision)).hash, hash);
-      assert.equal((await lease.list()).length, 1);
+      assert.equal((await leases.list()).length, 1);
     }
     await servers[0]!.stop();
     await clientOf(endpoints.slice(1).join(",")).kv.put("with", "two of three");

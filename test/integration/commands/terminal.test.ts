@@ -24,7 +24,7 @@ describe("output on a terminal", function () {
     await client.kv.put(hostile, hostile);
   });
   after(() => {
-    client?.close();
+    client?.destroy();
     cleanUp();
   });
 

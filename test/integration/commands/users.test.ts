@@ -107,7 +107,7 @@ describe("user, role and auth commands", function () {
       await out("auth disable");
       assert.equal((await client.auth.status()).isEnabled, false);
     } finally {
-      client.close();
+      client.destroy();
     }
   });
 });

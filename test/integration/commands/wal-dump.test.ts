@@ -13,7 +13,7 @@ describe("metastore wal dump", function () {
     const server = await startTestServer();
     const client = connect({ endpoints: server.endpoint });
     await client.kv.put("/greeting", "hello world");
-    await client.close();
+    await client.destroy();
     await server.stop();
     const dump = async (...flags: string[]): Promise<string> => {
       const { exitCode, stdout, stderr } = await metastore([

@@ -23,7 +23,7 @@ describe("data directory shared by two containers", function () {
         await assert.rejects(startTestServer(options), /ended with 2:.*data directory .* is in use/s);
         await client.kv.put("b", "2");
       } finally {
-        client.close();
+        client.destroy();
         // Killing unshare also kills the server, which closes its output.
         const closed = once(first.process, "close");
         first.process.kill("SIGKILL");
@@ -34,7 +34,7 @@ describe("data directory shared by two containers", function () {
       try {
         assert.equal((await nextClient.kv.get("b"))?.string(), "2");
       } finally {
-        nextClient.close();
+        nextClient.destroy();
         const closed = once(next.process, "close");
         next.process.kill("SIGKILL");
         await closed;

@@ -26,7 +26,7 @@ describe("Exit of CLI commands", function () {
     client = connect({ endpoints: server.endpoint });
   });
   after(() => {
-    client.close();
+    client.destroy();
     stopFakeServers();
     cleanUp();
   });

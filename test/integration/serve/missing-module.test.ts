@@ -43,6 +43,6 @@ describe("metastore serve --storage rocksdb if the rocksdb-native package is not
     server = await startTestServer({ dataDir: folder });
     const client = connect({ endpoints: server.endpoint });
     await client.kv.put("a", "b");
-    client.close();
+    client.destroy();
   });
 });

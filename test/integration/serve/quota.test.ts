@@ -23,7 +23,7 @@ describe("server with a full storage quota", function () {
     client = connect({ endpoints: server.endpoint });
   });
   after(() => {
-    client.close();
+    client.destroy();
     cleanUp();
   });
 

@@ -13,14 +13,14 @@ describe("client across a kill -9 and restart of its server", function () {
     client = connect({ endpoints: server.endpoint, timeoutMs: 15_000 });
   });
   after(async () => {
-    client.close();
+    client.destroy();
     await server.stop();
     cleanUp();
   });
 
   it("resumes its watch without gaps or duplicates, and keeps its lease and acknowledged writes", async () => {
-    const lease = await client.lease.grant(30);
-    const keepAlive = client.lease.keepAlive(lease.id);
+    const lease = await client.leases.grant(30);
+    const keepAlive = client.leases.keepAlive(lease.id);
     const watcher = client.watch(prefix("k/"));
     await watcher.created;
     await client.kv.put("k/1", "before", { lease: lease.id });
@@ -41,7 +41,7 @@ describe("client across a kill -9 and restart of its server", function () {
     assert.deepEqual(seen, ["k/1=before", "k/2=after"]);
     assert.equal((await client.kv.get("k/1"))?.string(), "before");
     assert.equal(keepAlive.signal.aborted, false);
-    assert.equal((await client.lease.timeToLive(lease.id))?.grantedTtl, 30);
+    assert.equal((await client.leases.timeToLive(lease.id))?.grantedTtl, 30);
     keepAlive.stop();
   });
 });

@@ -5,7 +5,6 @@ import { suggest } from "../../../src/cli/dispatch/suggestion.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../../../src/cli/errors/exit-codes.ts";
 import { defaultFormat, flagsFromEnvironment, formatOf, toConnectOptions } from "../../../src/cli/flags.ts";
-import { formatDuration, parseDuration } from "../../../src/cli/input/duration.ts";
 import { parseWholeNumber, targetFlags, toTarget } from "../../../src/cli/input/key-range-flags.ts";
 import { parseLeaseId } from "../../../src/cli/input/lease-id.ts";
 import { linesOf, readAll, readInput } from "../../../src/cli/input/stdin.ts";
@@ -14,6 +13,7 @@ import { withProgramName } from "../../../src/cli/program-name.ts";
 import { between, CompactedError, fromKey, MetaStoreError, prefix } from "../../../src/client/index.ts";
 import { AssertionError } from "../../../src/lib/assert.ts";
 import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts";
+import { formatDuration, parseDuration } from "../../../src/lib/settings.ts";
 
 const noFlags = { "insecure-skip-tls-verify": false };
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);

@@ -120,10 +120,10 @@ describe("A client connected to a cluster", () => {
         "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 5n, ttl: 9, error: "" }),
       },
     });
-    const { kv, lease, cluster, maintenance } = open({ endpoints: server.endpoint });
+    const { kv, leases, cluster, maintenance } = open({ endpoints: server.endpoint });
     const headerText = '"header":{"clusterId":"1","memberId":"2","revision":7,"raftTerm":3}';
     assert.equal(JSON.stringify(await kv.range("a")), `{${headerText},"kvs":[],"more":false,"count":0}`);
-    assert.equal(JSON.stringify(await lease.grant(9)), `{${headerText},"id":"5","ttl":9}`);
+    assert.equal(JSON.stringify(await leases.grant(9)), `{${headerText},"id":"5","ttl":9}`);
     assert.match(JSON.stringify(await cluster.memberList()), /"members":\[{"id":"17617348877210247714",/);
     assert.match(JSON.stringify(await maintenance.endpointStatus()), /"leader":"2"/);
     assert.equal(JSON.stringify(await maintenance.alarms()), '[{"memberId":"2","type":"noSpace"}]');

@@ -28,7 +28,7 @@ export function connectInOrder(options: ConnectOptions): MetaStoreClient {
 export function openClients(make = connectInOrder): (options: ConnectOptions) => MetaStoreClient {
   const clients: MetaStoreClient[] = [];
   afterEach(() => {
-    for (const client of clients.splice(0)) client.close();
+    for (const client of clients.splice(0)) client.destroy();
     stopFakeServers();
   });
   return (options) => {

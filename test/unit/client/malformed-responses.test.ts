@@ -23,7 +23,7 @@ describe("The client with the installed version of grpc-js", () => {
       message = whole;
       await client.kv.put("a", "1");
     } finally {
-      client.close();
+      client.destroy();
       server.close();
     }
   });

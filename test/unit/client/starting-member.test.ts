@@ -62,7 +62,7 @@ describe("Failover from a starting member that accepts connections but does not 
   });
 
   it("renews a lease through another member long before the connect timeout", async () => {
-    const { lease } = open({ endpoints, connectTimeoutMs: 60_000 });
-    assert.equal(await lease.keepAliveOnce(7n), 9);
+    const { leases } = open({ endpoints, connectTimeoutMs: 60_000 });
+    assert.equal(await leases.keepAliveOnce(7n), 9);
   });
 });

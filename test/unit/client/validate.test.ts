@@ -6,7 +6,7 @@ const wrong = (value: unknown): never => value as never;
 
 describe("The client's argument validation", () => {
   const client = connect("127.0.0.1:1");
-  const { kv, lease, auth, cluster, maintenance } = client;
+  const { kv, leases, auth, cluster, maintenance } = client;
 
   it("connect() accepts a string of endpoints, and names an invalid option in its TypeError", () => {
     assert.deepEqual(connect("a:1,b:2").endpoints, ["a:1", "b:2"]);
@@ -42,8 +42,8 @@ describe("The client's argument validation", () => {
       [() => kv.get("a", { timeoutMs: 0 }), /timeoutMs must be a positive number, not 0$/],
       [() => kv.get("a", { signal: wrong(new AbortController()) }), /signal must be an AbortSignal/],
       [() => kv.compact(wrong("5")), /^compact: the revision must be a non-negative integer, not "5"$/],
-      [() => lease.grant(2.5), /^lease.grant: the TTL must be a non-negative integer, not 2.5$/],
-      [() => lease.revoke(wrong("7")), /^lease.revoke: the id must be a signed 64-bit bigint, not "7"$/],
+      [() => leases.grant(2.5), /^leases.grant: the TTL must be a non-negative integer, not 2.5$/],
+      [() => leases.revoke(wrong("7")), /^leases.revoke: the id must be a signed 64-bit bigint, not "7"$/],
       [() => cluster.memberList(wrong({ linearizable: true })), /unknown option "linearizable"/],
       [() => cluster.memberAdd(wrong("http://a:1")), /the peer URLs must be an array of strings, not "http:/],
       [() => cluster.memberUpdate(1n, wrong("http://a:1")), /the peer URLs must be an array of strings/],
@@ -87,8 +87,8 @@ describe("The client's argument validation", () => {
         /^watch: unknown option "from"; valid options are startRevision, /,
       ],
       [() => client.watch("a", { only: wrong("puts") }), /only must be "put" or "delete", not "puts"$/],
-      [() => lease.keepAlive(wrong(7)), /the id must be a signed 64-bit bigint, not 7$/],
-      [() => lease.keepAlive(2n ** 63n), /not 9223372036854775808n$/],
+      [() => leases.keepAlive(wrong(7)), /the id must be a signed 64-bit bigint, not 7$/],
+      [() => leases.keepAlive(2n ** 63n), /not 9223372036854775808n$/],
       [() => kv.txn(wrong({ timeout: 1 })), /unknown option "timeout"/],
       [() => maintenance.snapshot(wrong({ endpoint: "a:1" })), /unknown option "endpoint"/],
       [() => op.put("a", "1", wrong({ ttl: 5 })), /unknown option "ttl"/],

@@ -239,7 +239,7 @@ describe("Failure of a client's watch", () => {
         },
         { code: "DATA_LOSS", message },
       );
-      client.close();
+      client.destroy();
     }
   });
 
@@ -252,6 +252,6 @@ describe("Failure of a client's watch", () => {
     });
     const client = connect(server.endpoint);
     await assert.rejects(client.watch("a").created, { message: rejection.message });
-    client.close();
+    client.destroy();
   });
 });

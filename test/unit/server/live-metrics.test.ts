@@ -83,10 +83,10 @@ describe("Metrics of a running server", () => {
     await client.kv.put("a", "2");
     await client.kv.txn().do(op.put("b", "1"), op.delete("a")).commit();
     const { header } = await client.kv.delete("b");
-    const lease = await client.lease.grant(60);
-    await client.lease.keepAliveOnce(lease.id);
-    await client.lease.revoke(lease.id);
-    await client.lease.grant(60);
+    const lease = await client.leases.grant(60);
+    await client.leases.keepAliveOnce(lease.id);
+    await client.leases.revoke(lease.id);
+    await client.leases.grant(60);
     await client.kv.put("c", "1");
     await client.maintenance.hashKv(0);
     await client.kv.compact(header.revision, { physical: true });

@@ -54,7 +54,7 @@ export class ServerFixture {
   }
 
   async end(): Promise<void> {
-    for (const client of this.#clients) client.close();
+    for (const client of this.#clients) client.destroy();
     for (const server of this.#servers) await server.close();
     rmSync(this.folder, { recursive: true, force: true });
   }

@@ -38,6 +38,6 @@ export class Admin {
   }
 
   close(): void {
-    this.client.close();
+    this.client.destroy();
   }
 }

@@ -91,11 +91,11 @@ describe("Certificate rotation", function () {
         }
         // A client that stayed connected with its old certificate would be disconnected in the last step.
         if (!reconnectsEachTime && used === identity) continue;
-        client.close();
+        client.destroy();
         used = identity;
         client = connect({ endpoints, tls: used });
       }
-      client.close();
+      client.destroy();
     };
     const writers = [false, false, true, true].map((reconnectsEachTime, i) =>
       write(reconnectsEachTime, `writer ${i}`),
@@ -122,7 +122,7 @@ describe("Certificate rotation", function () {
       retryRoundsMax: 1,
     });
     await assert.rejects(late.kv.put("late", "x", { timeoutMs: 3_000 }));
-    late.close();
+    late.destroy();
     // The two remaining members must form a quorum with only the new certificates.
     await members[0]!.stop();
     await members[1]!.put("two are left");

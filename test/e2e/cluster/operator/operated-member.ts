@@ -75,7 +75,7 @@ export class OperatedMember {
   }
 
   async close(): Promise<void> {
-    this.client.close();
+    this.client.destroy();
     await this.#process.kill();
   }
 }

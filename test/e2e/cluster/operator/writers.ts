@@ -93,7 +93,7 @@ export class Writers {
     try {
       await this.#running;
     } finally {
-      for (const client of this.#clients) client.close();
+      for (const client of this.#clients) client.destroy();
     }
   }
 

@@ -54,7 +54,7 @@ export class Connections {
         retryRoundsMax: 1,
       });
       // A call that starts after `close()` must not leave behind a client that reconnects forever.
-      if (this.#isClosed) client.close();
+      if (this.#isClosed) client.destroy();
       else this.#clients.set(member, client);
     }
     return client;
@@ -62,7 +62,7 @@ export class Connections {
 
   close(): void {
     this.#isClosed = true;
-    for (const client of this.#clients.values()) client.close();
+    for (const client of this.#clients.values()) client.destroy();
     this.#clients.clear();
   }
 }

@@ -57,10 +57,10 @@ export async function execute(
       return write(client, request, timeoutMs);
     case "leaseGrant": {
       const id = BigInt(request.lease);
-      return done((await client.lease.grant(request.ttlSeconds, { id, timeoutMs })).header);
+      return done((await client.leases.grant(request.ttlSeconds, { id, timeoutMs })).header);
     }
     case "leaseRevoke":
-      return done(await client.lease.revoke(BigInt(request.lease), { timeoutMs }));
+      return done(await client.leases.revoke(BigInt(request.lease), { timeoutMs }));
     case "compaction":
       return done(await client.kv.compact(request.revision, { timeoutMs }));
   }

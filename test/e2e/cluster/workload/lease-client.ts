@@ -94,7 +94,7 @@ export class LeaseClient {
     const member = this.#connections.pick();
     const callMs = performance.now();
     try {
-      await this.#connections.to(member).lease.keepAliveOnce(BigInt(lease), { timeoutMs: CALL_TIMEOUT_MS });
+      await this.#connections.to(member).leases.keepAliveOnce(BigInt(lease), { timeoutMs: CALL_TIMEOUT_MS });
       this.#recorder.count("leaseKeepAlive", "ok");
       return { callMs, returnMs: performance.now(), outcome: "renewed" };
     } catch (error) {

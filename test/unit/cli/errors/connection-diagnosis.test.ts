@@ -57,7 +57,7 @@ describe("withDiagnosis (the CLI's explanation of connection failures)", () => {
       assert.equal(report.endpoint, endpoints.replace(/^\w+:\/\//, ""));
       return report;
     } finally {
-      client.close();
+      client.destroy();
     }
   }
 

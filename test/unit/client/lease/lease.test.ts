@@ -53,7 +53,7 @@ describe("The client's lease keep-alive", () => {
         }),
       },
     });
-    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     for (let renewal = 0; renewal < 3; renewal++) assert.deepEqual(await once(keepAlive, "renewed"), [1]);
     keepAlive.stop();
     const gaps = times.slice(1).map((time, index) => time - times[index]!);
@@ -65,7 +65,7 @@ describe("The client's lease keep-alive", () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : 0)) },
     });
-    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     await once(keepAlive.signal, "abort");
     assert.ok(keepAlive.signal.reason instanceof MetaStoreError);
     assert.equal(keepAlive.signal.reason.etcdCode, "leaseNotFound");
@@ -75,7 +75,7 @@ describe("The client's lease keep-alive", () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 1 : undefined)) },
     });
-    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     await once(keepAlive, "renewed");
     const renewed = performance.now();
     await once(keepAlive.signal, "abort");
@@ -86,7 +86,7 @@ describe("The client's lease keep-alive", () => {
   it("continues on another endpoint when its connection breaks", async () => {
     const first = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 2) } });
     const second = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
-    const keepAlive = open({ endpoints: [first.endpoint, second.endpoint] }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: [first.endpoint, second.endpoint] }).leases.keepAlive(7n);
     assert.deepEqual(await once(keepAlive, "renewed"), [2]);
     first.kill();
     assert.deepEqual(await once(keepAlive, "renewed"), [3]);
@@ -101,7 +101,7 @@ describe("The client's lease keep-alive", () => {
         },
       },
     });
-    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     const [error] = await once(keepAlive, "lost");
     assert.equal((error as MetaStoreError).code, "PERMISSION_DENIED");
   });
@@ -117,12 +117,12 @@ describe("The client's lease keep-alive", () => {
         },
       },
     });
-    const { lease } = open({ endpoints: server.endpoint });
+    const { leases } = open({ endpoints: server.endpoint });
     const again = [7n, 8n].map(async (id) => {
-      const keepAlive = lease.keepAlive(id);
+      const keepAlive = leases.keepAlive(id);
       // Restart inside the listener, before the other keep-alive has been notified.
       const next = await new Promise<LeaseKeepAlive>((resolve) => {
-        keepAlive.once("lost", () => resolve(lease.keepAlive(id)));
+        keepAlive.once("lost", () => resolve(leases.keepAlive(id)));
       });
       assert.deepEqual(await once(next, "renewed"), [60]);
     });
@@ -135,15 +135,15 @@ describe("The client's lease keep-alive", () => {
       duplex: { "Lease/LeaseKeepAlive": renewing((_request, id) => (id === 7n ? 30 : 0)) },
     });
     const client = open({ endpoints: server.endpoint });
-    assert.equal(await client.lease.keepAliveOnce(7n), 30);
-    await assert.rejects(client.lease.keepAliveOnce(8n), { etcdCode: "leaseNotFound" });
+    assert.equal(await client.leases.keepAliveOnce(7n), 30);
+    await assert.rejects(client.leases.keepAliveOnce(8n), { etcdCode: "leaseNotFound" });
     const absent = open({ endpoints: `127.0.0.1:${await unusedPort()}`, retryRoundsMax: 1 });
-    await assert.rejects(absent.lease.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "not-applied" });
+    await assert.rejects(absent.leases.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "not-applied" });
     const dying = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": (call) => call.on("data", () => dying.kill()) },
     });
-    const { lease } = open({ endpoints: dying.endpoint, retryRoundsMax: 1 });
-    await assert.rejects(lease.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "unknown" });
+    const { leases } = open({ endpoints: dying.endpoint, retryRoundsMax: 1 });
+    await assert.rejects(leases.keepAliveOnce(7n), { code: "UNAVAILABLE", outcome: "unknown" });
   });
 
   it("counts the TTL from the lease grant if this client granted the lease and no renewal is confirmed", async () => {
@@ -156,10 +156,10 @@ describe("The client's lease keep-alive", () => {
       },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
     });
-    const { lease } = open({ endpoints: server.endpoint });
+    const { leases } = open({ endpoints: server.endpoint });
     const startedMs = performance.now();
-    const short = lease.keepAlive((await lease.grant(1)).id);
-    const long = lease.keepAlive((await lease.grant(60)).id);
+    const short = leases.keepAlive((await leases.grant(1)).id);
+    const long = leases.keepAlive((await leases.grant(60)).id);
     await once(short.signal, "abort");
     const tookMs = performance.now() - startedMs;
     assert.ok(tookMs > 900 && tookMs < 1_200, `lost after ${tookMs} ms`);
@@ -172,10 +172,10 @@ describe("The client's lease keep-alive", () => {
       unary: { "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 60, error: "" }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => undefined) },
     });
-    const { lease } = open({ endpoints: server.endpoint, timeoutMs: 600_000, connectTimeoutMs: 600_000 });
-    const granted = lease.grant(60);
+    const { leases } = open({ endpoints: server.endpoint, timeoutMs: 600_000, connectTimeoutMs: 600_000 });
+    const granted = leases.grant(60);
     skipTime(61_000);
-    assert.equal(lease.keepAlive((await granted).id).signal.aborted, false);
+    assert.equal(leases.keepAlive((await granted).id).signal.aborted, false);
   });
 
   it("subtracts the duration of a slow grant request from the lease's remaining TTL", async () => {
@@ -189,10 +189,10 @@ describe("The client's lease keep-alive", () => {
       },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => void renewals++) },
     });
-    const { lease } = open({ endpoints: server.endpoint, timeoutMs: 600_000 });
-    const { id } = await lease.grant(60);
+    const { leases } = open({ endpoints: server.endpoint, timeoutMs: 600_000 });
+    const { id } = await leases.grant(60);
     assert.equal(renewals, 0);
-    const { signal } = lease.keepAlive(id);
+    const { signal } = leases.keepAlive(id);
     assert.equal(signal.aborted, false);
     skipTime(20_000);
     assert.equal(signal.aborted, true);
@@ -206,11 +206,11 @@ describe("The client's lease keep-alive", () => {
       },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 60) },
     });
-    const { lease } = open({ endpoints: server.endpoint });
-    for (const id of [1n, 2n]) await lease.grant(1, { id });
+    const { leases } = open({ endpoints: server.endpoint });
+    for (const id of [1n, 2n]) await leases.grant(1, { id });
     await sleep(1_050);
-    assert.equal(lease.keepAlive(1n).signal.aborted, true);
-    const renewedByOthers = lease.keepAlive(2n);
+    assert.equal(leases.keepAlive(1n).signal.aborted, true);
+    const renewedByOthers = leases.keepAlive(2n);
     await once(renewedByOthers, "renewed");
     assert.equal(renewedByOthers.signal.aborted, false);
   });
@@ -218,7 +218,7 @@ describe("The client's lease keep-alive", () => {
   it("reports its AbortSignal as aborted once the lease's TTL has passed, even if the event loop is blocked", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
     const client = open({ endpoints: server.endpoint });
-    const [asked, thrower] = [client.lease.keepAlive(7n), client.lease.keepAlive(8n)];
+    const [asked, thrower] = [client.leases.keepAlive(7n), client.leases.keepAlive(8n)];
     const { signal } = asked;
     await once(thrower, "renewed");
     assert.equal(signal.aborted, false);
@@ -244,11 +244,11 @@ describe("The client's lease keep-alive", () => {
         },
       },
     });
-    const { lease } = open({ endpoints: server.endpoint });
-    const keepAlive = lease.keepAlive(7n);
+    const { leases } = open({ endpoints: server.endpoint });
+    const keepAlive = leases.keepAlive(7n);
     const startedMs = performance.now();
     await sleep(900);
-    const once7 = lease.keepAliveOnce(7n);
+    const once7 = leases.keepAliveOnce(7n);
     await once(keepAlive.signal, "abort");
     const tookMs = performance.now() - startedMs;
     assert.ok(tookMs > 1_900 && tookMs < 2_300, `lost after ${tookMs} ms`);
@@ -259,7 +259,7 @@ describe("The client's lease keep-alive", () => {
     const server = await startFakeServer({
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 2 ? undefined : 1)) },
     });
-    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     await sleep(1_500);
     assert.equal(keepAlive.signal.aborted, false);
   });
@@ -268,7 +268,7 @@ describe("The client's lease keep-alive", () => {
     this.timeout(15_000);
     const scripts = { duplex: { "Lease/LeaseKeepAlive": renewing(() => 5) } };
     const server = await startFakeServer(scripts);
-    const keepAlive = open({ endpoints: server.endpoint }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: server.endpoint }).leases.keepAlive(7n);
     await once(keepAlive, "renewed");
     const { random } = Math;
     // Force the longest possible delay between attempts.
@@ -288,7 +288,7 @@ describe("The client's lease keep-alive", () => {
       duplex: { "Lease/LeaseKeepAlive": renewing((request) => (request === 1 ? 2 : undefined)) },
     });
     const other = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 3) } });
-    const keepAlive = open({ endpoints: [silent.endpoint, other.endpoint] }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints: [silent.endpoint, other.endpoint] }).leases.keepAlive(7n);
     assert.deepEqual(await once(keepAlive, "renewed"), [2]);
     assert.deepEqual(await once(keepAlive, "renewed"), [3]);
   });
@@ -304,7 +304,7 @@ describe("The client's lease keep-alive", () => {
     };
     const start = () => startFakeServer({ duplex: { "Lease/LeaseKeepAlive": late } });
     const endpoints = [(await start()).endpoint, (await start()).endpoint, (await start()).endpoint];
-    const keepAlive = open({ endpoints }).lease.keepAlive(7n);
+    const keepAlive = open({ endpoints }).leases.keepAlive(7n);
     await once(keepAlive, "renewed");
     lateMs = 900;
     await sleep(6_000);
@@ -317,22 +317,22 @@ describe("The client's lease keep-alive", () => {
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
     });
     const client = open({ endpoints: server.endpoint });
-    const keepAlives = [7n, 8n, 9n, 7n].map((id) => client.lease.keepAlive(id));
+    const keepAlives = [7n, 8n, 9n, 7n].map((id) => client.leases.keepAlive(id));
     const [revoked, stopped, closed, both] = keepAlives.map(({ signal }) => signal);
     await once(keepAlives[2]!, "renewed");
     keepAlives[3]!.stop();
-    await client.lease.revoke(7n);
+    await client.leases.revoke(7n);
     assert.deepEqual([revoked!.aborted, both!.aborted], [true, true]);
     keepAlives[1]!.stop();
-    client.close();
+    client.destroy();
     assert.deepEqual([stopped!.aborted, closed!.aborted], [false, false]);
     await Promise.all([once(stopped!, "abort"), once(closed!, "abort")]);
   });
 
   it("does not abort its signal after stop() while another keep-alive renews the lease", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
-    const { lease } = open({ endpoints: server.endpoint });
-    const [stopped, other] = [lease.keepAlive(7n), lease.keepAlive(7n)];
+    const { leases } = open({ endpoints: server.endpoint });
+    const [stopped, other] = [leases.keepAlive(7n), leases.keepAlive(7n)];
     const { signal } = stopped;
     await once(other, "renewed");
     stopped.stop();
@@ -347,25 +347,25 @@ describe("The client's lease keep-alive", () => {
       unary: { "Lease/LeaseRevoke": () => encodeHeaderOnlyResponse({ header }) },
       duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) },
     });
-    const { lease } = open({ endpoints: server.endpoint });
-    const [first, second, other] = [1, 2, 3].map(() => lease.keepAlive(7n));
+    const { leases } = open({ endpoints: server.endpoint });
+    const [first, second, other] = [1, 2, 3].map(() => leases.keepAlive(7n));
     await once(other!, "renewed");
     first!.stop();
     second!.stop();
     await sleep(1_500);
     assert.equal(first!.signal.aborted, false);
-    await lease.revoke(7n);
+    await leases.revoke(7n);
     assert.deepEqual([first!.signal.aborted, second!.signal.aborted], [true, true]);
   });
 
   it("keeps renewing its lease if an event listener on another lease's keep-alive throws", async () => {
     const server = await startFakeServer({ duplex: { "Lease/LeaseKeepAlive": renewing(() => 1) } });
-    const { lease } = open({ endpoints: server.endpoint });
+    const { leases } = open({ endpoints: server.endpoint });
     const uncaught = await uncaughtBy(async () => {
-      lease.keepAlive(7n).once("renewed", () => {
+      leases.keepAlive(7n).once("renewed", () => {
         throw new Error("a bug in a listener");
       });
-      const other = lease.keepAlive(8n);
+      const other = leases.keepAlive(8n);
       await once(other, "renewed");
       await once(other, "renewed");
     });

@@ -229,7 +229,7 @@ describe("The client's Connection", () => {
     for (let i = 0; i < 30; i++) {
       const client = connect({ endpoints });
       await client.kv.get("a");
-      client.close();
+      client.destroy();
     }
     assert.ok(Math.min(...readCounts) > 0, `asked ${readCounts}`);
   });
@@ -268,7 +268,7 @@ describe("MetaStoreClient.setEndpoints()", () => {
   it("reports an unknown outcome for a lease renewal that was pending on a removed endpoint", async () => {
     const client = open({ endpoints: (await startServer()).endpoint, retryRoundsMax: 1 });
     await client.kv.get("a");
-    const renewal = assert.rejects(client.lease.keepAliveOnce(7n), { outcome: "unknown" });
+    const renewal = assert.rejects(client.leases.keepAliveOnce(7n), { outcome: "unknown" });
     await sleep(50);
     client.setEndpoints((await startServer()).endpoint);
     await renewal;
@@ -294,8 +294,8 @@ describe("MetaStoreClient.close()", () => {
     const unmade = absent.watch("a").created;
     await sleep(100);
     const startedMs = performance.now();
-    client.close();
-    absent.close();
+    client.destroy();
+    absent.destroy();
     await assert.rejects(read, {
       code: "CANCELLED",
       outcome: "not-applied",
@@ -312,10 +312,10 @@ describe("MetaStoreClient.close()", () => {
     for (let i = 0; i < 10; i++) {
       const client = connect(network.endpoint);
       const use = (): Promise<unknown> =>
-        Promise.allSettled([client.kv.get("a"), client.watch("a").created, client.lease.keepAliveOnce(1n)]);
+        Promise.allSettled([client.kv.get("a"), client.watch("a").created, client.leases.keepAliveOnce(1n)]);
       if (i % 2 === 0) await client.kv.get("a");
       const before = use();
-      client.close();
+      client.destroy();
       await Promise.all([before, use()]);
     }
     await sleep(300);
@@ -330,10 +330,10 @@ describe("MetaStoreClient.close()", () => {
     const client = connect({ endpoints: host.endpoint, timeoutMs: 200 });
     await assert.rejects(client.kv.get("a"), { code: "UNAVAILABLE" });
     assert.equal(sockets(), before + 1);
-    client.close();
+    client.destroy();
     const early = connect(host.endpoint);
     const unsent = assert.rejects(early.kv.get("a"), { code: "CANCELLED" });
-    early.close();
+    early.destroy();
     await unsent;
     for (let iterations = 0; iterations < 100 && sockets() > before; iterations++) await nextIteration();
     assert.equal(sockets(), before);

@@ -30,7 +30,7 @@ describe("The client over TLS", () => {
       const endpoints = `${host}:${port}`;
       const client = connect({ endpoints, tls: { ca }, timeoutMs: 2_000, retryRoundsMax: 1 });
       await assert.rejects(client.kv.get("a"));
-      client.close();
+      client.destroy();
     }
     assert.deepEqual([...new Set(serverNames)], ["localhost", false]);
   });
@@ -46,7 +46,7 @@ describe("The client over TLS", () => {
       const sent = once(other, "secureConnection").then(([socket]) => once(socket, "data"));
       assert.match(String(await Promise.race([sent, client.kv.get("a")])), /^PRI/);
     } finally {
-      client.close();
+      client.destroy();
       other.close();
     }
   });
@@ -59,7 +59,7 @@ describe("The client over TLS", () => {
     await assert.rejects(watcher[Symbol.asyncIterator]().next(), untrusted);
     await assert.rejects(watcher.created, untrusted);
     await assert.rejects(client.kv.put("a", "1"), untrusted);
-    client.close();
+    client.destroy();
   });
 
   it("keeps retrying a watch if one endpoint is down and the other has an untrusted certificate", async () => {
@@ -72,7 +72,7 @@ describe("The client over TLS", () => {
       const client = connect({ endpoints, tls: {}, timeoutMs: 300 });
       client.watch("a").once("error", assert.fail);
       for (let call = 0; call < 6; call++) await assert.rejects(client.kv.get("a"));
-      client.close();
+      client.destroy();
     });
     await Promise.all(watches);
   });
@@ -84,12 +84,12 @@ describe("The client over TLS", () => {
     server.setSecureContext({ cert: pem("other-name.cert"), key: pem("localhost.key") });
     const watcher = client.watch("a");
     watcher.once("error", assert.fail);
-    const keepAlive = client.lease.keepAlive(7n);
+    const keepAlive = client.leases.keepAlive(7n);
     keepAlive.once("lost", assert.fail);
     const sawCertificateError = async (each: EventEmitter): Promise<void> => {
       for await (const [{ message }] of on(each, "disconnected")) if (/certificate/.test(message)) return;
     };
     await Promise.all([sawCertificateError(watcher), sawCertificateError(keepAlive)]);
-    client.close();
+    client.destroy();
   });
 });

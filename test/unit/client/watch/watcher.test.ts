@@ -73,7 +73,7 @@ describe("Watcher", () => {
     feed = await startFeed();
   });
   afterEach(() => {
-    feed.client.close();
+    feed.client.destroy();
     stopFakeServers();
   });
 
@@ -151,7 +151,7 @@ describe("Watcher", () => {
       uncaught.map((error) => (error as Error).name),
       ["CompactedError", "CompactedError"],
     );
-    client.close();
+    client.destroy();
   });
 
   it("emits no further event after a listener has cancelled it", async () => {
@@ -196,7 +196,7 @@ describe("Watcher backpressure", () => {
       await take(slow, last - 10),
       Array.from({ length: last - 10 }, (_, index) => 11 + index),
     );
-    feed.client.close();
+    feed.client.destroy();
   });
 
   it("lets an event listener switch the client to other endpoints while too many watch events are buffered", async () => {
@@ -211,8 +211,8 @@ describe("Watcher backpressure", () => {
     });
     assert.deepEqual(uncaught, []);
     assert.deepEqual(other.created, [["a", 31]]);
-    feed.client.close();
-    other.client.close();
+    feed.client.destroy();
+    other.client.destroy();
   });
 
   it("delivers the fully received revisions if the watch is paused in the middle of a large fragmented response", async () => {
@@ -252,6 +252,6 @@ describe("Watcher backpressure", () => {
     }
     assert.deepEqual(taken.slice(0, 8), [10, 11, 12, 12, 13, 14, 14, 15]);
     assert.ok(starts[1]! > 18 && starts[1]! < 30, `recreated from revision ${starts[1]}`);
-    client.close();
+    client.destroy();
   });
 });

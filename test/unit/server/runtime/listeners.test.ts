@@ -74,7 +74,7 @@ describe("The server's set of listening ports", () => {
     try {
       await client.kv.put("a", "1");
     } finally {
-      client.close();
+      client.destroy();
     }
   };
 
@@ -194,7 +194,7 @@ describe("The server's set of listening ports", () => {
     try {
       await client.kv.put("a", "1");
     } finally {
-      client.close();
+      client.destroy();
     }
   });
 

@@ -23,7 +23,7 @@ describe("Member with --auto-tls and --peer-auto-tls", () => {
   const fixture = new ServerFixture();
   let client: MetaStoreClient | undefined;
   after(async () => {
-    client?.close();
+    client?.destroy();
     await fixture.end();
   });
 

@@ -1,6 +1,27 @@
-/** Parses and formats durations on the command line. */
+/** Reads the settings that the CLI and the client library share: environment variables, durations and booleans. */
 
-import { UsageError } from "../../lib/errors.ts";
+import { UsageError } from "./errors.ts";
+
+/** Environment variables by name, such as `process.env`. */
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Returns the value of the variable `METASTORE_<name>`, or else of etcdctl's variable for the same setting. An
+ * empty variable counts as unset.
+ */
+export function environmentSetting(
+  environment: Environment,
+  name: string,
+  etcdctlName = name,
+): string | undefined {
+  return environment[`METASTORE_${name}`] || environment[`ETCDCTL_${etcdctlName}`] || undefined;
+}
+
+/** Parses a boolean in Go's spellings (1, t, true, 0, f, false). Returns undefined for any other text. */
+export function parseBoolean(value: string): boolean | undefined {
+  if (/^(1|t|true)$/i.test(value)) return true;
+  return /^(0|f|false)$/i.test(value) ? false : undefined;
+}
 
 const unitMs = new Map([
   ["ms", 1],

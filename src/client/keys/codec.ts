@@ -1,0 +1,182 @@
+/** Codecs, which convert between the stored bytes of a value and the application's type. */
+
+import { toBytes } from "../../lib/bytes.ts";
+import { type Bytes, toByteString } from "../kv/key.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import type { Scope } from "../scope.ts";
+import { checkArgument, describeValue, type Kind } from "../validate.ts";
+import { InvalidValueError } from "./errors.ts";
+
+/**
+ * Converts values to and from their stored bytes. Use {@link json} or {@link text}, or implement this
+ * interface for another format.
+ *
+ * @typeParam T - The type of the decoded values.
+ */
+export interface Codec<T> {
+  /** Converts a value to the bytes to store. It throws if the value cannot be stored. */
+  encode(value: T): Bytes;
+  /** Converts stored bytes to a value. It throws or rejects if the bytes are invalid. */
+  decode(bytes: Buffer): T | Promise<T>;
+}
+
+/**
+ * A validator that implements [Standard Schema](https://standardschema.dev), as zod, valibot and ArkType do.
+ *
+ * @typeParam T - The type of a valid value.
+ */
+export interface StandardSchema<T> {
+  /** The properties that Standard Schema defines. */
+  readonly "~standard": {
+    /** Validates a value. */
+    readonly validate: (value: unknown) => SchemaResult<T> | Promise<SchemaResult<T>>;
+  };
+}
+
+/**
+ * The result of a {@link StandardSchema} validator: the valid value, or the reasons for rejecting it.
+ *
+ * @typeParam T - The type of a valid value.
+ */
+export type SchemaResult<T> =
+  | {
+      /** The valid value, after any conversions that the schema defines. */
+      readonly value: T;
+      /** Absent, because the value is valid. */
+      readonly issues?: undefined;
+    }
+  | {
+      /** The reasons for rejecting the value. */
+      readonly issues: readonly {
+        /** Describes what is wrong. */
+        readonly message: string;
+        /** The property names that lead to the invalid part of the value. */
+        readonly path?: readonly unknown[] | undefined;
+      }[];
+    };
+
+/**
+ * A key with its decoded value.
+ *
+ * @typeParam T - The type of the value.
+ */
+export interface Entry<T> {
+  /** The key without the prefix of the view, decoded as UTF-8. */
+  readonly key: string;
+  /** The decoded value. */
+  readonly value: T;
+  /** The revision of the key's latest change. Pass it as `ifRevision` to write only if the key is unchanged. */
+  readonly revision: number;
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** The codec for values that are UTF-8 text. It rejects bytes that are not valid UTF-8. */
+export const text: Codec<string> = { encode: (value) => value, decode: (bytes) => utf8.decode(bytes) };
+
+/**
+ * Creates a codec for JSON values.
+ *
+ * @typeParam T - The type of the values. Without a validator, the type is not checked at run time.
+ * @param validator - A {@link StandardSchema} such as a zod schema, or a function that returns the valid value
+ *   and throws for an invalid one. It checks the values that are read and the values that are written.
+ * @returns The codec.
+ * @throws TypeError if `validator` is neither a function nor a Standard Schema.
+ *
+ * @example
+ * ```ts
+ * const port = json((value) => {
+ *   if (typeof value !== "number") throw new Error("expected a number");
+ *   return value;
+ * });
+ * await client.view("ports/", port).put("api", 8080);
+ * ```
+ */
+export function json<T = unknown>(
+  validator?: StandardSchema<T> | ((value: unknown) => T | Promise<T>),
+): Codec<T> {
+  const validate = validator === undefined ? (value: unknown) => value as T : toFunction(validator);
+  return {
+    encode(value) {
+      const encoded = JSON.stringify(value);
+      if (encoded === undefined) throw new TypeError(`JSON cannot represent ${describeValue(value)}`);
+      return encoded;
+    },
+    decode: (bytes) => validate(JSON.parse(utf8.decode(bytes))),
+  };
+}
+
+function toFunction<T>(
+  validator: StandardSchema<T> | ((value: unknown) => T | Promise<T>),
+): (value: unknown) => T | Promise<T> {
+  // Some schemas, such as ArkType's, are also functions, so the schema interface takes precedence.
+  const schema = (validator as Partial<StandardSchema<T>> | null)?.["~standard"];
+  if (schema === undefined && typeof validator === "function") return validator;
+  if (typeof schema?.validate !== "function") {
+    const actual = describeValue(validator);
+    throw new TypeError(`json: the validator must be a function or a Standard Schema, not ${actual}`);
+  }
+  return async (value) => {
+    const result = await schema.validate(value);
+    if (result.issues === undefined) return result.value;
+    const reasons = result.issues.map(({ message, path = [] }) => {
+      const names = path.map((segment) => String((segment as { key?: unknown }).key ?? segment));
+      return names.length === 0 ? message : `${names.join(".")}: ${message}`;
+    });
+    throw new Error(reasons.join("; "), { cause: result.issues });
+  };
+}
+
+const codecKind: Kind = {
+  description: "a codec such as json() or text",
+  matches: (value) => {
+    const codec = value as Partial<Codec<unknown>> | undefined;
+    // A zod schema has methods with these names too, but it does not convert bytes.
+    const hasMethods = typeof codec?.encode === "function" && typeof codec.decode === "function";
+    return hasMethods && !("~standard" in codec);
+  },
+};
+
+/** Throws a TypeError if `codec` is not a codec. */
+export function checkCodec(call: string, codec: unknown): void {
+  checkArgument(call, "the codec", codec, codecKind);
+}
+
+/**
+ * Decodes the value of a key-value pair that was read in `scope`.
+ *
+ * @throws InvalidValueError if the codec rejects the value.
+ */
+export async function decodeEntry<T>(
+  scope: Scope,
+  codec: Codec<T>,
+  operation: string,
+  kv: KeyValue,
+): Promise<Entry<T>> {
+  try {
+    return { key: kv.keyString(), value: await codec.decode(kv.value), revision: kv.modRevision };
+  } catch (error) {
+    throw new InvalidValueError(operation, scope.fullKey(kv.key), kv.modRevision, error);
+  }
+}
+
+/**
+ * Encodes a value, and decodes the result again to ensure that readers with the same codec accept it.
+ *
+ * @throws InvalidValueError if the codec rejects the value.
+ */
+export async function encodeValue<T>(
+  scope: Scope,
+  codec: Codec<T>,
+  operation: string,
+  key: Bytes,
+  value: T,
+): Promise<Buffer> {
+  try {
+    const bytes = toBytes(toByteString(codec.encode(value)));
+    await codec.decode(bytes);
+    return bytes;
+  } catch (error) {
+    throw new InvalidValueError(operation, scope.fullKey(key), undefined, error);
+  }
+}

@@ -1,0 +1,62 @@
+/** The errors of conditional writes and typed views. None of these errors changes the store. */
+
+import { grpcCode } from "../../lib/errors.ts";
+import { MetaStoreError } from "../errors.ts";
+
+/** The error for a conditional write whose key is not at the expected revision. Nothing was written. */
+export class ConflictError extends MetaStoreError {
+  /** The name of the error class. */
+  override readonly name: string = "ConflictError";
+  /** The revision of the key's latest change, or 0 if the key does not exist. */
+  readonly revision: number;
+
+  /** @internal */
+  constructor(operation: string, key: string, message: string, revision: number) {
+    super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation, key });
+    this.revision = revision;
+  }
+}
+
+/** The error with which `create` fails if the key already exists. Nothing was written. */
+export class ExistsError extends ConflictError {
+  /** Always `"ExistsError"`. */
+  override readonly name = "ExistsError";
+
+  /** @internal */
+  constructor(key: string, revision: number) {
+    super("create", key, "the key already exists", revision);
+  }
+}
+
+/** The error with which {@link View.update} fails if the key does not exist. */
+export class NotFoundError extends MetaStoreError {
+  /** Always `"NotFoundError"`. */
+  override readonly name = "NotFoundError";
+
+  /** @internal */
+  constructor(operation: string, key: string, message: string) {
+    super({ grpc: grpcCode.notFound, message, endpoint: "", operation, key });
+  }
+}
+
+/**
+ * The error for a value that a {@link Codec} rejects, such as invalid JSON or an object that does not match
+ * its schema. `key` names the key, and `cause` is the codec's error.
+ */
+export class InvalidValueError extends MetaStoreError {
+  /** Always `"InvalidValueError"`. */
+  override readonly name = "InvalidValueError";
+  /**
+   * The revision at which the invalid value was stored. It is undefined if the client rejected the value before
+   * writing it.
+   */
+  readonly revision: number | undefined;
+
+  /** @internal */
+  constructor(operation: string, key: string, revision: number | undefined, cause: unknown) {
+    const subject = revision === undefined ? "the new value" : `the value stored at revision ${revision}`;
+    const message = `${subject} is invalid: ${(cause as Error | undefined)?.message ?? String(cause)}`;
+    super({ grpc: grpcCode.invalidArgument, message, endpoint: "", operation, key, cause });
+    this.revision = revision;
+  }
+}

@@ -1,0 +1,195 @@
+/** Typed views, which encode and decode the values under one key prefix. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { allKeys, checkKey } from "../kv/key.ts";
+import { op } from "../kv/txn.ts";
+import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { backoffMs } from "../transport/backoff.ts";
+import { checkArgument, checkOptions, kinds } from "../validate.ts";
+import { type Codec, decodeEntry, type Entry, encodeValue } from "./codec.ts";
+import { ConflictError, NotFoundError } from "./errors.ts";
+import { type ListOptions, listOptionKinds, readPages } from "./list.ts";
+import { type GetOptions, readKey } from "./read.ts";
+import {
+  type ConditionOptions,
+  type CreateOptions,
+  commitIf,
+  type Deleted,
+  deleteKeys,
+  type WriteOptions,
+  type Written,
+  writeKey,
+} from "./write.ts";
+
+/**
+ * Options of {@link View.update}. `timeoutMs` covers all attempts together.
+ *
+ * @typeParam T - The type of the values.
+ */
+export interface UpdateOptions<T> extends CallOptions {
+  /**
+   * The value to pass to the update function if the key does not exist.
+   *
+   * @defaultValue The update fails if the key does not exist
+   */
+  readonly initial?: T;
+}
+
+/**
+ * The keys under one prefix, with values of one type. Create it with {@link Namespace.view}.
+ *
+ * Keys are given and returned without the prefix. Every method that reads or writes a value fails with an
+ * {@link InvalidValueError} if the codec rejects the value. The methods otherwise fail like the methods of
+ * {@link Namespace} with the same names.
+ *
+ * @typeParam T - The type of the values.
+ */
+export class View<T> {
+  readonly #scope: Scope;
+  readonly #codec: Codec<T>;
+
+  /** @internal */
+  constructor(scope: Scope, codec: Codec<T>) {
+    this.#scope = scope;
+    this.#codec = codec;
+  }
+
+  /**
+   * Reads and decodes one key.
+   *
+   * @param key - The key, without the view's prefix.
+   * @param options - The revision and consistency of the read, timeout and cancellation.
+   * @returns The value and its revision, or undefined if the key does not exist.
+   */
+  async get(key: string, options: GetOptions = {}): Promise<Entry<T> | undefined> {
+    const kv = await readKey(this.#scope, key, options);
+    return kv && decodeEntry(this.#scope, this.#codec, "get", kv);
+  }
+
+  /**
+   * Encodes and stores a value, creating the key or replacing its value.
+   *
+   * @param key - The key, without the view's prefix.
+   * @param value - The value.
+   * @param options - The TTL, the expected revision, timeout and cancellation.
+   * @returns The revision of the write.
+   * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
+   */
+  put(key: string, value: T, options: WriteOptions = {}): Promise<Written> {
+    return this.#write("put", key, value, options);
+  }
+
+  /**
+   * Encodes and stores a value if the key does not exist.
+   *
+   * @param key - The key, without the view's prefix.
+   * @param value - The value.
+   * @param options - The TTL, timeout and cancellation.
+   * @returns The revision of the write.
+   * @throws {@link ExistsError} if the key exists.
+   */
+  create(key: string, value: T, options: CreateOptions = {}): Promise<Written> {
+    return this.#write("create", key, value, options);
+  }
+
+  /**
+   * Replaces a value with the result of a function, without overwriting concurrent changes. If another client
+   * changes the key first, the function is called again with the newer value. The key keeps its lease.
+   *
+   * @param key - The key, without the view's prefix.
+   * @param change - Computes the new value. It can run several times, so it should have no side effects.
+   * @param options - The value to start from if the key does not exist, timeout and cancellation.
+   * @returns The new value and its revision.
+   * @throws {@link NotFoundError} if the key does not exist and `initial` is not given.
+   * @throws {@link ConflictError} if the key still changes concurrently when the timeout is about to expire.
+   * @throws {@link OutcomeUnknownError} if the write may have been applied. Such a write is never retried.
+   *
+   * @example
+   * ```ts
+   * const counters = client.view("counters/", json<number>());
+   * const { value } = await counters.update("visits", (count) => count + 1, { initial: 0 });
+   * console.log(value); // => 1
+   * ```
+   */
+  async update(
+    key: string,
+    change: (value: T) => T | Promise<T>,
+    options: UpdateOptions<T> = {},
+  ): Promise<Entry<T>> {
+    checkKey("update", key);
+    checkArgument("update", "the second argument", change, kinds.callback);
+    checkOptions("update", options, { ...callOptionKinds, initial: kinds.any });
+    const scope = this.#scope;
+    const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+    const attempt = async (): Promise<Entry<T>> => {
+      const kv = await scope.kv.get(key, callOptions());
+      if (kv === undefined && options.initial === undefined) {
+        const message = "the key does not exist; pass the option initial to create it";
+        throw new NotFoundError("update", scope.fullKey(key), message);
+      }
+      const old = kv ? (await decodeEntry(scope, this.#codec, "update", kv)).value : options.initial!;
+      const value = await change(old);
+      const bytes = await encodeValue(scope, this.#codec, "update", key, value);
+      const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
+      const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, callOptions());
+      return { key, value, revision: header.revision };
+    };
+    return scope.run("update", key, async () => {
+      for (let round = 1; ; round++) {
+        try {
+          return await attempt();
+        } catch (error) {
+          const isOwnConflict = error instanceof ConflictError && error.key === scope.fullKey(key);
+          const delayMs = backoffMs(round) * Math.random();
+          // A write that starts just before the deadline would time out with an unknown outcome.
+          if (!isOwnConflict || callOptions().timeoutMs < delayMs + lastAttemptMs) throw error;
+          await sleep(delayMs);
+        }
+      }
+    });
+  }
+
+  /**
+   * Deletes one key. Deleting a key that does not exist is not an error.
+   *
+   * @param key - The key, without the view's prefix.
+   * @param options - The expected revision, timeout and cancellation.
+   * @returns The number of deleted keys, which is 0 or 1.
+   * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
+   */
+  async delete(key: string, options: ConditionOptions = {}): Promise<Deleted> {
+    checkKey("delete", key);
+    return this.#scope.run("delete", key, () => deleteKeys(this.#scope, key, options));
+  }
+
+  /**
+   * Reads and decodes all keys of the view at one revision, in pages.
+   *
+   * @param options - The revision, the page size, the timeout of each page, and cancellation.
+   * @returns The entries, in ascending key order.
+   */
+  list(options: Omit<ListOptions, "keysOnly"> = {}): AsyncIterable<Entry<T>> {
+    const { keysOnly: _, ...optionKinds } = listOptionKinds;
+    checkOptions("list", options, optionKinds);
+    const scope = this.#scope;
+    const codec = this.#codec;
+    return {
+      async *[Symbol.asyncIterator]() {
+        for await (const { kvs } of readPages(scope, "list", allKeys, options))
+          for (const kv of kvs) yield await decodeEntry(scope, codec, "list", kv);
+      },
+    };
+  }
+
+  async #write(operation: "put" | "create", key: string, value: T, options: WriteOptions): Promise<Written> {
+    checkKey(operation, key);
+    return this.#scope.run(operation, key, async () => {
+      const bytes = await encodeValue(this.#scope, this.#codec, operation, key, value);
+      return writeKey(this.#scope, operation, key, bytes, options);
+    });
+  }
+}
+
+/** Minimum time before the deadline that `update` needs in order to try again after a conflict, in milliseconds. */
+const lastAttemptMs = 250;

@@ -1,0 +1,224 @@
+/** The high-level API of the client: everyday calls and coordination, all within one key prefix. */
+
+import { toUtf8 } from "../lib/bytes.ts";
+import { type Codec, checkCodec } from "./keys/codec.ts";
+import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
+import { type GetOptions, readKey } from "./keys/read.ts";
+import { View } from "./keys/view.ts";
+import {
+  type ConditionOptions,
+  type CreateOptions,
+  type Deleted,
+  deleteKeys,
+  type WriteOptions,
+  type Written,
+  writeKey,
+} from "./keys/write.ts";
+import { type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "./kv/key.ts";
+import type { KeyValue } from "./kv/key-value.ts";
+import { KvClient } from "./kv/kv.ts";
+import type { TxnBuilder } from "./kv/txn.ts";
+import type { CallOptions } from "./options.ts";
+import type { Scope } from "./scope.ts";
+import type { Watcher, WatchOptions } from "./watch/watcher.ts";
+
+/**
+ * The keys under one prefix. Every method adds the prefix to the keys that it is given, and removes the prefix
+ * from the keys that it returns. A {@link MetaStoreClient} is itself a namespace, with an empty prefix by
+ * default.
+ *
+ * Methods fail with a `TypeError` if an argument has the wrong type or an option is unknown. They fail with
+ * a {@link MetaStoreError} if a call to the server fails. If a write may have been applied in spite of the
+ * failure, the error is an {@link OutcomeUnknownError}.
+ */
+export class Namespace {
+  /** The low-level API for reads, writes and transactions in this namespace. It mirrors etcd's KV service. */
+  readonly kv: KvClient;
+  readonly #scope: Scope;
+
+  /** @internal */
+  constructor(scope: Scope) {
+    this.#scope = scope;
+    this.kv = new KvClient(scope.parts.caller, scope.prefix);
+  }
+
+  /** The complete prefix of this namespace, decoded as UTF-8. */
+  get prefix(): string {
+    return toUtf8(this.#scope.prefix.bytes);
+  }
+
+  /**
+   * Returns a namespace inside this one. It shares the client's connections and does not need to be closed.
+   *
+   * @param prefix - The prefix to add. Include the separator, as in `"shop/"`.
+   * @returns The namespace.
+   *
+   * @example
+   * ```ts
+   * await client.namespace("shop/").put("currency", "EUR");
+   * console.log((await client.get("shop/currency"))?.string()); // => EUR
+   * ```
+   */
+  namespace(prefix: Bytes): Namespace {
+    checkBytes("namespace", "the prefix", prefix);
+    return new Namespace(this.#scope.within(prefix));
+  }
+
+  /**
+   * Reads one key.
+   *
+   * @param key - The key.
+   * @param options - The revision and consistency of the read, timeout and cancellation.
+   * @returns The key-value pair, or undefined if the key does not exist.
+   *
+   * @example
+   * ```ts
+   * const colour = (await client.get("theme/colour"))?.string() ?? "blue";
+   * console.log(colour); // => blue
+   * ```
+   */
+  get(key: Bytes, options: GetOptions = {}): Promise<KeyValue | undefined> {
+    return readKey(this.#scope, key, options);
+  }
+
+  /**
+   * Stores a value under a key, creating the key or replacing its value. Resolves once the write is durable on
+   * a majority of the members. Without `ttl` or `lease`, the key does not expire, even if it had a TTL before.
+   *
+   * @param key - The key.
+   * @param value - The value. The whole request must fit in the server's `--max-request-bytes` (default 1.5
+   *   MiB).
+   * @param options - The TTL, the expected revision, timeout and cancellation.
+   * @returns The revision of the write.
+   * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
+   *
+   * @example Replace a value unless another client has changed it
+   * ```ts
+   * const { revision } = await client.put("greeting", "hello", { ttl: 30 });
+   * await client.put("greeting", "hello again", { ifRevision: revision });
+   * ```
+   */
+  put(key: Bytes, value: Bytes, options: WriteOptions = {}): Promise<Written> {
+    return this.#write("put", key, value, options);
+  }
+
+  /**
+   * Stores a value under a key that does not exist yet.
+   *
+   * @param key - The key.
+   * @param value - The value.
+   * @param options - The TTL, timeout and cancellation.
+   * @returns The revision of the write.
+   * @throws {@link ExistsError} if the key exists.
+   *
+   * @example
+   * ```ts
+   * await client.create("orders/7", "new");
+   * await client.create("orders/7", "new").catch((error) => console.log(error.name)); // => ExistsError
+   * ```
+   */
+  create(key: Bytes, value: Bytes, options: CreateOptions = {}): Promise<Written> {
+    return this.#write("create", key, value, options);
+  }
+
+  /**
+   * Deletes a key or a range of keys atomically. Deleting a key that does not exist is not an error.
+   *
+   * @param target - A key, or a range such as `prefix("jobs/")`.
+   * @param options - The expected revision of a single key, timeout and cancellation.
+   * @returns The number of deleted keys.
+   * @throws {@link ConflictError} if the key does not have the revision `ifRevision`.
+   */
+  async delete(target: KeyTarget, options: ConditionOptions = {}): Promise<Deleted> {
+    checkTarget("delete", target);
+    return this.#scope.run("delete", target, () => deleteKeys(this.#scope, target, options));
+  }
+
+  /**
+   * Reads a range of any size at one revision. Only one page is held in memory at a time.
+   *
+   * @param target - A range such as `prefix("jobs/")`, or a single key.
+   * @param options - The revision, the page size, the timeout of each page, and cancellation.
+   * @returns The key-value pairs, in ascending key order.
+   * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if the revision is compacted
+   *   before the last page has been read.
+   *
+   * @example
+   * ```ts
+   * await client.put("queue/1", "resize images");
+   * for await (const kv of client.list(prefix("queue/"))) {
+   *   console.log(kv.keyString(), kv.string()); // => queue/1 resize images
+   * }
+   * ```
+   */
+  list(target: KeyTarget, options: ListOptions = {}): Listing {
+    checkTarget("list", target);
+    return listKeys(this.#scope, target, options);
+  }
+
+  /**
+   * Returns a typed view of the keys under a prefix.
+   *
+   * @typeParam T - The type of the values.
+   * @param prefix - The prefix. Include the separator, as in `"config/"`.
+   * @param codec - Converts and validates the values, for example `json(schema)`.
+   * @returns The view.
+   *
+   * @example
+   * ```ts
+   * const deployments = client.view("deployments/", json<{ replicas: number }>());
+   * await deployments.put("api", { replicas: 3 });
+   * console.log((await deployments.get("api"))?.value.replicas); // => 3
+   * ```
+   */
+  view<T>(prefix: Bytes, codec: Codec<T>): View<T> {
+    checkBytes("view", "the prefix", prefix);
+    checkCodec("view", codec);
+    return new View(this.#scope.within(prefix), codec);
+  }
+
+  /**
+   * Starts building a transaction. This is a shorthand for {@link KvClient.txn}.
+   *
+   * @param options - Timeout and cancellation of the commit.
+   * @returns An empty transaction.
+   */
+  txn(options: CallOptions = {}): TxnBuilder {
+    return this.kv.txn(options);
+  }
+
+  /**
+   * Watches a key or a range of keys for changes. The watch resumes automatically after a lost connection,
+   * without missing or repeating events.
+   *
+   * @param target - A key, or a range such as `prefix("config/")`.
+   * @param options - The start revision, filters and cancellation.
+   * @returns The watcher. Iterate over it or listen to its `event` event. Failures of the watch are reported
+   *   through it.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   *
+   * @example Wait for a key to be written
+   * ```ts
+   * const watcher = client.watch("jobs/42/done");
+   * await watcher.created;
+   * await client.put("jobs/42/done", "yes");
+   * for await (const event of watcher) {
+   *   if (event.type === "put") break; // Leaving the loop cancels the watch.
+   * }
+   * ```
+   */
+  watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
+    return this.#scope.watch(target, options);
+  }
+
+  async #write(
+    operation: "put" | "create",
+    key: Bytes,
+    value: Bytes,
+    options: WriteOptions,
+  ): Promise<Written> {
+    checkKey(operation, key);
+    checkBytes(operation, "the value", value);
+    return this.#scope.run(operation, key, () => writeKey(this.#scope, operation, key, value, options));
+  }
+}

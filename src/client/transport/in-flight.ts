@@ -1,0 +1,49 @@
+/** Counts a client's unfinished calls, so that a graceful close can wait for them. */
+
+import { setMaxListeners } from "node:events";
+import { closedError } from "../errors.ts";
+
+/** The calls that a client has started and not finished, and whether the client still accepts new calls. */
+export class InFlightCalls {
+  readonly #closing = new AbortController();
+  #count = 0;
+  #onIdle: (() => void) | undefined;
+
+  constructor() {
+    setMaxListeners(0, this.#closing.signal);
+  }
+
+  /** A signal that is aborted when the client begins to close. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  /** Throws a MetaStoreError if the client has begun to close. */
+  assertOpen(): void {
+    if (this.closing.aborted) throw closedError();
+  }
+
+  begin(): void {
+    this.#count += 1;
+  }
+
+  end(): void {
+    this.#count -= 1;
+    this.#checkIdle();
+  }
+
+  /** Aborts the `closing` signal, and calls `onIdle`, if given, once no call is in flight. */
+  drain(onIdle?: () => void): void {
+    this.#closing.abort(closedError());
+    this.#onIdle = onIdle;
+    this.#checkIdle();
+  }
+
+  /** Waits for one event-loop iteration before it reports idleness, because one call often leads to another. */
+  #checkIdle(): void {
+    if (this.#count > 0 || this.#onIdle === undefined) return;
+    setImmediate(() => {
+      if (this.#count === 0) this.#onIdle?.();
+    });
+  }
+}
