@@ -345,5 +345,5 @@ assert(
 );
 assert(
   limits.watchQueueBytesMax > limits.requestSizeBytesMax,
-  "the queue of a watch stream must be larger than the largest write request",
+  "the limit on the bytes queued for a watch stream must exceed the maximum size of a write request",
 );

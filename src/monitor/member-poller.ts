@@ -18,7 +18,7 @@ export interface PollResult {
   readonly status: MemberStatus | undefined;
   readonly failure: string | undefined;
   /**
-   * True if the member is considered slow rather than unreachable: its status request timed out, but the
+   * True if the member is considered late rather than unreachable: its status request timed out, but the
    * grace period for silent members has not ended yet.
    */
   readonly isLate: boolean;
@@ -47,8 +47,8 @@ export interface PollTimeouts {
    */
   readonly timeoutMs: number;
   /**
-   * Grace period for a member whose status requests time out. The member is reported as slow until it has
-   * been silent for this long, and as unreachable afterwards. Default: 0.
+   * Grace period for a member whose status requests time out. The member's state is "late" until it has not
+   * responded for this long, and "unreachable" afterwards. Default: 0.
    */
   readonly graceMs?: number;
 }

@@ -149,7 +149,7 @@ function diagnoseHandshake(
       };
     default:
       return {
-        why: `the server's certificate is not trusted: ${untrusted.get(verifyError) ?? verifyError}`,
+        why: untrusted.get(verifyError) ?? `the server's certificate is not trusted: ${verifyError}`,
         hint:
           tls?.ca === undefined
             ? "pass the CA that signed the certificate with --cacert FILE"
@@ -158,9 +158,9 @@ function diagnoseHandshake(
   }
 }
 
-const unknownCaText = "it is signed by an unknown CA";
+const unknownCaText = "the server's certificate is not trusted: it is signed by an unknown CA";
 const untrusted = new Map([
-  ["DEPTH_ZERO_SELF_SIGNED_CERT", "it is self-signed"],
+  ["DEPTH_ZERO_SELF_SIGNED_CERT", "the server's certificate is not trusted: it is self-signed"],
   ["SELF_SIGNED_CERT_IN_CHAIN", unknownCaText],
   ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", unknownCaText],
   ["UNABLE_TO_GET_ISSUER_CERT", unknownCaText],

@@ -59,7 +59,7 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/^The following errors? occurred:\s*/, ""],
   [/Missing required flag (\S+)/g, "missing required flag --$1"],
   [/Flag (--\S+) expects a value/, "$1 requires a value"],
-  [/Expected (--\S+?)=(.*) to be one of: /, "invalid value $2 for $1; expected one of: "],
+  [/Expected (--\S+?)=(.*) to be one of: (.*)/, "invalid value $2 for $1; expected one of: $3"],
   [/(--[\w-]+)=.* cannot also be provided when using (--[\w-]+)/g, "$1 and $2 cannot be used together"],
   [/\s*\n\s*/g, "; "],
 ];

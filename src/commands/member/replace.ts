@@ -64,8 +64,8 @@ Start the new member with an empty data directory while this command is waiting.
       old === undefined ? connected.client : await this.#remove(old, connected, list, { name, peerUrls });
     if (old !== undefined) {
       const rest = `metastore member add ${shellWord(name)} --peer-urls ${shellWord(peerUrls.join(","))} --learner`;
-      const notice = `removed ${memberLabel(old)}; if this command is interrupted, run it again. If the second run cannot find ${args.member}, add the new member with:`;
-      out.notice(withProgramName(`${notice} ${rest}`));
+      const notice = `removed ${memberLabel(old)}; if this command is interrupted, run it again. If the second run cannot find ${args.member}, add the new member with: ${rest}`;
+      out.notice(withProgramName(notice));
     }
     const added =
       existingLearner === undefined
@@ -76,8 +76,11 @@ Start the new member with an empty data directory while this command is waiting.
     const removed = old === undefined ? {} : { removed: toHexId(old.id) };
     if (out.isJson) await out.json({ ...removed, member: toMemberRecord(added.member), command });
     else {
-      const place = old === undefined ? "" : ` in place of ${toHexId(old.id)}`;
-      await out.line(`Member ${id} added as learner${place}\n\nStart it with:\n${command}\n`);
+      const summary =
+        old === undefined
+          ? `Member ${id} added as learner`
+          : `Member ${id} added as learner in place of ${toHexId(old.id)}`;
+      await out.line(`${summary}\n\nStart it with:\n${command}\n`);
       if (note !== undefined) out.notice(note);
     }
     if (old?.isLearner) return;

@@ -39,7 +39,7 @@ export default class RoleGrant extends ConnectedCommand {
     const type = args.type === "readwrite" ? "readWrite" : (args.type as PermissionType);
     await client.auth.roleGrantPermission(args.role, type, target);
     if (out.isJson) await out.json({ role: args.role, type, granted: true });
-    else await out.line(`role ${args.role} may ${verbs[type]} ${keysText(args.key, args.rangeEnd, flags)}`);
+    else await out.line(grantedText(args, verbs[type], flags));
   }
 }
 
@@ -49,9 +49,16 @@ const verbs: Readonly<Record<PermissionType, string>> = {
   readWrite: "read and write",
 };
 
-function keysText(key: string, rangeEnd: string | undefined, flags: TargetFlags): string {
+function grantedText(
+  { role, key, rangeEnd }: { role: string; key: string; rangeEnd?: string | undefined },
+  access: string,
+  flags: TargetFlags,
+): string {
   const first = toLine(Buffer.from(key));
-  if (flags.prefix) return key === "" ? "every key" : `every key that starts with ${first}`;
-  if (flags["from-key"]) return `every key from ${first} onward`;
-  return rangeEnd ? `the keys from ${first} up to ${toLine(Buffer.from(rangeEnd))}` : first;
+  if (flags.prefix && key === "") return `role ${role} may ${access} every key`;
+  if (flags.prefix) return `role ${role} may ${access} every key that starts with ${first}`;
+  if (flags["from-key"]) return `role ${role} may ${access} every key from ${first} onward`;
+  if (rangeEnd)
+    return `role ${role} may ${access} the keys from ${first} up to ${toLine(Buffer.from(rangeEnd))}`;
+  return `role ${role} may ${access} ${first}`;
 }

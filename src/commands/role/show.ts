@@ -29,8 +29,9 @@ export default class RoleShow extends ConnectedCommand {
     }
     for (const { type, key, rangeEnd } of permissions) {
       const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
-      const end = isOpen ? " and all following keys" : rangeEnd.length === 0 ? "" : ` to ${toLine(rangeEnd)}`;
-      await out.line(`${type} ${toLine(key)}${end}`);
+      if (isOpen) await out.line(`${type} ${toLine(key)} and all following keys`);
+      else if (rangeEnd.length === 0) await out.line(`${type} ${toLine(key)}`);
+      else await out.line(`${type} ${toLine(key)} to ${toLine(rangeEnd)}`);
     }
     if (permissions.length === 0) out.remark("no permissions");
   }

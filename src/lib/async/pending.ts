@@ -43,7 +43,10 @@ export class Pending<T> implements PromiseLike<T> {
    * `promise()` also counts as registering it.
    */
   listen(listener: PendingListener<T>): void {
-    assert(this.#listener === undefined, "a pending result can have only one listener");
+    assert(
+      this.#listener === undefined,
+      "a second callback was registered for the result of an asynchronous operation that supports only one callback",
+    );
     this.#listener = listener;
     if (this.#isSettled) this.#notify(listener);
   }

@@ -195,11 +195,14 @@ function common(family: MetricFamily): { name: string; help: string; labelNames:
 
 function sortedLabels(family: MetricFamily, labels: Labels): Record<string, string> {
   const names = labelNames(family);
-  assert(Object.keys(labels).length === names.length, `${family.name} takes the labels ${names.join(", ")}`);
+  assert(
+    Object.keys(labels).length === names.length,
+    `the metric ${family.name} takes the labels ${names.join(", ")}, but was given a different number of labels`,
+  );
   const sorted: Record<string, string> = {};
   for (const name of [...names].sort()) {
     const value = labels[name];
-    assert(value !== undefined, `${family.name} needs a value for its label ${name}`);
+    assert(value !== undefined, `the metric ${family.name} needs a value for its label ${name}`);
     sorted[name] = value;
   }
   return sorted;

@@ -27,6 +27,6 @@ export async function checkDigest(blocks: AsyncIterable<Uint8Array>, name: strin
   }
   const sha256 = Buffer.from(tail);
   if (!sha256.equals(digest.finish()))
-    throw corruptBackupError(name, "its SHA-256 does not match its contents");
+    throw corruptBackupError(name, "the file's SHA-256 does not match its contents");
   return { sizeBytes, sha256 };
 }

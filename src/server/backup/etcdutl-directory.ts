@@ -35,7 +35,7 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
   if ((await withoutFailedSpare(fs, wal, names)).join() !== FIRST_SEGMENT)
     throw usedByEtcd(
       path,
-      "its WAL directory has unexpected files, probably because etcd is running on it or has run on it",
+      "the WAL directory has unexpected files, probably because etcd is running on it or has run on it",
     );
   const file = await BackupFile.open(fs, join(wal, FIRST_SEGMENT));
   try {
@@ -45,7 +45,7 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
     if (!(await isZeroFrom(file, log.sizeBytes)))
       throw usedByEtcd(
         path,
-        "its WAL has data that a restore does not write, probably because etcd has run on it",
+        "the WAL has data that a restore does not write, probably because etcd has run on this data directory",
       );
     return log;
   } catch (error) {

@@ -195,8 +195,7 @@ function cacheSizeOf(settings: Settings, memory: MemoryBudget, warnings: string[
   const cacheBytes = Math.min(requestedBytes, Math.max(bounds.min, memory.storeBytes));
   if (cacheBytes < requestedBytes && settings.isSet("storage-cache-bytes")) {
     warnings.push(
-      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is limited to ${cacheBytes} bytes. ` +
-        memoryAdvice(requestedBytes),
+      `--storage-cache-bytes=${requestedBytes} does not fit in memory, so the cache is limited to ${cacheBytes} bytes. ${memoryAdvice(requestedBytes)}`,
     );
   }
   return cacheBytes;
@@ -327,8 +326,7 @@ function tlsOf(settings: Settings, topology: Topology, warnings: string[]): TlsC
   }
   if (secureMetrics !== undefined) {
     throw new UsageError(
-      "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url " +
-        secureMetrics.url,
+      `client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url ${secureMetrics.url}`,
       hint,
     );
   }

@@ -1,9 +1,12 @@
-/** Parses and evaluates the expressions, which gofail calls terms, that say what a failpoint does. */
+/**
+ * Parses and evaluates the expressions with which a test chooses the fault to inject, such as `panic` or
+ * `5%sleep(100)`. The syntax is that of gofail, etcd's fault injection library.
+ */
 
 import type { Prng } from "../../lib/prng.ts";
 import { parseDurationMs } from "../config/index.ts";
 
-/** What a failpoint does when execution reaches it. */
+/** The fault that is injected when execution reaches a failpoint (a named place in the code). */
 export type Effect =
   | { readonly kind: "panic" }
   | { readonly kind: "sleep"; readonly durationMs: number }

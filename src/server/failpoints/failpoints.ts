@@ -39,8 +39,8 @@ export interface FailpointsOptions {
 }
 
 /**
- * Holds the expression that each failpoint is set to, and evaluates it. A failpoint that is not set does
- * nothing.
+ * Stores the fault (a crash, a delay or an error) that a test has set for each named place in the server, and
+ * injects it when execution reaches that place. These places are called failpoints.
  */
 export class Failpoints {
   readonly #options: FailpointsOptions;
@@ -93,8 +93,9 @@ export class Failpoints {
   }
 
   /**
-   * Evaluates a failpoint. `sleep` returns a promise to wait for, `return` throws an Error, and `panic`
-   * crashes the process. Returns undefined if the failpoint has no effect.
+   * Injects the fault that a test has set for this failpoint. For the action `sleep`, returns a promise to
+   * wait for. The action `return` throws an Error, and `panic` crashes the process. Returns undefined if the
+   * failpoint has no effect.
    */
   trigger(name: FailpointName): Promise<void> | undefined {
     const { clock, prng, crash } = this.#options;
@@ -113,8 +114,8 @@ export class Failpoints {
   }
 
   /**
-   * Evaluates a failpoint in synchronous code. `sleep` blocks the thread, as slow work would, and `return` is
-   * ignored.
+   * Injects the fault that a test has set for this failpoint, for callers that cannot await. The action
+   * `sleep` blocks the thread, as slow work would. The action `return`, which injects an error, is ignored.
    */
   triggerSync(name: FailpointName): void {
     const { prng, crash, block } = this.#options;

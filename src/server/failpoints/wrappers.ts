@@ -1,6 +1,7 @@
 /**
- * Lets tests inject faults into a running member through failpoints, as in etcd. It wraps the write-ahead log
- * and the snapshot store, and supplies callbacks that other components call at each failpoint.
+ * Connects fault injection to a running server. As in etcd, tests inject crashes, delays and errors at named
+ * places in the code, called failpoints. This module adds those places to the write-ahead log and the
+ * snapshot store, and supplies callbacks for the rest of the server.
  */
 
 import type { NodeOptions } from "../node/index.ts";
@@ -12,8 +13,9 @@ type MemberLog = NodeOptions["wal"];
 type MemberSnapshots = NodeOptions["snapshots"];
 
 /**
- * Triggers failpoints from a running member, by wrapping its WAL and snapshot store and by providing
- * callbacks for other components.
+ * Lets a test inject a crash, a delay or an error at named places in the server (failpoints). The server
+ * calls these hooks at those places, for example after a write to the write-ahead log, and each hook injects
+ * the fault that the test has configured there, if any.
  */
 export class FailpointHooks {
   readonly #failpoints: Failpoints;
@@ -32,10 +34,16 @@ export class FailpointHooks {
     return failingSnapshots(snapshots, this.#failpoints);
   }
 
-  /** Triggers the failpoint `raftBeforeSave` before each iteration of the Raft loop. */
+  /**
+   * Runs before each iteration of the Raft loop, and injects the fault that a test has set for the failpoint
+   * `raftBeforeSave`, if any.
+   */
   readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.trigger("raftBeforeSave");
 
-  /** Triggers a failpoint before a batch of committed entries is applied. */
+  /**
+   * Runs before a batch of committed Raft entries is applied, and injects the fault that a test has set for
+   * that step, if any.
+   */
   readonly beforeApply = (entries: readonly Entry[]): Promise<void> | undefined => {
     const isChange = entries.some(({ type }) => type !== entryType.normal);
     return this.#failpoints.trigger(isChange ? "beforeApplyOneConfChange" : "beforeApplyOneEntryNormal");
@@ -61,13 +69,19 @@ export class FailpointHooks {
     this.#failpoints.triggerSync("compactBeforeSetFinishedCompact");
   }
 
-  /** Triggers etcd's three defragmentation failpoints, one after another, before a defragmentation starts. */
+  /**
+   * Runs before a defragmentation starts, and injects the faults that a test has set for three of etcd's
+   * defragmentation failpoints, if any.
+   */
   readonly beforeDefragment = async (): Promise<void> => {
     for (const name of ["defragOpenFileError", "defragBeforeCopy", "defragdbFail"] as const)
       await this.#failpoints.trigger(name);
   };
 
-  /** Triggers the failpoint `beforeCheckpointInLeaseRenew` before the leader confirms a lease renewal. */
+  /**
+   * Runs before the leader confirms a lease renewal, and injects the fault that a test has set for the
+   * failpoint `beforeCheckpointInLeaseRenew`, if any.
+   */
   readonly beforeRenewal = async (): Promise<void> => {
     await this.#failpoints.trigger("beforeCheckpointInLeaseRenew");
   };
@@ -82,7 +96,8 @@ export class FailpointHooks {
  * right after a write.
  */
 function failingLog(log: MemberLog, failpoints: Failpoints): MemberLog {
-  // Later completions wait for earlier ones, because the WAL guarantees their order.
+  // If a failpoint delays the completion of one write, later writes wait too, because the WAL must report
+  // completions in order.
   let before: Promise<void> | undefined;
   const complete = (done: () => void): void => {
     const held = failpoints.trigger("raftAfterSave");

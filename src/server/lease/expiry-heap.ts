@@ -44,7 +44,10 @@ export class ExpiryHeap<N extends HeapNode> {
       this.#siftUp(node, this.#nodes.length - 1);
       return;
     }
-    assert(this.#nodes[node.heapIndex] === node, "cannot reschedule a node that belongs to another heap");
+    assert(
+      this.#nodes[node.heapIndex] === node,
+      "cannot change the expiry time of an item that belongs to a different lease expiry queue",
+    );
     if (dueMs < previousMs) this.#siftUp(node, node.heapIndex);
     else this.#siftDown(node, node.heapIndex);
   }
@@ -53,7 +56,10 @@ export class ExpiryHeap<N extends HeapNode> {
   remove(node: N): void {
     const index = node.heapIndex;
     if (index === NOT_IN_HEAP) return;
-    assert(this.#nodes[index] === node, "cannot remove a node that belongs to another heap");
+    assert(
+      this.#nodes[index] === node,
+      "cannot remove an item that belongs to a different lease expiry queue",
+    );
     const last = this.#nodes.pop()!;
     node.heapIndex = NOT_IN_HEAP;
     if (last === node) return;

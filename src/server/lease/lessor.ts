@@ -213,10 +213,7 @@ export class Lessor implements LeaseDirectory {
   /** Attaches a key to a lease. The lease must exist, which the store has checked in the same command. */
   attach(id: bigint, key: ByteString): void {
     const lease = this.#leases.get(id);
-    assert(
-      lease !== undefined,
-      "a key can only be attached to an existing lease (invariant I6 in lease/DESIGN.md)",
-    );
+    assert(lease !== undefined, "the key-value store tried to attach a key to a lease that does not exist");
     lease.keys ??= new Set();
     const { size } = lease.keys;
     lease.keys.add(key);
@@ -274,7 +271,10 @@ export class Lessor implements LeaseDirectory {
    * on the leader.
    */
   restore(snapshot: LeaseSnapshot): void {
-    assert(this.#leader === undefined, "a leader must not restore a snapshot");
+    assert(
+      this.#leader === undefined,
+      "the leases were restored from a snapshot while this member was the leader; only a follower may do that",
+    );
     for (const view of this.#views) view.invalidate();
     this.#leases.clear();
     this.#attachedBytes = 0;

@@ -124,7 +124,10 @@ export class Compactor {
 
   /** Schedules a compaction at `revision`, which must be higher than all revisions scheduled before. */
   schedule(revision: number): void {
-    assert(revision > this.#scheduledRevision, "the compact revision must increase");
+    assert(
+      revision > this.#scheduledRevision,
+      "a compaction was scheduled at a revision that is not higher than the previous compaction's",
+    );
     this.#scheduledRevision = revision;
     if (!this.#isRunning) void this.#run();
   }

@@ -78,7 +78,10 @@ export function openStoreSnapshot(
   // loaded and removed again on restore, and the running compaction can continue.
   const omitsCompacted = isInMemory && finishedRevision < compactRevision;
   const kept = omitsCompacted ? engine.kept?.(from, currentRevision, compactRevision) : undefined;
-  assert(!omitsCompacted || kept !== undefined, "an in-memory storage engine must implement kept()");
+  assert(
+    !omitsCompacted || kept !== undefined,
+    "cannot take a snapshot during a compaction: the in-memory storage engine has no method to list the key versions that the compaction keeps",
+  );
   const hold = isInMemory ? undefined : compactor.hold();
   const release = hold?.release ?? compactor.pin(compactRevision);
   if (kept !== undefined) {

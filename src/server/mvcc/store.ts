@@ -356,7 +356,10 @@ export class Store implements KvReader, KvWriter {
     return {
       append: (records) => {
         for (const { modRevision } of records)
-          assert(modRevision <= state.currentRevision, "a record must not be newer than its snapshot");
+          assert(
+            modRevision <= state.currentRevision,
+            "the snapshot being restored contains a key version whose revision is higher than the snapshot's own revision",
+          );
         attachments.follow(records);
         return replacement.append(records);
       },
@@ -542,7 +545,10 @@ export class Store implements KvReader, KvWriter {
   }
 
   #begin(deletesPerSliceMax = this.deletesPerSliceMax): WriteTransaction {
-    assert(!this.#isWriting, "another write is still in progress");
+    assert(
+      !this.#isWriting,
+      "the key-value store began a write transaction while another one was still in progress",
+    );
     return new WriteTransaction(this.#engine, this.#leases, this.#currentRevision, deletesPerSliceMax);
   }
 

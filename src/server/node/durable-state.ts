@@ -85,7 +85,10 @@ export class DurableState {
   }
 
   #describe(): EngineCheckpoint {
-    assert(!this.#state.isTorn, "a partially applied command must not be persisted");
+    assert(
+      !this.#state.isTorn,
+      "the storage engine tried to save the state machine while a Raft log entry was only partly applied",
+    );
     if (this.#state.appliedIndex === 0) return { meta: new Uint8Array(0), changes: [] };
     const changes: SideChange[] = this.#state.lessor.takeChanges().map(({ id, record }) => ({
       name: leaseName(id),

@@ -65,8 +65,7 @@ export function assertLoadable(sizeBytes: number, capacity: StoreCapacity): void
 export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): void {
   if (sizeBytes <= RECEIVED_SNAPSHOT_FACTOR * capacity.storeBytes) return;
   throw new UsageError(
-    `the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. ` +
-      capacity.adviceFor(sizeBytes),
+    `the leader's snapshot is at least ${sizeBytes} bytes, but this member has memory for only ${capacity.storeBytes} bytes of data. ${capacity.adviceFor(sizeBytes)}`,
     "Alternatively, delete keys and compact. This member cannot catch up until the snapshot fits in its memory.",
   );
 }

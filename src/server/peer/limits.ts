@@ -138,5 +138,5 @@ export function queueBytesMaxOf(channel: "urgent" | "bulk", limits: PeerLimits):
 
 assert(
   peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2 + 2 * peerLimits.frameBytesTarget,
-  "the maximum size of a frame between members (frameBytesMax) must fit the largest Raft entry that --max-request-bytes allows",
+  "the size limit for data frames between members is too small for the largest Raft entry that --max-request-bytes allows",
 );

@@ -127,7 +127,7 @@ class Network implements SocketPeerNetwork {
   }
 
   start(handler: PeerHandler): void {
-    assert(this.#handler === undefined, "the peer network was already started");
+    assert(this.#handler === undefined, "the transport for messages between members was started twice");
     this.#handler = handler;
     if (this.#closing !== undefined) return;
     for (const link of this.#links.values()) link.start();
@@ -151,7 +151,7 @@ class Network implements SocketPeerNetwork {
     for (const message of messages) {
       assert(
         isPeerMessageType(message.type) && message.type !== messageType.snap,
-        "send() accepts neither local messages nor snapshots; use sendSnapshot() for snapshots",
+        "a snapshot or a Raft message for local use only was passed to the peer transport as an ordinary message",
       );
       const link = this.#links.get(message.to);
       if (link === undefined) this.#reportUnknownPeer(message.to);
@@ -160,7 +160,10 @@ class Network implements SocketPeerNetwork {
   }
 
   sendSnapshot(message: Message, state: StateSnapshot, contentBytes = 0): void {
-    assert(message.type === messageType.snap, "sendSnapshot() requires a snapshot message");
+    assert(
+      message.type === messageType.snap,
+      "the peer transport was asked to send a snapshot with a Raft message whose type is not MsgSnap",
+    );
     const link = this.#closing === undefined ? this.#links.get(message.to) : undefined;
     // A peer that does not support the cluster version would install the snapshot and then crash on the
     // entries that follow it.
@@ -296,7 +299,7 @@ class Network implements SocketPeerNetwork {
   #requireHandler(): PeerHandler {
     assert(
       this.#handler !== undefined,
-      "the peer network must be started before it handles a snapshot from another member or an instruction to stop",
+      "the peer transport received a snapshot, or a reason for this member to stop, before the transport was started",
     );
     return this.#handler;
   }

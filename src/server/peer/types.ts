@@ -27,8 +27,8 @@ export interface PeerListenAddress {
 }
 
 /**
- * The current state of the member and its cluster, which the transport queries for every request and
- * handshake.
+ * The current state of the local member and its cluster. The peer transport reads it when it needs that
+ * state, for example to check another member's handshake or to serve the member list.
  */
 export interface PeerStatus {
   /**

@@ -95,10 +95,10 @@ export function detectLogLoss(raft: RaftState, message: Message): StorageFailure
   // A term of 0 means that the leader sent none or that the local entry is unavailable, so it proves nothing.
   const isTermMismatch = ownTerm > 0 && logTerm > 0 && ownTerm !== logTerm;
   if (commit <= last && !isTermMismatch) return undefined;
-  const end = isTermMismatch ? `its entry ${commit} has term ${ownTerm}` : `the log ends at index ${last}`;
-  const acknowledged = isTermMismatch ? `that entry with term ${logTerm}` : `index ${commit}`;
   return new StorageFailure(
-    `this member has lost entries of its log: ${end}, but it previously acknowledged ${acknowledged} to leader ${hex(from)}`,
+    isTermMismatch
+      ? `this member has lost entries of its log: its entry ${commit} has term ${ownTerm}, but it previously acknowledged that entry with term ${logTerm} to leader ${hex(from)}`
+      : `this member has lost entries of its log: the log ends at index ${last}, but it previously acknowledged index ${commit} to leader ${hex(from)}`,
     "The disk lost writes that it had reported as durable, or the data directory was replaced by an older copy. Remove this member from the cluster, then add a new member with an empty data directory.",
   );
 }

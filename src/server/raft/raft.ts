@@ -276,7 +276,7 @@ export class Raft {
     const { log } = this.state;
     assert(
       changes.length > 0 && log.lastIndex() === 0,
-      "bootstrap requires at least one member and an empty log",
+      "bootstrapping a Raft cluster requires at least one member and an empty log",
     );
     becomeFollower(this.state, 1, NONE);
     for (const [i, change] of changes.entries()) {

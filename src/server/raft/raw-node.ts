@@ -337,7 +337,10 @@ export class RawNode {
    * accumulated since the last call. Marks this work as in progress.
    */
   ready(): Ready {
-    assert(this.#stepsOnAdvance === undefined, "ready() was called before advance() for the previous Ready");
+    assert(
+      this.#stepsOnAdvance === undefined,
+      "Raft was asked for its next batch of work (ready) before the previous batch was reported as done (advance)",
+    );
     const state = this.state;
     const { log } = state;
     const { unstable } = log;
@@ -375,7 +378,10 @@ export class RawNode {
 
   /** Reports that the caller has finished processing the last Ready. Only for synchronous storage writes. */
   advance(): void {
-    assert(!this.#isAsync, "advance() must not be called when storage writes are asynchronous");
+    assert(
+      !this.#isAsync,
+      "a batch of Raft work was reported as done with advance(), which is not allowed when storage writes are asynchronous",
+    );
     const steps = this.#stepsOnAdvance ?? [];
     this.#stepsOnAdvance = undefined;
     for (const message of steps) this.#raft.step(message);

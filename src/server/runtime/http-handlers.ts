@@ -48,8 +48,7 @@ export interface HttpHandlersOptions {
 const LOAD_DELAY_MS = 500;
 
 /**
- * Creates the HTTP endpoints of a member. Express is loaded lazily because it accounts for a quarter of the
- * startup time.
+ * Creates the HTTP endpoints of a member. Express is loaded lazily, because loading it would delay startup.
  */
 export class HttpHandlers {
   readonly #options: HttpHandlersOptions;

@@ -226,7 +226,8 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
         throw new UnknownFieldError("a command", tag);
     }
   }
-  if (command === undefined) throw new DecodeError("command has no known kind");
+  if (command === undefined)
+    throw new DecodeError("the command in a Raft log entry is not of any known kind");
   const id = { proposer, incarnationId, sequence };
   return caller === undefined ? { id, command } : { id, command, caller };
 }

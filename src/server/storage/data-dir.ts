@@ -230,7 +230,10 @@ export class DataDir {
    * only the staging directory. The data directory must not be initialized. Throws StorageFailure.
    */
   async discard(): Promise<void> {
-    assert(this.#metadata === undefined, `cannot discard ${this.path}: it is initialized`);
+    assert(
+      this.#metadata === undefined,
+      `cannot discard the data directory ${this.path}: it is already initialized`,
+    );
     await guard(this.path, async () => {
       const staging = join(this.path, stagingNames[this.#purpose]);
       const member = join(this.path, "member");

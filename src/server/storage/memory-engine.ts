@@ -232,7 +232,10 @@ export class MemoryEngine implements Engine {
         isPrepared = true;
       },
       commit: () => {
-        assert(isPrepared, "prepare() must complete before commit()");
+        assert(
+          isPrepared,
+          "the memory storage engine was told to switch to a restored snapshot before it had finished preparing that snapshot",
+        );
         this.#adopt(next);
       },
     };

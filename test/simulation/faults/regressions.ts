@@ -126,7 +126,7 @@ export const regressions: readonly Regression[] = [
   {
     name: "a malformed entry in the log crashes every member that applies it",
     mutants: [185, 412],
-    expectedFailure: /has no known kind/,
+    expectedFailure: /is not of any known kind/,
     faults: ["malformed entry"],
     storage: "memory",
   },

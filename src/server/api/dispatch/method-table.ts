@@ -135,6 +135,8 @@ function withAccessCheck(
         },
       };
     case "duplex":
-      throw new AssertionError(`${path}: a bidirectional stream must authorize each request itself`);
+      throw new AssertionError(
+        `${path}: the handler of a bidirectional gRPC stream must authorize each request itself, but this method is configured for a single access check when the call starts`,
+      );
   }
 }

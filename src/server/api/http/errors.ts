@@ -178,12 +178,13 @@ export function acceptsJson(req: IncomingMessage): boolean {
 }
 
 /**
- * Longest body that is sent as a string. Node reserves three times the length of a string while it waits to
- * be written, so longer bodies are converted to a Buffer first.
+ * Maximum length of an HTTP response body that is passed to Node as a string. Longer bodies are converted to
+ * a Buffer first, because Node may reserve more memory for a pending string write than the encoded text
+ * needs.
  */
 const TEXT_BYTES_MAX = 65_536;
 
-/** Sends a complete body with its Content-Length. */
+/** Sends a complete HTTP response body, with its Content-Type and Content-Length headers. */
 export function sendBody(res: ServerResponse, contentType: string, body: string | Buffer): void {
   const sent = typeof body === "string" && body.length > TEXT_BYTES_MAX ? Buffer.from(body) : body;
   res.setHeader("Content-Type", contentType);

@@ -49,7 +49,10 @@ export interface HttpServerOptions {
   };
 }
 
-/** Status line for a request that Node rejects, by error code. Other codes get 400. */
+/**
+ * Maps the code of an error from Node's HTTP server to the HTTP status that the client receives. Other codes
+ * get 400.
+ */
 const statusByClientError = new Map([
   ["HPE_HEADER_OVERFLOW", "431 Request Header Fields Too Large"],
   ["HPE_CHUNK_EXTENSIONS_OVERFLOW", "413 Payload Too Large"],

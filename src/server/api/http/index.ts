@@ -11,7 +11,7 @@ export { jsonBytesMax } from "./keys/value-limit.ts";
 export { type LazyListener, lazyListener } from "./lazy-listener.ts";
 
 /**
- * Imports the modules that depend on Express. Loading Express takes about a sixth of a member's startup time,
- * so it is deferred until the member is running.
+ * Imports the modules that depend on Express. Express is slow to load, so a member calls this only when it is
+ * already running or has received an HTTP request.
  */
 export const loadHttpApp = () => import("./app.ts");

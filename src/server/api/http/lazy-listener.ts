@@ -41,8 +41,8 @@ export function lazyListener(create: () => Promise<RequestListener>): LazyListen
       else
         load().then(
           (listener) => {
-            // Skip the request if the client has already disconnected. A watch or lock call would never be
-            // notified of that.
+            // Skip the request if the client has already disconnected. A watch or lock call that started now
+            // would miss the close event and never end.
             if (!res.destroyed) listener(req, res);
           },
           () => res.destroy(),

@@ -9,8 +9,8 @@ import { type StreamAccount, type StreamLimit, streamWeightOf } from "../stream-
 import { sendPlainError } from "./errors.ts";
 
 /**
- * Weight of an HTTP/1.1 request with small headers in the server's limit on open requests. A comparable gRPC
- * stream has weight 1. The weights reflect approximate heap use.
+ * Number of gRPC streams that one HTTP/1.1 request with small headers counts as, in the server's limit on
+ * open requests. An HTTP/1.1 request counts for more because it uses more memory.
  */
 const REQUEST_WEIGHT = 4;
 /**

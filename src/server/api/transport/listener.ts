@@ -226,7 +226,7 @@ export class Listeners {
     }
     this.#ports = ports;
     const first = ports[0];
-    assert(first !== undefined, "a transport must have at least one address");
+    assert(first !== undefined, "the server for client connections was started without a listen address");
     return first;
   }
 

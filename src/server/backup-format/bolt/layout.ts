@@ -113,7 +113,7 @@ export function decodeMetaPage(page: Buffer): BoltMeta {
   if (version !== VERSION)
     throw new DecodeError(`unsupported bbolt format version ${version} (expected ${VERSION})`);
   if (meta.readBigUInt64LE(CHECKSUM_AT) !== checksumOf(meta)) {
-    throw new DecodeError("the checksum of its meta page does not match");
+    throw new DecodeError("the checksum of the bbolt meta page does not match the page's contents");
   }
   const pageBytes = meta.readUInt32LE(8);
   const isPowerOfTwo = (pageBytes & (pageBytes - 1)) === 0;

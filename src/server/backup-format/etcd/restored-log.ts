@@ -49,7 +49,7 @@ export function decodeRestoredLog(bytes: Buffer): RestoredLog {
 }
 
 function expect(condition: boolean): void {
-  if (!condition) throw new DecodeError("its WAL was not written by a restore or is corrupt");
+  if (!condition) throw new DecodeError("the WAL was not written by a restore or is corrupt");
 }
 
 /**

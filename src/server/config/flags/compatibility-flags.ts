@@ -250,7 +250,7 @@ const legacyFlags: readonly FlagSpec[] = [
   default: "",
   support: "legacy",
   help: "Ignored, as in etcd.",
-  reason: "is ignored: etcd ignores it too",
+  reason: "{flag} is ignored: etcd ignores it too",
 }));
 
 /** Flags that etcd has deprecated. The warnings start with etcd's own wording. */
@@ -264,7 +264,7 @@ const deprecatedFlags: readonly FlagSpec[] = [
     support: "legacy",
     help: "Maximum number of snapshot files to retain.",
     reason:
-      "is deprecated in 3.6 and will be decommissioned in 3.8: old snapshots are deleted once a newer one " +
+      "{flag} is deprecated in 3.6 and will be decommissioned in 3.8: old snapshots are deleted once a newer one " +
       "is durable",
   },
   {
@@ -277,7 +277,7 @@ const deprecatedFlags: readonly FlagSpec[] = [
     support: "legacy",
     help: "Deprecation stage of etcd's v2 store.",
     reason:
-      "is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input",
+      "{flag} is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input",
   },
 ];
 

@@ -28,7 +28,8 @@ export interface FlagSpec {
   readonly support: FlagSupport;
   /**
    * Why MetaStore does not implement the flag. The text is shown in the warning or error about the flag, for
-   * example after "--NAME is not supported:".
+   * example after "--NAME is not supported:". For a "legacy" flag, it is the whole warning, in which `{flag}`
+   * stands for the flag or variable that was set.
    */
   readonly reason?: string;
 }

@@ -132,7 +132,7 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
       return;
     case "legacy":
       assertValidChoice(flag, value);
-      warnings.push(`${value.source} ${flag.reason ?? ""}`);
+      warnings.push((flag.reason ?? "").replace("{flag}", () => value.source));
       return;
     case "ignored":
       if (!isDefault(value, flag)) warnings.push(`${value.source} has no effect: ${flag.reason ?? ""}`);
@@ -152,8 +152,11 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
  */
 function assertValidChoice({ name, choices }: FlagSpec, { text }: RawValue): void {
   if (choices === undefined || choices.includes(text)) return;
-  const invalid = `invalid value ${JSON.stringify(text)}`;
-  throw new UsageError(`${invalid} for flag -${name}: ${invalid}`, `Use one of: ${choices.join(", ")}.`);
+  const quoted = JSON.stringify(text);
+  throw new UsageError(
+    `invalid value ${quoted} for flag -${name}: invalid value ${quoted}`,
+    `Use one of: ${choices.join(", ")}.`,
+  );
 }
 
 function assertKnownFlags(input: ConfigInput): void {

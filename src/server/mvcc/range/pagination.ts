@@ -89,7 +89,7 @@ export class PageReader {
 
   /** Returns the next batch of up to about `countMax` history records, or an empty batch at the end. */
   next(countMax: number): MaybePromise<RecordPage> {
-    assert(!this.#isClosed, "the reader is closed");
+    assert(!this.#isClosed, "a paginated range read was continued after it had been closed");
     const page = this.#cursor.next(countMax);
     if (page instanceof Promise) {
       this.#isReading = true;
@@ -148,7 +148,7 @@ function* pagesSync(reader: PageReader, check: () => void): Generator<RecordPage
       const page = reader.next(PAGE_RECORDS);
       assert(
         !(page instanceof Promise),
-        "an in-memory storage engine must return pages of history synchronously",
+        "the in-memory storage engine returned a promise for a read of the key history, but must return the result synchronously",
       );
       check();
       if (page.length === 0) return;

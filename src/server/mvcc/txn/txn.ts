@@ -243,7 +243,10 @@ export function* runReadTxn(
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   for (const operation of chosen.operations) {
-    assert(operation.case === "range", "a read-only transaction must contain only ranges");
+    assert(
+      operation.case === "range",
+      "a transaction that is executed as read-only contains an operation other than a range read",
+    );
     if (timeSlice.isUsedUp()) yield;
     const response = yield* readRange(engine, operation.request, revision);
     timeSlice.visited(keysVisited(operation.request, response.count));

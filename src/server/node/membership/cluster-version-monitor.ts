@@ -13,15 +13,18 @@ const POLL_INTERVAL_MS = 100;
 export interface ClusterVersionMonitorOptions {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Records the cluster version in the data directory, so that an older build does not open it. */
+  /**
+   * Records the cluster version in the data directory, so that a MetaStore release that is too old for that
+   * version refuses to open the directory.
+   */
   readonly recordVersion: (version: number) => Promise<void>;
 }
 
 type MonitoredNode = Pick<ServerNode, "clusterVersion"> & { raiseClusterVersion(): void };
 
 /**
- * Periodically tries to raise the cluster version. Logs each new version and records it in the data
- * directory.
+ * Periodically tries to raise the cluster version, which determines the features and data formats that all
+ * members may use. Logs each new version and records it in the data directory.
  */
 export class ClusterVersionMonitor {
   readonly #node: MonitoredNode;

@@ -10,7 +10,11 @@ export interface ClusterVersionUpgradeOptions {
   readonly memberId: bigint;
   readonly raw: Pick<RawNode, "isLeader" | "hasPendingConfChange">;
   readonly state: Pick<StateMachine, "clusterVersion" | "membership">;
-  /** Returns the newest cluster version that a connected member supports (see `PeerNetwork.versionKnown`). */
+  /**
+   * Returns the highest cluster version that the given member's software supports, or undefined if that
+   * member is not connected. The cluster version is a number that determines which features and data formats
+   * all members may use.
+   */
   readonly versionKnown: (member: bigint) => number | undefined;
   /**
    * Proposes a new cluster version to Raft. This works only on the leader, because a follower does not
@@ -51,7 +55,7 @@ export class ClusterVersionUpgrade {
     const settled = (): void => {
       this.#isProposing = false;
     };
-    // If the proposal fails, the member that leads at the next check tries again.
+    // A failure can be ignored, because the leader repeats this check periodically.
     propose(version).then(settled, settled);
   }
 

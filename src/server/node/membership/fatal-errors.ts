@@ -49,7 +49,7 @@ export function removedError(): UsageError {
 export function dataLostError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `Check that --data-dir points to this member's data. If the data is lost: ${replaceInstructions(member)} To bootstrap the whole cluster again, stop all members first and remove all of their data directories.`,
+    `Check that --data-dir points to this member's data. ${replaceInstructions(member)} To bootstrap the whole cluster again, stop all members first and remove all of their data directories.`,
   );
 }
 
@@ -61,7 +61,7 @@ export function dataLostError(member: StartedMember): UsageError {
 export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `If the data is lost: ${replaceInstructions(member)} To keep the directory's current contents instead, stop the members that know this member, and start it once with --force-new-cluster.`,
+    `${replaceInstructions(member)} To keep the directory's current contents instead, stop the members that know this member, and start it once with --force-new-cluster.`,
   );
 }
 
@@ -70,7 +70,7 @@ function bootstrappedText({ id }: StartedMember): string {
 }
 
 function replaceInstructions({ id, name, peerUrls }: StartedMember): string {
-  return `move this --data-dir aside, then run "metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}", which prints how to start the new member.`;
+  return `If the data is lost: move this --data-dir aside, then run "metastore member replace ${hex(id)} --name ${name || "NAME"} --peer-urls ${peerUrls.join(",")}", which prints how to start the new member.`;
 }
 
 /**

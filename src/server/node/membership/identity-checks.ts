@@ -87,8 +87,8 @@ export class IdentityChecks implements IdentityInfo {
   hasStarted(peer: bigint): boolean {
     const { state, log } = this.#options;
     const isNamed = (member: Member | undefined): boolean => member !== undefined && hasStarted(member);
-    // This runs on every call to a peer, so the log is scanned only for a peer that is not yet known to have
-    // served.
+    // This runs on every call to a peer, so the log is scanned only if the peer is not yet known to have run
+    // as a member.
     if (this.#startedInLog.has(peer) || isNamed(state.membership.get(peer))) return true;
     const from = Math.max(state.appliedIndex, this.#recoveredCommit) + 1;
     const last = log.lastIndex();
@@ -111,7 +111,8 @@ export class IdentityChecks implements IdentityInfo {
 
   isOnlyVoterWithout(peer: bigint): boolean {
     const { state, log, memberId } = this.#options;
-    // While a snapshot is installed, the state is older than the start of the log.
+    // While a snapshot is being installed, the state machine's applied index is below the first index of the
+    // log.
     if (state.appliedIndex + 1 < log.firstIndex()) return false;
     const membership = this.#membershipInLog();
     const { voters } = membership.confState();
@@ -119,7 +120,9 @@ export class IdentityChecks implements IdentityInfo {
     return isOnlyVoter && membership.get(peer) === undefined && !membership.isRemoved(peer);
   }
 
-  /** Returns the membership as it will be when the whole log is applied. */
+  /**
+   * Returns the cluster's membership as it will be once all entries in this member's Raft log are applied.
+   */
   #membershipInLog(): Membership {
     const { state, log } = this.#options;
     const [from, last] = [state.appliedIndex + 1, log.lastIndex()];

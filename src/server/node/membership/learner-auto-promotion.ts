@@ -62,7 +62,7 @@ export class LearnerAutoPromotion {
       await promote(id);
       log.info("promoted a learner that was added as a voter and has caught up", { peer: id.toString(16) });
     } catch {
-      // Another membership change may be in progress. The member that leads at the next check tries again.
+      // Another membership change may be in progress. The leader tries again at its next periodic check.
     } finally {
       this.#isPromoting = false;
     }

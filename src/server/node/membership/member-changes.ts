@@ -9,9 +9,14 @@ import { type ConfChangeType, confChangeType, type RaftStatus } from "../../raft
 import type { MemberChange, Membership } from "../../state/index.ts";
 import type { ClientCall } from "../types.ts";
 
-/** Minimum age of a connection for the peer to count as healthy (etcd's `HealthInterval`). */
+/**
+ * Time for which a peer must have been continuously connected to count as healthy, in milliseconds (etcd's
+ * `HealthInterval`).
+ */
 const HEALTHY_MS = 5_000;
-/** Share of the leader's log that a learner must have before it can be promoted. */
+/**
+ * Fraction of the leader's Raft log that a learner must have replicated before it can be promoted to a voter.
+ */
 const LEARNER_READY_SHARE = 0.9;
 
 export interface MemberChangesOptions {
@@ -199,7 +204,8 @@ export class MemberChanges {
     if (left.filter(isStarted).length < quorum(left.length)) throw new RequestError("memberNotEnoughStarted");
     const { memberId, connectedForMs } = this.#options;
     if (member.id !== memberId && connectedForMs(member.id) === undefined) {
-      // The member may reconnect at any moment, and its acknowledgement would then commit its own removal.
+      // The member to be removed may reconnect at any moment, and its acknowledgement would then commit its
+      // own removal.
       const connected = left.filter(({ id }) => id === memberId || connectedForMs(id) !== undefined).length;
       if (connected < quorum(left.length)) throw new RequestError("unhealthy");
       return;

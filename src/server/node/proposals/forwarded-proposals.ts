@@ -155,7 +155,7 @@ export class ForwardedProposals {
       incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
     return isPossible
       ? undefined
-      : "the forwarded command claims that the process that proposed it started too far in the future";
+      : "the forwarded command is invalid: the start time that it gives for the proposing member's process is too far in the future";
   }
 
   #cache(data: Uint8Array, proposed: ProposedCommand): void {

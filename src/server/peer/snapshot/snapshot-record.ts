@@ -62,7 +62,8 @@ export function decodeSnapshotRecord(payload: Uint8Array): SnapshotRecord {
         reader.skip(tag);
     }
   }
-  if (record === undefined) throw new DecodeError("unknown kind of snapshot record");
+  if (record === undefined)
+    throw new DecodeError("the snapshot stream from a peer contains a record of an unknown kind");
   return record;
 }
 

@@ -74,7 +74,7 @@ export class Calls {
   receive(frame: CallFrame): void {
     const { id, method, body, error } = frame;
     if (body.length > this.#options.limits.callBytesMax)
-      throw new DecodeError(`the body of a call is too large (${body.length} bytes)`);
+      throw new DecodeError(`the body of an RPC message from a peer is too large (${body.length} bytes)`);
     if (method !== "") {
       void this.#respond(frame);
       return;

@@ -94,7 +94,7 @@ export class Connection {
       ...{ clock, limits, write: (frame) => this.#writeCall(frame) },
       execute: (method, body) => handler.handleCall(peer, method, body),
       onFailure: (method, error) =>
-        log.error("a call from a peer failed", { peer: hexId(peer), method, error }),
+        log.error("failed to handle an RPC from a peer", { peer: hexId(peer), method, error }),
     });
     this.#heartbeat = clock.every(limits.linkHeartbeatMs, () => this.#onHeartbeat());
     socket.setNoDelay(true);

@@ -77,7 +77,7 @@ export function decodeFrame(
     switch (tag) {
       case 0x0a:
         if (messages.length >= bounds.messagesPerFrameMax) {
-          throw new DecodeError("a frame contains too many messages");
+          throw new DecodeError("a frame from a peer contains too many Raft messages");
         }
         messages.push(reader.message(read));
         break;

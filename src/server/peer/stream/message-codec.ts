@@ -59,7 +59,10 @@ export function messageBytes(message: Message): number {
 
 /** Encodes a Raft message as a metastorepb.PeerMessage. The message must not be of a local type. */
 export function writeMessage(writer: Writer, message: Message): void {
-  assert(isPeerMessageType(message.type), "cannot encode a local message for a peer");
+  assert(
+    isPeerMessageType(message.type),
+    "cannot encode a Raft message for a peer: its type is for local use only",
+  );
   writer.rawBytes(0x62, message.context);
   writer.int64(0x58, message.rejectHint);
   writer.bool(0x50, message.reject);
@@ -133,7 +136,8 @@ export class MessageReader {
           break;
         case 0x3a:
           this.#entriesLeft--;
-          if (this.#entriesLeft < 0) throw new DecodeError("a frame contains too many entries");
+          if (this.#entriesLeft < 0)
+            throw new DecodeError("a frame from a peer contains too many Raft log entries");
           entries.push(reader.message(this.#readEntry));
           break;
         case 0x40:

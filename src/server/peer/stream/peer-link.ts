@@ -207,7 +207,7 @@ export class PeerLink {
     });
     const previous = connections.get(channel);
     connections.set(channel, connection);
-    previous?.close("the peer has connected again");
+    previous?.close("the peer has opened a new connection that replaces this one");
     if (url !== undefined) [this.#reachedUrls, this.#announcedUrls] = [[url], []];
     this.#connectionsChanged(fields);
     connection.start();

@@ -234,7 +234,10 @@ function checkInvariants({ config, progress }: Membership): void {
     learnersNext.length === 0,
     "only a joint configuration can have voters that are waiting to become learners",
   );
-  assert(!config.autoLeave, "autoLeave must be false unless the configuration is joint");
+  assert(
+    !config.autoLeave,
+    "the Raft configuration is set to leave joint consensus automatically (autoLeave), but is not a joint configuration",
+  );
 }
 
 /**

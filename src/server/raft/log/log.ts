@@ -60,7 +60,7 @@ export class RaftLog {
 
   lastTerm(): number {
     const term = this.term(this.lastIndex());
-    assert(term !== undefined, "the term of the last entry is unknown");
+    assert(term !== undefined, "the Raft log cannot find the term of its own last entry");
     return term;
   }
 
@@ -253,9 +253,8 @@ export class RaftLog {
    */
   slice(from: number, to: number, bytesMax: number): Entry[] {
     if (from < this.firstIndex() || to > this.lastIndex() + 1) {
-      const held = `[${this.firstIndex()},${this.lastIndex()}]`;
       throw new AssertionError(
-        `the requested entries [${from},${to}) are out of bounds: the Raft log holds ${held}`,
+        `the requested entries [${from},${to}) are out of bounds: the Raft log holds [${this.firstIndex()},${this.lastIndex()}]`,
       );
     }
     if (from >= to) return [];

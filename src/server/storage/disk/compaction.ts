@@ -8,7 +8,7 @@ import { RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
 import type { DiskDatabase, DiskOperation } from "./database.ts";
 import { type DiskLayout, decodeGarbage, garbageKind, space } from "./layout.ts";
 
-/** Appending this byte to a key gives the smallest greater key. */
+/** Appending this byte to a key gives the next possible key in byte order. */
 const NUL = Buffer.alloc(1);
 
 /** One batch of records that a compaction removes from the database. */

@@ -75,7 +75,9 @@ export interface DiskDatabaseOptions {
    * no cache if this is 0 or `isMemoryLow` is set, and otherwise uses the default size.
    */
   readonly cacheSizeBytes: number;
-  /** Size of a write buffer (memtable), in bytes. Two or three write buffers may exist at a time. */
+  /**
+   * Size of one RocksDB write buffer (memtable), in bytes. RocksDB keeps up to two write buffers in memory.
+   */
   readonly writeBufferSizeBytes: number;
   /**
    * If true, the database saves memory at the cost of slower reads: it has no block cache, and iterators do

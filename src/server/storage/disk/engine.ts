@@ -180,7 +180,8 @@ export class DiskEngine implements Engine {
     const [bytes] = await database.getMany([rootKey]);
     const root = bytes === undefined ? undefined : decodeRoot(bytes);
     const generation = root?.generation ?? FIRST_GENERATION;
-    // Delete all other generations, which an interrupted snapshot restore may have left behind.
+    // Delete all copies of the data except the current one. An interrupted snapshot restore may have left one
+    // behind.
     await clearAll(database, generationStart(0), generationStart(root === undefined ? 0 : generation));
     await clearAll(database, generationStart(root === undefined ? 0 : generation + 1), rootKey);
     const layout = new DiskLayout(generation);
@@ -333,9 +334,7 @@ export class DiskEngine implements Engine {
       prepare: () => next.flush(false),
       commit: () => {
         if (isCommitted)
-          throw new Error(
-            "the snapshot has already replaced the engine's contents; commit() must be called only once",
-          );
+          throw new Error("the storage engine was told twice to replace its contents with the same snapshot");
         isCommitted = true;
         this.#retired = Promise.all([this.#retired, this.#store.retire()]);
         this.#store = next;

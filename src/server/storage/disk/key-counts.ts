@@ -39,9 +39,8 @@ export interface Uncounted {
 }
 
 /**
- * Counts the live keys in a range without scanning all of them. The key space is divided into buckets of a
- * few hundred keys, each with an exact count, so only the two buckets at the ends of a range have to be
- * scanned.
+ * Counts the live keys in a range without scanning all of them. The key space is divided into buckets of
+ * adjacent keys, each with an exact count, so only the two buckets at the ends of a range have to be scanned.
  */
 export class KeyCounts {
   /**
@@ -57,7 +56,7 @@ export class KeyCounts {
   readonly #sparse = new Set<Bucket>();
   #total = 0;
 
-  /** Total number of live keys. */
+  /** Total number of keys that currently exist in the store. */
   get total(): number {
     return this.#total;
   }
@@ -182,7 +181,7 @@ export class KeyCounts {
     const bucket = this.#buckets[index] as Bucket;
     assert(
       bucket.start === start && bucket.changesDuringSplit !== undefined,
-      "cannot finish splitting a key range: beginSplit() was not called for that range",
+      "the index of key counts per key range was told to finish splitting a range that is not being split",
     );
     const parts: Bucket[] = [];
     const step = BUCKET_KEYS_MAX / 2;

@@ -225,7 +225,7 @@ export function encodeNewest(record: VersionedRecord): Buffer {
  * Decodes the current version of a key from its RocksDB value. Throws StorageFailure if the value is corrupt.
  */
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
-  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
+  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key cannot be read");
   return {
     key,
     ...readPosition(bytes, 0),
@@ -241,7 +241,7 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
  * Decodes only the revision and sub-revision from the RocksDB value that holds the current version of a key.
  */
 export function decodeNewestPosition(bytes: Buffer): RecordPosition {
-  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key");
+  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key cannot be read");
   return readPosition(bytes, 0);
 }
 
@@ -270,7 +270,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
   const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
   if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
-    throw corruptDatabase(`the record ${modRevision}.${sub}`);
+    throw corruptDatabase(`the record ${modRevision}.${sub} cannot be read`);
   const valueAt = RECORD_HEADER_BYTES + keyBytes;
   return {
     key: bytes.toString("latin1", RECORD_HEADER_BYTES, valueAt) as ByteString,
@@ -317,7 +317,8 @@ export interface Garbage extends RecordPosition {
 }
 
 export function decodeGarbage(bytes: Buffer): Garbage {
-  if (bytes.length < POSITION_BYTES + 4) throw corruptDatabase("an entry of the compaction index");
+  if (bytes.length < POSITION_BYTES + 4)
+    throw corruptDatabase("an entry of the compaction index cannot be read");
   return {
     ...readPosition(bytes, 0),
     valueBytes: bytes.readUInt32BE(POSITION_BYTES),
@@ -333,7 +334,7 @@ export function encodeCount(count: number): Buffer {
 }
 
 export function decodeCount(bytes: Buffer): number {
-  if (bytes.length !== 8) throw corruptDatabase("a key count");
+  if (bytes.length !== 8) throw corruptDatabase("a key count cannot be read");
   return readNumber(bytes, 0);
 }
 
@@ -407,7 +408,7 @@ export function decodeRoot(bytes: Buffer): DiskRoot {
       "Start the member with the version of MetaStore that wrote the database, or a later one.",
     );
   }
-  if (!isComplete(root)) throw corruptDatabase("the root entry");
+  if (!isComplete(root)) throw corruptDatabase("the root entry cannot be read");
   const { main, sub } = root.last;
   return { ...root, last: { modRevision: main, sub } };
 }
@@ -417,7 +418,7 @@ function parsedRoot(bytes: Buffer): Partial<StoredRoot> {
     // Valid JSON may be null or a primitive. Object() makes it safe to read properties from the result.
     return Object(JSON.parse(bytes.toString("utf8"))) as Partial<StoredRoot>;
   } catch {
-    throw corruptDatabase("the root entry");
+    throw corruptDatabase("the root entry cannot be read");
   }
 }
 
@@ -431,9 +432,9 @@ function isComplete(root: Partial<StoredRoot>): root is StoredRoot {
   return isFormat(format) && numbers.every(Number.isSafeInteger) && typeof side === "string";
 }
 
-export function corruptDatabase(what: string): StorageFailure {
+export function corruptDatabase(problem: string): StorageFailure {
   return new StorageFailure(
-    `the database is corrupt: ${what} cannot be read`,
+    `the database is corrupt: ${problem}`,
     `The member stops so that it does not serve or replicate corrupt data. Check the disk for errors. ${recoveryHint}`,
   );
 }

@@ -123,7 +123,10 @@ export class LoadedReads implements EngineView {
   newest(key: ByteString, revision: number): VersionedRecord | undefined {
     const record = this.#newest.get(key);
     if (revision >= this.revision || (record !== undefined && record.modRevision <= revision)) {
-      assert(record !== undefined || this.#newest.has(key), "the key was read without being prefetched");
+      assert(
+        record !== undefined || this.#newest.has(key),
+        "a request read a key that had not been prefetched from disk",
+      );
       return record;
     }
     const name = keyName(key, revision);
@@ -146,7 +149,7 @@ export class LoadedReads implements EngineView {
     if (read === tooLarge) throw new RequestError("responseTooLarge");
     assert(
       hasUpTo(read, limit),
-      "the range was read without being prefetched, or with a higher limit than it was prefetched with",
+      "a request read a key range that had not been prefetched from disk, or had been prefetched with a lower limit",
     );
     const isComplete = read.records.length === read.count;
     if (revision <= this.revision || this.#changes === undefined || this.#changes.size === 0) {
@@ -162,7 +165,7 @@ export class LoadedReads implements EngineView {
    */
   page(interval: KeyInterval): KeyPage {
     const page = this.#pages.get(rangeName(interval, undefined));
-    assert(page !== undefined, "a page of keys was read without being prefetched");
+    assert(page !== undefined, "a request read a batch of keys that had not been prefetched from disk");
     return page;
   }
 

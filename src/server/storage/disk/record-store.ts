@@ -47,7 +47,7 @@ const LAYER_BYTES_MAX = 32 * 1_048_576;
 /**
  * Size limit of the disk engine's in-memory write buffer, as a fraction of the memory limit for a single
  * read. The resulting limit is capped at 32 MiB. The fraction is small because flushing the buffer
- * temporarily needs about ten times its size in memory.
+ * temporarily needs additional memory for the encoded database writes.
  */
 const LAYER_SHARE = 1 / 16;
 /**
@@ -218,7 +218,8 @@ export class RecordStore {
 
   async load(readSet: readonly PrefetchRequest[]): Promise<number> {
     const share = this.#options.readBytesMax * LAYER_SHARE;
-    // An incremental write must end before the next command is loaded.
+    // A large command that is being applied in several steps must finish before data is loaded for the next
+    // command.
     await this.#incrementalWritesEnded?.promise;
     while (this.#active.sizeBytes > Math.min(LAYER_BYTES_MAX, share)) await this.flush(false);
     const { loaded, count } = await this.#read(readSet, this.#loadBudget(), true);
@@ -258,7 +259,10 @@ export class RecordStore {
   #append(record: VersionedRecord): void {
     const { modRevision, sub, key } = record;
     const { records, sizeBytes, sizeInUseBytes, last } = this.#totals;
-    assert(isBefore(last, record), "records must be appended in ascending order");
+    assert(
+      isBefore(last, record),
+      "key versions must be appended to the disk storage engine in ascending revision order",
+    );
     const previous = this.#newestNow(key);
     this.#active.append(record, previous);
     this.#loaded?.append(record, previous);

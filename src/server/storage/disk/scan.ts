@@ -96,7 +96,7 @@ export async function newestOldVersion(
   // happens only to a key that was deleted before the compact revision.
   const [entry] = await database.getMany([found.key]);
   if (entry === undefined) return undefined;
-  throw corruptDatabase(`the record ${position.modRevision}.${position.sub}`);
+  throw corruptDatabase(`the record ${position.modRevision}.${position.sub} cannot be read`);
 }
 
 /**
@@ -131,7 +131,10 @@ function layerEntries(
   return found;
 }
 
-/** Receives the records of a scan in key order. Returns false to stop the scan. */
+/**
+ * A callback that receives each key-value record of a range scan, in key order. It returns false to stop the
+ * scan.
+ */
 export type VisitRecord = (key: ByteString, record: VersionedRecord) => boolean;
 
 export interface ScanOptions {
@@ -411,7 +414,9 @@ async function visitWaiting(
       }
       const bytes = fetched[at++];
       if (bytes === undefined)
-        throw corruptDatabase(`the record ${candidate.position.modRevision}.${candidate.position.sub}`);
+        throw corruptDatabase(
+          `the record ${candidate.position.modRevision}.${candidate.position.sub} cannot be read`,
+        );
       record = decodeRecord(candidate.position, bytes);
     }
     if (!visit(key, record)) return false;

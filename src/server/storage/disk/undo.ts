@@ -111,7 +111,8 @@ async function undo(
     if (!settled.has(key)) {
       let restored: VersionedRecord | undefined;
       if (existedAt(before, last)) {
-        if (bytes === undefined) throw corruptDatabase(`the record ${before.modRevision}.${before.sub}`);
+        if (bytes === undefined)
+          throw corruptDatabase(`the record ${before.modRevision}.${before.sub} cannot be read`);
         restored = decodeRecord(before, bytes);
         remove(layout.oldVersion(key, before));
         if (restored.lease !== 0n)

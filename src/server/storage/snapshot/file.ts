@@ -76,8 +76,10 @@ export async function writeSnapshotFile(
 export async function assertFreeSpace(fs: Fs, directory: string, bytes = 0): Promise<void> {
   const freeBytes = await fs.freeBytes(directory);
   if (freeBytes >= bytes + limits.snapshotSpareBytes) return;
-  const needed = bytes === 0 ? "" : `, the snapshot needs ${bytes}`;
-  const text = `ENOSPC: ${freeBytes} bytes are free on the disk${needed}, and ${limits.snapshotSpareBytes} are reserved for the log`;
+  const text =
+    bytes === 0
+      ? `ENOSPC: ${freeBytes} bytes are free on the disk, and ${limits.snapshotSpareBytes} are reserved for the log`
+      : `ENOSPC: ${freeBytes} bytes are free on the disk, the snapshot needs ${bytes}, and ${limits.snapshotSpareBytes} are reserved for the log`;
   throw Object.assign(new Error(text), { code: "ENOSPC" });
 }
 

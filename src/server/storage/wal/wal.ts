@@ -143,7 +143,7 @@ export class Wal {
     const newest = this.#snapshots.at(-1);
     assert(
       newest === undefined || metadata.index >= newest.index,
-      "a snapshot record must not have a lower index than the previous one",
+      "a snapshot record in the write-ahead log must not have a lower index than the previous one",
     );
     const frame = this.#frameFor(0);
     frame.snapshotRecord(metadata);
@@ -189,7 +189,7 @@ export class Wal {
    *   fails, `onFailure` is called instead.
    */
   async close(): Promise<void> {
-    assert(!this.#isClosed, "the log is already closed");
+    assert(!this.#isClosed, "the write-ahead log is already closed");
     this.#isClosed = true;
     this.#idleTimer?.cancel();
     await this.#drained();
@@ -231,7 +231,7 @@ export class Wal {
     );
     assert(
       next === 0 || next > (this.#snapshots.at(-1)?.index ?? 0),
-      () => `entry ${next} is already covered by a snapshot`,
+      () => `cannot append to the write-ahead log: entry ${next} is already covered by a snapshot`,
     );
     for (const { index } of entries) {
       if (index !== next++)
@@ -242,7 +242,7 @@ export class Wal {
     const last = entries.at(-1)?.index ?? this.#lastIndex;
     assert(
       (hardState?.commit ?? 0) <= last,
-      () => `commit index ${hardState?.commit} is above the last entry ${last}`,
+      () => `commit index ${hardState?.commit} is above the last entry ${last} of the write-ahead log`,
     );
   }
 

@@ -179,10 +179,10 @@ describe("Importing a data directory that etcdutl has restored", function () {
     flipped[flipped.indexOf("localhost")]! ^= 1;
     const cases: [Record<string, Buffer>, (error: unknown) => boolean][] = [
       [{ [database]: files[database]! }, usageError(/no WAL was found in/)],
-      [{ ...files, [segment]: flipped }, usageError(/its WAL was not written by a restore/)],
+      [{ ...files, [segment]: flipped }, usageError(/the WAL was not written by a restore/)],
       [
         { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
-        usageError(/etcd has run on it/),
+        usageError(/etcd has run on this data directory/),
       ],
       [
         { ...files, "member/wal/0.tmp": Buffer.alloc(files[segment]!.length) },
@@ -214,7 +214,7 @@ describe("Importing a data directory that etcdutl has restored", function () {
       await assert.rejects(fixture.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
         assert.match(
           error.message,
-          /is an etcd data directory, and (etcd (is running|has run) on it|its WAL (has data that a restore does not write|was not written by a restore))/,
+          /is an etcd data directory, and (etcd (is running|has run) on it|the WAL (has data that a restore does not write|was not written by a restore))/,
         );
         return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
       });

@@ -127,7 +127,7 @@ describe("BackupReader", function () {
     middle[bytes.length >> 1] = middle[bytes.length >> 1]! ^ 1;
     await assertRejected(
       middle,
-      /^the snapshot is corrupt: b\.snap: its SHA-256 does not match its contents$/,
+      /^the snapshot is corrupt: b\.snap: the file's SHA-256 does not match its contents$/,
     );
   });
 

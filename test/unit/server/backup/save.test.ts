@@ -191,6 +191,6 @@ describe("Verifying the checksum of a streamed backup", () => {
       assert.deepEqual(whole, { sizeBytes: bytes.length, sha256: bytes.subarray(-32) });
     }
     for (const wrong of [bytes.subarray(1), bytes.subarray(0, -1), Buffer.alloc(32), Buffer.alloc(0)])
-      await assert.rejects(checkDigest(blocksOf(wrong, 4_096), "b"), /b: its SHA-256 does not match/);
+      await assert.rejects(checkDigest(blocksOf(wrong, 4_096), "b"), /b: the file's SHA-256 does not match/);
   });
 });

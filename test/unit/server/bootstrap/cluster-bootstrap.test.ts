@@ -264,7 +264,7 @@ describe("decideClusterStart, when joining an existing cluster", () => {
     assert.equal(start.identity.memberId, 5n);
   });
 
-  it("rejects a different member count and names the extra or missing members", async () => {
+  it("fails if the flags list more or fewer members than the cluster has, and names the extra or missing members", async () => {
     await assert.rejects(
       join(initial([...ports, 24_383], 4, "existing"), three),
       usageError(
@@ -277,7 +277,7 @@ describe("decideClusterStart, when joining an existing cluster", () => {
     );
   });
 
-  it("rejects members with different peer URLs", async () => {
+  it("fails if the peer URLs in the flags differ from those of the cluster's members", async () => {
     await assert.rejects(
       join(initial([24_380, 24_399, 24_382], 3, "existing"), three),
       usageError(

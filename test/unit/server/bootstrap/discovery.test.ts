@@ -8,7 +8,7 @@ import { ServerFixture } from "../server-fixture.ts";
 const token = "t-1";
 const registry = `/_etcd/registry/${token}`;
 
-describe("Discovery through another cluster", () => {
+describe("Discovery of the initial members through an existing cluster (--discovery-endpoints)", () => {
   let fixture: ServerFixture;
   const started: RunningServer[] = [];
   beforeEach(() => {
@@ -50,7 +50,7 @@ describe("Discovery through another cluster", () => {
     });
   });
 
-  it("rejects a size that is not a positive integer (GHSA-9gp7-6833-wv89)", async () => {
+  it("rejects a configured cluster size that is not a positive integer (GHSA-9gp7-6833-wv89)", async () => {
     const service = await fixture.start();
     for (const size of ["-1", "0", "1.5", "NaN", "1e99", ""]) {
       await fixture.connect(service).kv.put(`${registry}/_config/size`, size);

@@ -47,7 +47,7 @@ describe("Starting a member with --force-new-cluster", () => {
     });
   }
 
-  it("rejects instead of hanging if the disk fails", async () => {
+  it("fails instead of hanging if the disk fails", async () => {
     const fixture = await new StoppedMemberFixture().ofThree().put("tail").write(1);
     const storage = await fixture.open();
     fixture.fs.failNext("EIO");

@@ -93,7 +93,7 @@ describe("Opening a member's data directory", () => {
     await (await open(fs)).close();
   });
 
-  it("reports a failure within a second after a process on another host takes the directory lock", async () => {
+  it("keeps checking the directory lock afterwards, and reports an error and rejects WAL writes if another process takes the lock", async () => {
     const fs = new SimFs({ seed: 1 });
     const clock = new SimClock();
     const failures: StorageFailure[] = [];
@@ -149,7 +149,7 @@ describe("Opening a member's data directory", () => {
     assert.equal(isLogged(), true);
   });
 
-  it("rejects a second open until the first is closed", async () => {
+  it("fails while the directory is already open, and succeeds once it has been closed", async () => {
     const fs = new SimFs({ seed: 1 });
     const first = await open(fs);
     await assert.rejects(open(fs), usageError(/data/));
@@ -157,7 +157,7 @@ describe("Opening a member's data directory", () => {
     await (await open(fs)).close();
   });
 
-  it("releases the lock even if closing the WAL fails", async () => {
+  it("releases the directory lock on close, even if closing the WAL fails", async () => {
     const trial = new SimFs({ seed: 1 });
     const storage = await open(trial);
     await append(storage, [entry(1)]);
@@ -177,7 +177,7 @@ describe("Opening a member's data directory", () => {
     assert.ok(failedCloses > 0, "at least one injected failure must hit the closing of the WAL");
   });
 
-  it("rejects a corrupt or missing snapshot and releases the lock", async () => {
+  it("fails and releases the directory lock if the snapshot is corrupt or missing", async () => {
     for (const fault of ["corrupt", "lost"]) {
       const fs = new SimFs({ seed: 1 });
       await withSnapshot(fs);
@@ -209,7 +209,7 @@ describe("Opening a member's data directory", () => {
     await assert.rejects(open(fs, { openState }), /the membership is corrupt/);
   });
 
-  it("rejects a corrupt WAL and releases the lock", async () => {
+  it("fails and releases the directory lock if the WAL is corrupt", async () => {
     const fs = new SimFs({ seed: 1 });
     await withSnapshot(fs);
     const [name] = await fs.readDirectory("/data/member/wal");
@@ -223,7 +223,7 @@ describe("Opening a member's data directory", () => {
     await (await open(fs)).close();
   });
 
-  it("needs the lookup of cluster and member ids only for a new directory, and creates nothing if the lookup fails", async () => {
+  it("determines the cluster id and member id only if the directory is new, and creates nothing if they cannot be determined", async () => {
     const fs = new SimFs({ seed: 1 });
     const identify = () => Promise.reject(new Error("unknown member"));
     await assert.rejects(open(fs, { identify }), /unknown member/);

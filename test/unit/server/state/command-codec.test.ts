@@ -200,7 +200,7 @@ describe("The codec for commands in the Raft log", () => {
   });
 
   it("rejects a command without a kind", () => {
-    assert.throws(() => decodeCommand(Buffer.from("080110021803", "hex")), /no known kind/);
+    assert.throws(() => decodeCommand(Buffer.from("080110021803", "hex")), /not of any known kind/);
     assert.throws(() => decodeCommand(Buffer.alloc(0)), DecodeError);
   });
 

@@ -112,7 +112,7 @@ describe("DataDir", () => {
     await directory.discard();
     assert.deepEqual(await fs.readDirectory(path), []);
     await directory.initialize(identity, "memory", populate(fs));
-    await assert.rejects(directory.discard(), /it is initialized/);
+    await assert.rejects(directory.discard(), /it is already initialized/);
     await directory.close();
     assert.deepEqual((await DataDir.open(fs, path, silentLogger)).identity, identity);
   });

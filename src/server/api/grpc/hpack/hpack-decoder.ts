@@ -115,7 +115,10 @@ export class HpackDecoder {
     const known = this.#cache.find(source, start, end);
     if (known !== undefined) return known;
 
-    assert(start >= 0 && start <= end && end <= source.length, "header block must lie within its buffer");
+    assert(
+      start >= 0 && start <= end && end <= source.length,
+      "the HPACK decoder was given a byte range that lies outside its input buffer",
+    );
     this.#position = start;
     this.#fields = [];
     this.#sizeBytes = 0;

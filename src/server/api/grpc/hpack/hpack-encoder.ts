@@ -155,7 +155,10 @@ export class ResponseHeaderEncoder {
   writeFields(target: Buffer, offset: number, fields: readonly string[]): number {
     let at = this.#isUpdateDue ? this.#writeUpdate(target, offset) : offset;
     for (let i = 0; i + 1 < fields.length; i += 2) at = writeField(target, at, fields[i]!, fields[i + 1]!);
-    assert(at <= target.length, "header block must fit in its buffer");
+    assert(
+      at <= target.length,
+      "the HPACK encoder was given an output buffer that is too small for the HTTP/2 headers",
+    );
     return at;
   }
 
@@ -173,7 +176,10 @@ export class ResponseHeaderEncoder {
       this.#makeOlder(this.#grpcMessage);
       position.byte = INDEXED | (STATIC_COUNT + 1);
     }
-    assert(offset + literal.length <= target.length, "header block must fit in its buffer");
+    assert(
+      offset + literal.length <= target.length,
+      "the HPACK encoder was given an output buffer that is too small for the HTTP/2 headers",
+    );
     literal.copy(target, offset);
     return offset + literal.length;
   }
@@ -226,7 +232,10 @@ function literalOf(kind: number, indexMask: number, name: string, value: string)
 function writeString(target: Buffer, offset: number, text: string): number {
   const { length } = text;
   const at = writeInteger(target, offset, 0, STRING_LENGTH_MASK, length);
-  assert(at + length <= target.length, "header block must fit in its buffer");
+  assert(
+    at + length <= target.length,
+    "the HPACK encoder was given an output buffer that is too small for the HTTP/2 headers",
+  );
   if (length > SHORT_LENGTH_MAX) target.write(text, at, "latin1");
   else for (let i = 0; i < length; i++) target[at + i] = text.charCodeAt(i);
   return at + length;

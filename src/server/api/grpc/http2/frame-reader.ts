@@ -65,7 +65,10 @@ export class FrameReader {
    * ConnectionError for an invalid preface or an oversized frame. Errors from the handler propagate.
    */
   push(chunk: Buffer): void {
-    assert(!this.#isPaused, "a paused frame reader must not receive input");
+    assert(
+      !this.#isPaused,
+      "the HTTP/2 frame parser was given more data from the socket while it was paused",
+    );
     this.#parse(chunk, this.#prefaceBytes < PREFACE.length ? this.#readPreface(chunk) : 0);
   }
 

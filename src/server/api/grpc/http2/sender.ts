@@ -389,7 +389,7 @@ export class Sender {
     );
     assert(
       budget > 0,
-      "a stream that is scheduled for sending must have queued data and flow-control credit",
+      "an HTTP/2 stream was scheduled for sending although it has no queued data or its flow-control window is used up",
     );
     this.#consumeWindows(state, budget);
     state.waitingBytes -= budget;

@@ -289,7 +289,7 @@ export class WaitQueue {
   async #txn(request: TxnRequest, call: CallContext): Promise<TxnResponse> {
     const { node, operations } = this.#context;
     const neverRead = (): never => {
-      throw new AssertionError("the transaction of a Lock or Election call must contain a write");
+      throw new AssertionError("the lock or election service built a transaction that contains no write");
     };
     const response = await operations.txn(request, call, neverRead, (result: TxnResponse) => result);
     return completeHeader(response, node);

@@ -155,7 +155,10 @@ export class BackupBuffer {
   async #readBlock(file: FsFile): Promise<Uint8Array> {
     const block = Buffer.allocUnsafeSlow(Math.min(READ_BYTES, this.#writtenBytes - this.#readBytes));
     const bytes = await file.read(block, this.#readBytes);
-    if (bytes !== block.length) throw new Error("short read from the temporary file of a backup");
+    if (bytes !== block.length)
+      throw new Error(
+        "the temporary file that buffers a backup download returned fewer bytes than were written to it",
+      );
     this.#readBytes += bytes;
     return block;
   }

@@ -32,10 +32,10 @@ describe("Peer frame encoding", () => {
       ping: 0,
       pong: 0,
     });
-    assert.throws(() => decodeFrame(payloadOf(many), bounds), /too many messages/);
+    assert.throws(() => decodeFrame(payloadOf(many), bounds), /too many Raft messages/);
     // The entry limit applies to all messages of the frame together.
     const full = encodeFrame({ messages: [app, app], ping: 0, pong: 0 });
-    assert.throws(() => decodeFrame(payloadOf(full), bounds), /too many entries/);
+    assert.throws(() => decodeFrame(payloadOf(full), bounds), /too many Raft log entries/);
     assert.equal(decodeFrame(payloadOf(full), { ...bounds, entriesPerFrameMax: 12 }).messages.length, 2);
   });
 

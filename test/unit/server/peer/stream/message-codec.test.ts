@@ -192,7 +192,7 @@ describe("Peer message codec", () => {
       entries: Array.from({ length: 4 }, (_, i) => ({ term: 1, index: i, type: 0, data: Buffer.alloc(0) })),
     });
     assert.equal(decode(encode(each), 4).entries.length, 4);
-    assert.throws(() => decode(encode(each), 3), /too many entries/);
+    assert.throws(() => decode(encode(each), 3), /too many Raft log entries/);
   });
 
   it("rejects a snapshot that lists more than 10,000 members", () => {

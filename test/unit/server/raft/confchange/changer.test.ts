@@ -156,7 +156,7 @@ describe("Raft configuration changes", () => {
       [{ incoming: [1n], outgoing: [2n], learners: [2n] }, /both a learner and an outgoing voter/],
       [{ incoming: [2n], learners: [2n] }, /both a learner and a voter/],
       [{ learners: [1n] }, /not marked as learner/],
-      [{ incoming: [1n], autoLeave: true }, /autoLeave must be false/],
+      [{ incoming: [1n], autoLeave: true }, /\(autoLeave\), but is not a joint configuration/],
     ] as const) {
       const broken = { config: { ...emptyTrackerConfig, ...config }, progress };
       assert.throws(() => new Changer(broken, 1, limits).simple([]), text);
