@@ -58,7 +58,7 @@ const effects: Readonly<Partial<Record<FlagSupport, string>>> = {
 
 function compatibilityTable(flags: readonly FlagSpec[]): string {
   const rows = flags.map(({ name, support, reason = "" }) => {
-    const explanation = support === "legacy" ? `the flag ${reason}` : reason;
+    const explanation = reason.replace("{flag}", "the flag");
     return `| \`--${name}\` | ${effects[support]} | ${cell(explanation)} |`;
   });
   return ["| Flag | Effect of a non-default value | Reason |", "|---|---|---|", ...rows].join("\n");

@@ -78,7 +78,7 @@ describe("Lessor: replicated state", () => {
     lessor.revoke(1n);
     assert.equal(lessor.keysOf(1n), undefined);
     throwsCode(() => lessor.revoke(1n), "leaseNotFound");
-    assert.throws(() => lessor.attach(1n, key("a")), /I6/);
+    assert.throws(() => lessor.attach(1n, key("a")), /attach a key to a lease that does not exist/);
   });
 
   it("never moves the cluster-wide time that is used for lease deadlines backwards", () => {

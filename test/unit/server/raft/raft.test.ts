@@ -348,7 +348,7 @@ describe("Raft: synchronous storage writes", () => {
     const { raw } = setUp({ asyncStorageWrites: false });
     raw.campaign();
     raw.ready();
-    assert.throws(() => raw.ready(), /before advance\(\)/);
+    assert.throws(() => raw.ready(), /before the previous batch was reported as done/);
     raw.advance();
     raw.advance();
     assert.throws(() => setUp().raw.advance(), /storage writes are asynchronous/);
