@@ -12,6 +12,7 @@ export type {
   MemberList,
   MemberListOptions,
 } from "./cluster.ts";
+export type { AtomicOptions, Transaction, TransactionPutOptions } from "./concurrency/atomic.ts";
 export {
   CompactedError,
   MetaStoreError,
@@ -20,6 +21,16 @@ export {
   OutcomeUnknownError,
   type StatusName,
 } from "./errors.ts";
+export type {
+  FollowOptions,
+  KeyChange,
+  Synced,
+  ValueChange,
+  ValueDelete,
+  ValuePut,
+  ViewFollowOptions,
+} from "./follow/follow.ts";
+export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
 export { type Codec, type Entry, json, type SchemaResult, type StandardSchema, text } from "./keys/codec.ts";
 export { ConflictError, ExistsError, InvalidValueError, NotFoundError } from "./keys/errors.ts";
 export type { Listing, ListOptions, Page } from "./keys/list.ts";

@@ -1,7 +1,10 @@
 /** The high-level API of the client: everyday calls and coordination, all within one key prefix. */
 
 import { toUtf8 } from "../lib/bytes.ts";
-import { type Codec, checkCodec } from "./keys/codec.ts";
+import { type AtomicOptions, runAtomic, type Transaction } from "./concurrency/atomic.ts";
+import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
+import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
+import { type Codec, checkCodec, text } from "./keys/codec.ts";
 import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
 import { type GetOptions, readKey } from "./keys/read.ts";
 import { View } from "./keys/view.ts";
@@ -14,7 +17,7 @@ import {
   type Written,
   writeKey,
 } from "./keys/write.ts";
-import { type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "./kv/key.ts";
+import { allKeys, type Bytes, checkBytes, checkKey, checkTarget, type KeyTarget } from "./kv/key.ts";
 import type { KeyValue } from "./kv/key-value.ts";
 import { KvClient } from "./kv/kv.ts";
 import type { TxnBuilder } from "./kv/txn.ts";
@@ -185,6 +188,85 @@ export class Namespace {
    */
   txn(options: CallOptions = {}): TxnBuilder {
     return this.kv.txn(options);
+  }
+
+  /**
+   * Runs a function as a serializable transaction. The function reads from one snapshot, and its writes are
+   * committed together. If a key that it read has changed in the meantime, or the snapshot was compacted, the
+   * function runs again. If it throws, nothing is written.
+   *
+   * @typeParam T - The type of the function's result.
+   * @param body - The function. It can run several times, so it should have no other side effects. By default,
+   *   the server allows a transaction that writes to read 128 keys and write 128 keys.
+   * @param options - The timeout of all attempts together, and cancellation.
+   * @returns The result of the run that was committed.
+   * @throws {@link OutcomeUnknownError} if the commit may have been applied. Such a commit is never retried.
+   *
+   * @example
+   * ```ts
+   * const ticket = await client.atomic(async (tx) => {
+   *   const next = ((await tx.getJson<number>("tickets/last")) ?? 0) + 1;
+   *   tx.putJson("tickets/last", next);
+   *   tx.put(`tickets/${next}`, "open");
+   *   return next;
+   * });
+   * console.log(ticket); // => 1
+   * ```
+   */
+  atomic<T>(body: (tx: Transaction) => T | Promise<T>, options: AtomicOptions = {}): Promise<T> {
+    return this.#scope.run("atomic", allKeys, () => runAtomic(this.#scope, body, options));
+  }
+
+  /**
+   * Yields a `put` for each key in a range, then `synced`, and then each change. It waits out outages. After a
+   * compaction or a restore, it yields the difference from what it has reported, and `synced` again.
+   *
+   * @param target - A key, or a range such as `prefix("config/")`.
+   * @param options - Cancellation.
+   * @returns An iterator that ends when the loop is left, the signal is aborted or the client is closed.
+   * @throws {@link MetaStoreError} from the iterator if a failure is permanent, such as a denied permission.
+   *
+   * @example
+   * ```ts
+   * await client.put("workers/w1", "idle");
+   * for await (const change of client.follow(prefix("workers/"))) {
+   *   if (change.type === "synced") break;
+   *   console.log(change.type, change.key, change.kv.string()); // => put workers/w1 idle
+   * }
+   * ```
+   */
+  follow(
+    target: KeyTarget,
+    options: FollowOptions = {},
+  ): AsyncGenerator<KeyChange | Synced, void, undefined> {
+    return followKeys(this.#scope, target, options);
+  }
+
+  /**
+   * Loads the keys under a prefix into a local copy, which then follows their changes.
+   *
+   * @typeParam T - The type of the values.
+   * @param prefix - The prefix. Include the separator, as in `"flags/"`.
+   * @param codec - Converts and validates the values. The default is {@link text}.
+   * @param options - The size limit, the handling of invalid values, timeout and cancellation.
+   * @returns The mirror, once it is loaded. Close it when it is no longer needed.
+   * @throws {@link InvalidValueError} if the codec rejects a value and `onInvalid` is not set.
+   *
+   * @example
+   * ```ts
+   * await client.put("switches/beta", "true");
+   * await using switches = await client.mirror("switches/", json<boolean>());
+   * console.log(switches.get("beta")); // => true
+   * ```
+   */
+  async mirror<T = string>(
+    prefix: Bytes,
+    codec: Codec<T> = text as Codec<unknown> as Codec<T>,
+    options: MirrorOptions = {},
+  ): Promise<Mirror<T>> {
+    checkBytes("mirror", "the prefix", prefix);
+    checkCodec("mirror", codec);
+    return Mirror.open(this.#scope.within(prefix), codec, options);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Typed views, which encode and decode the values under one key prefix. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
 import { allKeys, checkKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
@@ -180,6 +181,18 @@ export class View<T> {
           for (const kv of kvs) yield await decodeEntry(scope, codec, "list", kv);
       },
     };
+  }
+
+  /**
+   * Yields a `put` for each key of the view, then `synced`, and then each change. It is {@link Namespace.follow}
+   * with decoded values.
+   *
+   * @param options - The handling of invalid values, and cancellation.
+   * @returns An iterator that ends when the loop is left, the signal is aborted or the client is closed.
+   * @throws {@link InvalidValueError} from the iterator if the codec rejects a value and `onInvalid` is not set.
+   */
+  follow(options: ViewFollowOptions = {}): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
+    return followValues(this.#scope, this.#codec, options);
   }
 
   async #write(operation: "put" | "create", key: string, value: T, options: WriteOptions): Promise<Written> {

@@ -1,6 +1,7 @@
 /** Helpers for cancelling calls with an AbortSignal. */
 
 import { setMaxListeners } from "node:events";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { grpcCode } from "../../lib/errors.ts";
 import { CallFailure } from "./call-failure.ts";
 
@@ -56,4 +57,31 @@ export function checkOnRead(signal: AbortSignal, check: () => void): AbortSignal
     aborted: { get: aborted },
     throwIfAborted: { value: throwIfAborted },
   });
+}
+
+/** Resolves after `delayMs` milliseconds, or as soon as `signal` is aborted. */
+export async function pause(delayMs: number, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return;
+  await new Promise<void>((resolve) => {
+    const finish = (): void => {
+      clearTimeout(timer);
+      stopListening();
+      resolve();
+    };
+    const timer = setTimeout(finish, Math.min(delayMs, TIMER_MS_MAX));
+    const stopListening = onAbort(signal, finish);
+  });
+}
+
+/**
+ * Aborts `controller` as soon as one of `signals` is aborted. The listeners are removed once the controller is
+ * aborted for any reason.
+ */
+export function abortWith(controller: AbortController, ...signals: (AbortSignal | undefined)[]): void {
+  for (const signal of signals) {
+    if (signal?.aborted) controller.abort(signal.reason);
+    if (controller.signal.aborted) return;
+    const stopListening = onAbort(signal, () => controller.abort(signal?.reason));
+    onAbort(controller.signal, stopListening);
+  }
 }

@@ -41,6 +41,17 @@ export class EventQueue {
     this.#entries.push({ type: "progress", revision });
   }
 
+  /** Removes and returns the events of `revision` that are at the front of the queue. */
+  shiftRevision(revision: number): WatchEvent[] {
+    const events: WatchEvent[] = [];
+    for (;;) {
+      const entry = this.#entries[this.#start];
+      if (entry === undefined || entry.type === "progress" || entry.revision !== revision) return events;
+      events.push(entry);
+      this.shift();
+    }
+  }
+
   shift(): WatchEvent | ProgressEntry | undefined {
     if (this.isEmpty) return undefined;
     const entry = this.#entries[this.#start]!;

@@ -162,6 +162,12 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
     };
   }
 
+  /** @internal Iterates over the events, grouped by revision. */
+  async *revisions(): AsyncGenerator<WatchEvent[], void, undefined> {
+    // A revision is queued as a whole, so the events that follow its first one are already in the queue.
+    for await (const first of this) yield [first, ...this.#queue.shiftRevision(first.revision)];
+  }
+
   /** @internal True while the watch is paused because too many events are buffered. */
   get isFull(): boolean {
     return this.#isFull;

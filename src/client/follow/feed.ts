@@ -1,0 +1,178 @@
+/**
+ * Combines range reads and a watch into one sequence of changes that survives compactions, outages and
+ * restores. `follow` and `mirror` are built on it.
+ *
+ * A resumed watch cannot prove that it continues the same history. A restored store may keep its cluster id
+ * and may already be past the last revision seen, and the etcd API has no identifier for a history. The feed
+ * therefore never lets a watch resume by itself. After each lost connection it starts a new watch, reads the
+ * range at the last revision seen, and compares the result with what it has reported. If they are equal, the
+ * later events lead to the current state, whichever history they belong to. Otherwise it lists the range
+ * again and reports the difference.
+ */
+
+import { inContext, isRejection, MetaStoreError } from "../errors.ts";
+import { readPages } from "../keys/list.ts";
+import type { KeyTarget } from "../kv/key.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import type { Scope } from "../scope.ts";
+import { abortWith, pause } from "../transport/abort.ts";
+import { backoffMs } from "../transport/backoff.ts";
+import type { Watcher } from "../watch/watcher.ts";
+import { Digests, tombstone } from "./digests.ts";
+import type { Freshness } from "./freshness.ts";
+
+/** A change to one key. For a deletion, only the key and `modRevision` of `kv` are meaningful. */
+export interface FeedChange {
+  readonly type: "put" | "delete";
+  readonly kv: KeyValue;
+}
+
+/**
+ * One step of a feed.
+ *
+ * - `listed`: part of the difference that a listing has found. The state is incomplete until `synced`.
+ * - `synced`: the changes so far add up to the range at `revision`. The listing began at `startedAtMs`, a
+ *   `performance.now()` value.
+ * - `watched`: all changes of `revision`.
+ */
+export type FeedBatch =
+  | {
+      readonly type: "listed" | "watched";
+      readonly changes: readonly FeedChange[];
+      readonly revision: number;
+    }
+  | { readonly type: "synced"; readonly revision: number; readonly startedAtMs: number };
+
+/** The changes of one range. The feed reads ahead by at most one page and one watch buffer. */
+export class Feed {
+  readonly #scope: Scope;
+  readonly #operation: string;
+  readonly #target: KeyTarget;
+  readonly #signal: AbortSignal;
+  readonly #freshness: Freshness | undefined;
+  readonly #digests = new Digests();
+  /** The revision that the digests describe. Undefined while the range has to be listed. */
+  #revision: number | undefined;
+  /** Number of consecutive watches that ended before the feed was in step with the store. */
+  #failures = 0;
+
+  /**
+   * @param operation - The name of the public method, for error messages.
+   * @param signal - Ends the feed without an error.
+   * @param freshness - Monitors each watch, if the consumer needs to know the age of its data.
+   */
+  constructor(
+    scope: Scope,
+    operation: string,
+    target: KeyTarget,
+    signal: AbortSignal,
+    freshness?: Freshness,
+  ) {
+    this.#scope = scope;
+    this.#operation = operation;
+    this.#target = target;
+    this.#signal = signal;
+    this.#freshness = freshness;
+  }
+
+  /**
+   * Yields batches until the signal is aborted.
+   *
+   * @throws {@link MetaStoreError} if a failure is permanent, such as a denied permission.
+   */
+  async *batches(): AsyncGenerator<FeedBatch, void, undefined> {
+    while (!this.#signal.aborted) {
+      yield* this.#followConnection();
+      this.#failures += 1;
+      await pause(backoffMs(this.#failures), this.#signal);
+    }
+  }
+
+  /** Follows the range with one watch, until that watch loses its connection or cannot continue. */
+  async *#followConnection(): AsyncGenerator<FeedBatch, void, undefined> {
+    const connected = new AbortController();
+    const { signal } = connected;
+    abortWith(connected, this.#signal);
+    const startRevision = this.#revision === undefined ? 0 : this.#revision + 1;
+    // The watch starts before the reads, so that it also reveals a restore between two pages.
+    const watcher = this.#scope.watch(this.#target, { startRevision, signal });
+    let watchFailure: MetaStoreError | undefined;
+    watcher.on("error", (error) => {
+      watchFailure = error;
+    });
+    watcher.once("created", () => watcher.once("disconnected", () => connected.abort()));
+    try {
+      await watcher.created;
+      if (this.#revision === undefined) yield* this.#list(signal);
+      else if (!(await this.#isUnchangedAt(this.#revision, signal))) this.#revision = undefined;
+      if (this.#revision === undefined) return;
+      this.#failures = 0;
+      this.#freshness?.monitor(watcher, signal, () => connected.abort());
+      yield* this.#watch(watcher, this.#revision);
+    } catch (error) {
+      if (!(error instanceof MetaStoreError)) throw error;
+      if (isHistoryLost(error)) this.#revision = undefined;
+      // A watch retries temporary failures by itself, so any error that it reports is permanent.
+      else if (!signal.aborted && (error === watchFailure || isRejection(error)))
+        throw inContext(error, this.#operation, () => this.#scope.fullKey(this.#target));
+    } finally {
+      connected.abort();
+    }
+  }
+
+  /** Lists the range and yields how it differs from what was reported. */
+  async *#list(signal: AbortSignal): AsyncGenerator<FeedBatch, void, undefined> {
+    const startedAtMs = performance.now();
+    const missing = new Set(this.#digests.keys());
+    let revision = 0;
+    for await (const page of readPages(this.#scope, this.#operation, this.#target, { signal })) {
+      revision = page.revision;
+      const changes: FeedChange[] = [];
+      for (const kv of page.kvs) {
+        missing.delete(kv.message.key);
+        if (this.#digests.put(kv)) changes.push({ type: "put", kv });
+      }
+      yield { type: "listed", changes, revision };
+    }
+    if (signal.aborted) return;
+    for (const key of missing) {
+      this.#digests.delete(key);
+      yield { type: "listed", changes: [{ type: "delete", kv: tombstone(key, revision) }], revision };
+    }
+    this.#revision = revision;
+    yield { type: "synced", revision, startedAtMs };
+  }
+
+  /** Returns true if the range at `revision` equals what was reported. */
+  async #isUnchangedAt(revision: number, signal: AbortSignal): Promise<boolean> {
+    let count = 0;
+    for await (const { kvs } of readPages(this.#scope, this.#operation, this.#target, { revision, signal })) {
+      if (!kvs.every((kv) => this.#digests.has(kv))) return false;
+      count += kvs.length;
+    }
+    return count === this.#digests.size;
+  }
+
+  /** Yields the watch's events that are later than revision `after`. */
+  async *#watch(watcher: Watcher, after: number): AsyncGenerator<FeedBatch, void, undefined> {
+    const advance = (revision: number): void => {
+      this.#revision = Math.max(this.#revision ?? 0, revision);
+    };
+    watcher.on("progress", advance);
+    for await (const changes of watcher.revisions()) {
+      const { revision } = changes[0]!;
+      if (revision <= after) continue;
+      for (const { type, kv } of changes) {
+        if (type === "put") this.#digests.put(kv);
+        else this.#digests.delete(kv.message.key);
+      }
+      advance(revision);
+      yield { type: "watched", changes, revision };
+    }
+  }
+}
+
+/** Returns true if the error means that the store no longer has the revision that the feed needs. */
+function isHistoryLost({ etcdCode, code }: MetaStoreError): boolean {
+  return etcdCode === "compacted" || etcdCode === "futureRevision" || code === "DATA_LOSS";
+}

@@ -1,0 +1,161 @@
+/** The iterators behind `follow()`: the current values of a range, then its changes. */
+
+import { closedError } from "../errors.ts";
+import { type Codec, decodeEntry } from "../keys/codec.ts";
+import { InvalidValueError } from "../keys/errors.ts";
+import { allKeys, checkTarget, type KeyTarget } from "../kv/key.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import type { Scope } from "../scope.ts";
+import { abortWith } from "../transport/abort.ts";
+import { checkOptions, kinds } from "../validate.ts";
+import { Feed } from "./feed.ts";
+
+/** Options of {@link Namespace.follow}. */
+export interface FollowOptions {
+  /** Aborting this signal ends the iteration without an error. */
+  readonly signal?: AbortSignal;
+}
+
+/** Options of {@link View.follow}. */
+export interface ViewFollowOptions extends FollowOptions {
+  /**
+   * Receives the error for each value that cannot be decoded. That value is skipped, and the iteration
+   * continues.
+   *
+   * @defaultValue The iterator throws the error
+   */
+  readonly onInvalid?: (error: InvalidValueError) => void;
+}
+
+/**
+ * Marks the end of a listing: the puts and deletes so far add up to the range as it was at `revision`. It
+ * follows the initial values, and the differences that are reported after a compaction or a restore.
+ */
+export interface Synced {
+  /** Identifies this event as the end of a listing. */
+  readonly type: "synced";
+  /** The revision of the listing. After a restore, it can be lower than revisions that were reported earlier. */
+  readonly revision: number;
+}
+
+/** A key that exists or has changed, as {@link Namespace.follow} reports it. */
+export interface KeyChange {
+  /** `"put"` if the key has the value in `kv`, and `"delete"` if it no longer exists. */
+  readonly type: "put" | "delete";
+  /** The key, decoded as UTF-8. Use `kv.key` for binary keys. */
+  readonly key: string;
+  /** The key-value pair. For a deletion, only the key and `modRevision` are meaningful. */
+  readonly kv: KeyValue;
+  /** The revision of the change. For a deletion that a listing has found, it is the revision of that listing. */
+  readonly revision: number;
+}
+
+/**
+ * A key of a view or mirror that has a new value.
+ *
+ * @typeParam T - The type of the decoded value.
+ */
+export interface ValuePut<T> {
+  /** Identifies this change as a new value. */
+  readonly type: "put";
+  /** The key, without the prefix of the view or mirror. */
+  readonly key: string;
+  /** The decoded value. */
+  readonly value: T;
+  /** The revision at which the value was written. */
+  readonly revision: number;
+}
+
+/** A key of a view or mirror that no longer exists. */
+export interface ValueDelete {
+  /** Identifies this change as a deletion. */
+  readonly type: "delete";
+  /** The key, without the prefix of the view or mirror. */
+  readonly key: string;
+  /** The revision of the deletion, or of the listing that has found the key missing. */
+  readonly revision: number;
+}
+
+/**
+ * A change to a key of a view or mirror. Check `type` to narrow it.
+ *
+ * @typeParam T - The type of the decoded value.
+ */
+export type ValueChange<T> = ValuePut<T> | ValueDelete;
+
+/** Validates the arguments and returns an iterator over the undecoded changes of `target`. */
+export function followKeys(
+  scope: Scope,
+  target: KeyTarget,
+  options: FollowOptions,
+): AsyncGenerator<KeyChange | Synced, void, undefined> {
+  checkOptions("follow", options, { signal: kinds.signal });
+  checkTarget("follow", target);
+  return keyChanges(scope, target, options.signal);
+}
+
+/** Validates the options and returns an iterator over the decoded changes of all keys of `scope`. */
+export function followValues<T>(
+  scope: Scope,
+  codec: Codec<T>,
+  options: ViewFollowOptions,
+): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
+  checkOptions("follow", options, { signal: kinds.signal, onInvalid: kinds.callback });
+  return valueChanges(scope, codec, options);
+}
+
+async function* keyChanges(
+  scope: Scope,
+  target: KeyTarget,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KeyChange | Synced, void, undefined> {
+  if (scope.closing.aborted) throw closedError().with({ operation: "follow", key: scope.fullKey(target) });
+  const ended = new AbortController();
+  abortWith(ended, signal, scope.closing);
+  try {
+    for await (const batch of new Feed(scope, "follow", target, ended.signal).batches()) {
+      if (ended.signal.aborted) return;
+      if (batch.type === "synced") yield { type: "synced", revision: batch.revision };
+      else {
+        for (const { type, kv } of batch.changes) {
+          if (ended.signal.aborted) return;
+          yield { type, key: kv.keyString(), kv, revision: kv.modRevision };
+        }
+      }
+    }
+  } finally {
+    ended.abort();
+  }
+}
+
+async function* valueChanges<T>(
+  scope: Scope,
+  codec: Codec<T>,
+  { signal, onInvalid }: ViewFollowOptions,
+): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
+  for await (const event of keyChanges(scope, allKeys, signal)) {
+    const change = event.type === "synced" ? event : await decodeChange("follow", scope, codec, event);
+    if (!(change instanceof InvalidValueError)) yield change;
+    else if (onInvalid) onInvalid(change);
+    else throw change;
+  }
+}
+
+/** Decodes the value of a change. Returns the error instead of throwing it if the value is invalid. */
+export async function decodeChange<T>(
+  operation: string,
+  scope: Scope,
+  codec: Codec<T>,
+  { type, kv }: Pick<KeyChange, "type" | "kv">,
+): Promise<ValueChange<T> | InvalidValueError> {
+  const key = kv.keyString();
+  const revision = kv.modRevision;
+  if (type === "delete") return { type, key, revision };
+  try {
+    const { value } = await decodeEntry(scope, codec, operation, kv);
+    return { type, key, value, revision };
+  } catch (error) {
+    if (error instanceof InvalidValueError) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * Establishes how old a mirror's data may be.
+ *
+ * A silent watch proves nothing, because its member may be partitioned, and an event may have waited in a
+ * buffer. A linearizable read that is sent at time T returns a revision that includes every write completed
+ * before T. Once the mirror has reached that revision, its data is at least as recent as T.
+ */
+
+import { MetaStoreError } from "../errors.ts";
+import { pause } from "../transport/abort.ts";
+import type { Watcher } from "../watch/watcher.ts";
+
+/** The store's revision, and the `performance.now()` value from before the read that returned it. */
+interface Probe {
+  readonly revision: number;
+  readonly sentAtMs: number;
+}
+
+/** The revision that a mirror has reached, and the latest time at which it is known to have been current. */
+export class Freshness {
+  revision = 0;
+  readonly #readRevision: (signal: AbortSignal) => Promise<number>;
+  readonly #intervalMs: number;
+  #currentAtMs = 0;
+  /** The probe whose revision the mirror has not reached yet. */
+  #pending: Probe | undefined;
+
+  /** @param readRevision - Returns the store's revision from a linearizable read. */
+  constructor(readRevision: (signal: AbortSignal) => Promise<number>, intervalMs: number) {
+    this.#readRevision = readRevision;
+    this.#intervalMs = intervalMs;
+  }
+
+  get staleMs(): number {
+    return performance.now() - this.#currentAtMs;
+  }
+
+  /** Records a complete listing. After a restore, its revision may be lower than the previous one. */
+  listed(revision: number, startedAtMs: number): void {
+    this.revision = revision;
+    this.#currentAtMs = startedAtMs;
+  }
+
+  /** Records that the mirror has applied all changes up to `revision`. */
+  reached(revision: number): void {
+    this.revision = Math.max(this.revision, revision);
+    if (this.#pending === undefined || this.#pending.revision > this.revision) return;
+    this.#currentAtMs = this.#pending.sentAtMs;
+    this.#pending = undefined;
+  }
+
+  /**
+   * Probes the store periodically until `signal` is aborted.
+   *
+   * @param onRollback - Called if the store's revision has decreased, which means that the store was replaced.
+   */
+  monitor(watcher: Watcher, signal: AbortSignal, onRollback: () => void): void {
+    // A probe from before a reconnection may belong to another history.
+    this.#pending = undefined;
+    watcher.on("progress", (revision) => this.reached(revision));
+    void (async () => {
+      while (!signal.aborted) {
+        if (this.#pending === undefined) await this.#probe(signal, onRollback);
+        // If other keys have changed, only a progress notification can show that this range has not.
+        if (this.#pending !== undefined && !signal.aborted) watcher.requestProgress();
+        await pause(this.#intervalMs, signal);
+      }
+    })();
+  }
+
+  async #probe(signal: AbortSignal, onRollback: () => void): Promise<void> {
+    const sentAtMs = performance.now();
+    const seenRevision = this.revision;
+    try {
+      const revision = await this.#readRevision(signal);
+      if (signal.aborted) return;
+      if (revision < seenRevision) return onRollback();
+      this.#pending = { revision, sentAtMs };
+      this.reached(this.revision);
+    } catch (error) {
+      // A failed probe shows in `staleMs`, which keeps growing.
+      if (!(error instanceof MetaStoreError)) throw error;
+    }
+  }
+}

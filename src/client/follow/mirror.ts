@@ -1,0 +1,280 @@
+/** A local copy of a prefix that a feed keeps current, with synchronous reads. */
+
+import { createDeferred } from "../../lib/async/deferred.ts";
+import { type ByteString, toUtf8 } from "../../lib/bytes.ts";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { grpcCode } from "../../lib/errors.ts";
+import { Emitter } from "../emitter.ts";
+import { closedText, MetaStoreError } from "../errors.ts";
+import type { Codec } from "../keys/codec.ts";
+import { InvalidValueError } from "../keys/errors.ts";
+import { allKeys, type Bytes, toByteString } from "../kv/key.ts";
+import type { Scope } from "../scope.ts";
+import { abortWith } from "../transport/abort.ts";
+import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { Feed, type FeedBatch, type FeedChange } from "./feed.ts";
+import { decodeChange, type ValueChange } from "./follow.ts";
+import { Freshness } from "./freshness.ts";
+
+/** Options of {@link Namespace.mirror}. */
+export interface MirrorOptions {
+  /**
+   * Maximum size of the mirrored data, in bytes: the keys, the values as they are stored, and 200 bytes per
+   * key. A mirror that would exceed it fails with the code `"RESOURCE_EXHAUSTED"`.
+   *
+   * @defaultValue 64 MiB
+   */
+  readonly maxBytes?: number;
+  /**
+   * Interval between the small linearizable reads that keep {@link Mirror.staleMs} low, in milliseconds.
+   *
+   * @defaultValue `1000`
+   */
+  readonly probeIntervalMs?: number;
+  /**
+   * Receives the error for each value that cannot be decoded, from the initial load on. That value is skipped.
+   *
+   * @defaultValue The initial load rejects with the error, and a running mirror emits `invalid`
+   */
+  readonly onInvalid?: (error: InvalidValueError) => void;
+  /**
+   * Maximum duration of the initial load, in milliseconds.
+   *
+   * @defaultValue No limit: the load waits until the cluster is available
+   */
+  readonly timeoutMs?: number;
+  /** Aborting this signal cancels the initial load, or closes the mirror if it is already loaded. */
+  readonly signal?: AbortSignal;
+}
+
+const mirrorOptionKinds: OptionKinds<MirrorOptions> = {
+  maxBytes: kinds.above0,
+  probeIntervalMs: kinds.above0,
+  onInvalid: kinds.callback,
+  timeoutMs: kinds.above0,
+  signal: kinds.signal,
+};
+
+/**
+ * The events of a {@link Mirror}, with the arguments of their listeners.
+ *
+ * @typeParam T - The type of the decoded values.
+ */
+export interface MirrorEvents<T> {
+  /** A key has changed. The mirror already contains all other changes of the same revision or listing. */
+  change: [change: ValueChange<T>];
+  /**
+   * A value could not be decoded, and its key keeps the last valid value. If there is no listener and no
+   * `onInvalid` option, the error becomes a process warning.
+   */
+  invalid: [error: InvalidValueError];
+  /**
+   * The mirror has stopped for good, for example because it exceeded `maxBytes` or lost its permission. If
+   * there is no listener, the error becomes an uncaught exception.
+   */
+  error: [error: Error];
+}
+
+/** Approximate memory that a mirror uses for one key besides the key and its value, in bytes. */
+const entryOverheadBytes = 200;
+
+interface Stored<T> {
+  readonly value: T;
+  readonly bytes: number;
+}
+
+/**
+ * A local copy of the keys under a prefix. Create it with {@link Namespace.mirror}.
+ *
+ * Reads are synchronous and never show part of a transaction or of a listing. The mirror keeps its data during
+ * outages, and catches up afterwards, also across compactions and restores. Keys do not include the prefix.
+ * All readers share the decoded values, so do not modify them.
+ *
+ * @typeParam T - The type of the decoded values.
+ */
+export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[string, T]>, AsyncDisposable {
+  readonly #scope: Scope;
+  readonly #codec: Codec<T>;
+  readonly #maxBytes: number;
+  readonly #hasInvalidHandler: boolean;
+  readonly #freshness: Freshness;
+  readonly #ended = new AbortController();
+  readonly #loaded = createDeferred<void>();
+  readonly #entries = new Map<ByteString, Stored<T>>();
+  /** The changes of an incomplete listing or revision, which readers must not see yet. */
+  readonly #staged = new Map<ByteString, { readonly change: ValueChange<T>; readonly bytes: number }>();
+  #bytes = 0;
+  #stagedBytes = 0;
+  #isLoaded = false;
+
+  private constructor(scope: Scope, codec: Codec<T>, options: MirrorOptions) {
+    super();
+    this.#scope = scope;
+    this.#codec = codec;
+    this.#maxBytes = options.maxBytes ?? 64 * 1024 * 1024;
+    this.#hasInvalidHandler = options.onInvalid !== undefined;
+    if (options.onInvalid) this.on("invalid", options.onInvalid);
+    // Reading one key is cheap, whereas the server counts all keys of a range. Any key of the prefix will do.
+    const readRevision = async (signal: AbortSignal): Promise<number> =>
+      (await scope.kv.range("\0", { countOnly: true, signal })).header.revision;
+    this.#freshness = new Freshness(readRevision, options.probeIntervalMs ?? 1_000);
+    this.signal.addEventListener("abort", () => {
+      this.#loaded.reject(
+        this.#error(grpcCode.canceled, scope.closing.aborted ? closedText : "the initial load was aborted"),
+      );
+    });
+    abortWith(this.#ended, options.signal, scope.closing);
+  }
+
+  /** @internal Creates a mirror of all keys of `scope` and waits until it is loaded. */
+  static async open<T>(scope: Scope, codec: Codec<T>, options: MirrorOptions): Promise<Mirror<T>> {
+    checkOptions("mirror", options, mirrorOptionKinds);
+    const mirror = new Mirror(scope, codec, options);
+    const timeoutMs = Math.min(options.timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
+    const text = `the initial load did not finish within ${timeoutMs} ms; check that the cluster is available`;
+    const timer = setTimeout(() => mirror.#fail(mirror.#error(grpcCode.deadlineExceeded, text)), timeoutMs);
+    mirror.#run().catch((error: Error) => mirror.#fail(error));
+    await mirror.#loaded.promise.finally(() => clearTimeout(timer));
+    return mirror;
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /**
+   * The revision of the store that the mirror reflects. It also advances when only other keys change, and it
+   * can decrease after a restore.
+   */
+  get revision(): number {
+    return this.#freshness.revision;
+  }
+
+  /**
+   * An upper bound on the age of the data, in milliseconds: the mirror has processed every write that was
+   * completed longer ago than this. It normally stays below `probeIntervalMs` plus two round trips. It grows
+   * while the mirror cannot confirm that it is current, and after it has stopped.
+   */
+  get staleMs(): number {
+    return this.#freshness.staleMs;
+  }
+
+  /** Aborted when the mirror stops following the store. After a failure, its `reason` is the error. */
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  /**
+   * Returns the value of a key.
+   *
+   * @param key - The key, without the mirror's prefix.
+   * @returns The decoded value, or undefined if the key does not exist.
+   */
+  get(key: Bytes): T | undefined {
+    return this.#entries.get(toByteString(key))?.value;
+  }
+
+  /**
+   * Checks whether a key exists.
+   *
+   * @param key - The key, without the mirror's prefix.
+   * @returns True if the mirror has a value for the key.
+   */
+  has(key: Bytes): boolean {
+    return this.#entries.has(toByteString(key));
+  }
+
+  /**
+   * Iterates over the keys and values as they are at the time of the call, in no particular order.
+   *
+   * @returns An iterator over `[key, value]` pairs, which later changes do not affect.
+   */
+  [Symbol.iterator](): IterableIterator<[string, T]> {
+    return Array.from(this.#entries, ([key, { value }]): [string, T] => [toUtf8(key), value]).values();
+  }
+
+  /** Stops following the store. The last data stays readable. Closing the client also closes its mirrors. */
+  close(): void {
+    this.#ended.abort();
+  }
+
+  /** Closes the mirror at the end of an `await using` block. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+  }
+
+  async #run(): Promise<void> {
+    for await (const batch of new Feed(
+      this.#scope,
+      "mirror",
+      allKeys,
+      this.signal,
+      this.#freshness,
+    ).batches()) {
+      if (batch.type !== "synced") for (const change of batch.changes) await this.#stage(change);
+      if (this.signal.aborted) return;
+      if (batch.type !== "listed") this.#commit(batch);
+    }
+  }
+
+  async #stage(raw: FeedChange): Promise<void> {
+    const change = await decodeChange("mirror", this.#scope, this.#codec, raw);
+    if (this.signal.aborted) return;
+    if (change instanceof InvalidValueError) return this.#reportInvalid(change);
+    const { key, value } = raw.kv.message;
+    const bytes = change.type === "put" ? key.length + value.length + entryOverheadBytes : 0;
+    this.#stagedBytes += bytes - (this.#staged.get(key)?.bytes ?? 0);
+    this.#staged.set(key, { change, bytes });
+    this.#checkSize(this.#stagedBytes);
+  }
+
+  #reportInvalid(error: InvalidValueError): void {
+    if (!this.#isLoaded && !this.#hasInvalidHandler) throw error;
+    if (this.listenerCount("invalid") > 0) this.emitSafely("invalid", error);
+    else process.emitWarning(error);
+  }
+
+  /** Makes the staged changes visible in one synchronous step, and then emits them. */
+  #commit(batch: FeedBatch): void {
+    let total = this.#bytes + this.#stagedBytes;
+    for (const key of this.#staged.keys()) total -= this.#entries.get(key)?.bytes ?? 0;
+    this.#checkSize(total);
+    const changes: ValueChange<T>[] = [];
+    for (const [key, { change, bytes }] of this.#staged) {
+      if (change.type === "put") this.#entries.set(key, { value: change.value, bytes });
+      if (change.type === "put" || this.#entries.delete(key)) changes.push(change);
+    }
+    this.#staged.clear();
+    this.#stagedBytes = 0;
+    this.#bytes = total;
+    if (batch.type === "synced") this.#freshness.listed(batch.revision, batch.startedAtMs);
+    else this.#freshness.reached(batch.revision);
+    this.#isLoaded = true;
+    this.#loaded.resolve();
+    for (const change of changes) if (!this.signal.aborted) this.emitSafely("change", change);
+  }
+
+  #checkSize(bytes: number): void {
+    if (bytes <= this.#maxBytes) return;
+    const text = `the data needs at least ${bytes} bytes, but maxBytes is ${this.#maxBytes}; raise maxBytes or mirror a narrower prefix`;
+    throw this.#error(grpcCode.resourceExhausted, text);
+  }
+
+  #fail(error: Error): void {
+    if (this.signal.aborted) return;
+    this.#loaded.reject(error);
+    this.#ended.abort(error);
+    if (this.#isLoaded) this.emitSafely("error", error);
+  }
+
+  #error(grpc: number, message: string): MetaStoreError {
+    return new MetaStoreError({
+      grpc,
+      message,
+      endpoint: "",
+      operation: "mirror",
+      key: this.#scope.fullKey(allKeys),
+    });
+  }
+}

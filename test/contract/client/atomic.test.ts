@@ -1,0 +1,159 @@
+/** Checks `atomic`: snapshots, retries, unknown outcomes and limits. METASTORE_FULL=1 runs 1,000 transfers. */
+
+import assert from "node:assert/strict";
+import { allKeys, OutcomeUnknownError, op, type Transaction } from "../../../src/client/index.ts";
+import { createPrng } from "../../../src/lib/prng.ts";
+import { compactAll, Gate, readAll } from "./follow-fixture.ts";
+import { forEachServer } from "./servers.ts";
+
+const seed = Number(process.env["METASTORE_SEED"] ?? 1);
+const transferCount = process.env["METASTORE_FULL"] === "1" ? 1_000 : 50;
+
+forEachServer("atomic", (server) => {
+  it("reads its own writes, commits them in one revision and returns the function's result", async () => {
+    const store = server.connect();
+    const { revision } = await store.put("old", "1");
+    const result = await store.atomic(async (tx) => {
+      tx.put("a", "first");
+      tx.putJson("a", { n: await tx.getJson("old") });
+      tx.delete("old");
+      return [await tx.getJson("a"), await tx.get("old"), await store.get("a")];
+    });
+    assert.deepEqual(result, [{ n: 1 }, undefined, undefined]);
+    const { kvs, header } = await store.kv.range(allKeys);
+    assert.deepEqual([kvs.map((kv) => kv.string()), header.revision], [['{"n":1}'], revision + 1]);
+  });
+
+  it("reads one snapshot, also with concurrent reads, while another client writes", async () => {
+    const store = server.connect();
+    const keys = ["a", "b", "c", "d", "e", "f"];
+    const writeAll = (value: number) =>
+      store
+        .txn()
+        .do(...keys.map((key) => op.put(key, `${value}`)))
+        .commit();
+    for (let round = 0; round < 20; round++) {
+      const racing = Promise.all([0, 1, 2].map((index) => writeAll(round * 4 + index)));
+      const values = await store.atomic(async (tx) => {
+        const early = await Promise.all(keys.slice(1).map((key) => tx.getJson(key)));
+        await racing;
+        await writeAll(round * 4 + 3);
+        return [...early, await tx.getJson("a")];
+      });
+      assert.equal(new Set(values).size, 1, `read ${values}`);
+    }
+  });
+
+  it("runs again if a key that it only read was created, changed or deleted", async () => {
+    const store = server.connect();
+    const interference = [() => store.put("in", "1"), () => store.put("in", "2"), () => store.delete("in")];
+    const seen: unknown[] = [];
+    await store.atomic(async (tx) => {
+      seen.push(await tx.getJson("in"));
+      await interference.shift()?.();
+      tx.putJson("out", seen.length);
+    });
+    assert.deepEqual(seen, [undefined, 1, 2, undefined]);
+    assert.equal((await store.get("out"))?.string(), "4");
+  });
+
+  it("runs again if its snapshot is compacted, even if the function catches the error", async () => {
+    const store = server.connect();
+    await store.put("b", "2");
+    let attempts = 0;
+    const result = await store.atomic(async (tx) => {
+      await tx.get("a");
+      if (++attempts < 3) await compactAll(server.connectAsRoot());
+      return attempts === 1 ? tx.getJson("b") : tx.getJson("b").catch(() => "failed");
+    });
+    assert.deepEqual([result, attempts], [2, 3]);
+  });
+
+  it("writes nothing if the function throws, and rejects later use of the transaction", async () => {
+    const store = server.connect();
+    const failure = new Error("insufficient funds");
+    let leaked!: Transaction;
+    const running = store.atomic((tx) => {
+      leaked = tx;
+      tx.put("a", "1");
+      throw failure;
+    });
+    await assert.rejects(running, (error) => error === failure);
+    assert.equal(await store.get("a"), undefined);
+    assert.throws(() => leaked.put("a", "1"), /the transaction has ended/);
+    await assert.rejects(leaked.get("a"), /the transaction has ended/);
+  });
+
+  it("does not run again if the response to its commit is lost", async () => {
+    const gate = await Gate.start(server.process.endpoint);
+    try {
+      let attempts = 0;
+      const running = server.connect({ endpoints: gate.endpoint }).atomic(async (tx) => {
+        attempts += 1;
+        tx.putJson("count", ((await tx.getJson<number>("count")) ?? 0) + 1);
+        gate.dropResponses();
+      });
+      const rejected = assert.rejects(running, OutcomeUnknownError);
+      for await (const change of server.connect().follow("count")) if (change.type === "put") break;
+      gate.shut();
+      gate.open();
+      await rejected;
+      assert.equal(attempts, 1);
+    } finally {
+      gate.stop();
+    }
+  });
+
+  it("explains the server's limit on operations, and names a key that is not JSON", async () => {
+    const store = server.connect();
+    const running = store.atomic((tx) => {
+      for (let index = 0; index < 129; index++) tx.put(`${index}`, "");
+    });
+    await assert.rejects(running, {
+      etcdCode: "tooManyOps",
+      message: /read 0 keys and wrote 129.*--max-txn-ops/,
+    });
+    await store.put("bad", "{");
+    await assert.rejects(
+      store.atomic((tx) => tx.getJson("bad")),
+      { name: "InvalidValueError", key: `${server.namespace}bad` },
+    );
+  });
+
+  it("stops on its timeout or signal without writing, even if the function never returns", async () => {
+    const store = server.connect();
+    const hang = (tx: Transaction) => new Promise(() => tx.put("a", "1"));
+    await assert.rejects(store.atomic(hang, { timeoutMs: 20 }), {
+      code: "DEADLINE_EXCEEDED",
+      outcome: "not-applied",
+    });
+    await assert.rejects(store.atomic(hang, { signal: AbortSignal.timeout(20) }), {
+      code: "CANCELLED",
+      outcome: "not-applied",
+    });
+    assert.equal(await store.get("a"), undefined);
+  });
+
+  it(`applies each of ${transferCount} concurrent transfers between 10 accounts once (seed ${seed})`, async () => {
+    const clients = [server.connect(), server.connect(), server.connect()] as const;
+    const random = createPrng(seed);
+    const balances = Array.from({ length: 10 }, () => 1_000);
+    for (const [account, balance] of balances.entries()) await clients[0].put(`${account}`, `${balance}`);
+    const transfers = Array.from({ length: transferCount }, (_, index) => {
+      const from = random.below(10);
+      const to = (from + 1 + random.below(9)) % 10;
+      const amount = 1 + random.below(50);
+      balances[from]! -= amount;
+      balances[to]! += amount;
+      return clients[index % clients.length]!.atomic(async (tx) => {
+        const [source, target] = await Promise.all(
+          [from, to].map((account) => tx.getJson<number>(`${account}`)),
+        );
+        tx.putJson(`${from}`, source! - amount);
+        tx.putJson(`${to}`, target! + amount);
+      });
+    });
+    await Promise.all(transfers);
+    assert.deepEqual([...(await readAll(clients[0])).values()].map(Number), balances);
+  });
+});

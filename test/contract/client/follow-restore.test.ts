@@ -1,0 +1,160 @@
+/**
+ * Checks `follow` and `mirror` across real restores from a snapshot, and under random writes and faults. With
+ * METASTORE_FULL=1, every kind of restore is tested and the random run has 10,000 writes.
+ */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { pipeline } from "node:stream/promises";
+import { promisify } from "node:util";
+import { connect, type MetaStoreClient, op, prefix } from "../../../src/client/index.ts";
+import { createPrng } from "../../../src/lib/prng.ts";
+import { checkBuild, findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { compactAll, eventually, Follower, Gate, readAll } from "./follow-fixture.ts";
+
+const isFull = process.env["METASTORE_FULL"] === "1";
+const seed = Number(process.env["METASTORE_SEED"] ?? 1);
+const writeCount = isFull ? 10_000 : 300;
+
+/** Each case makes five writes after the snapshot, and `writes` different ones after the restore. */
+const restores = [
+  { title: "a higher revision and the same cluster id", writes: 8, token: "same", bump: 0 },
+  { title: "the same revision and the same cluster id", writes: 5, token: "same", bump: 0 },
+  { title: "a lower revision and the same cluster id", writes: 1, token: "same", bump: 0 },
+  { title: "a higher revision and another cluster id", writes: 8, token: "other", bump: 0 },
+  { title: "a bumped revision", writes: 1, token: "same", bump: 1_000_000 },
+].slice(0, isFull ? undefined : 1);
+
+for (const kind of ["metastore", "etcd"] as const) {
+  describe(`follow and mirror across restores of ${kind}`, function () {
+    this.timeout(isFull ? 600_000 : 120_000);
+    let folder: string;
+    let server: ServerProcess;
+    let gate: Gate;
+    let writer: MetaStoreClient;
+    let reader: MetaStoreClient;
+
+    const save = () => pipeline(writer.maintenance.snapshot(), createWriteStream(join(folder, "snapshot")));
+
+    /** Replaces the server by one restored from the last snapshot. Equal tokens give equal cluster ids. */
+    async function restore(token: string, bump = 0): Promise<void> {
+      writer.destroy();
+      await server.kill();
+      rmSync(join(folder, "data"), { recursive: true });
+      const args = ["snapshot", "restore", "snapshot", "--data-dir=data", `--initial-cluster-token=${token}`];
+      args.push(`--bump-revision=${bump}`, ...(bump > 0 ? ["--mark-compacted"] : []));
+      const run = promisify(execFile);
+      if (kind === "etcd") await run("etcdutl", args, { cwd: folder });
+      else await run(process.execPath, [join(repositoryRoot, "bin/run.js"), ...args], { cwd: folder });
+      server.spawn();
+      await server.ready(60_000);
+      writer = connect({ endpoints: server.endpoint, timeoutMs: 30_000 });
+    }
+
+    before(async function () {
+      skipIf(
+        this,
+        kind === "etcd" &&
+          !(findProgram("etcd") && findProgram("etcdutl")) &&
+          "etcd and etcdutl are not on the PATH",
+      );
+      if (kind === "metastore") checkBuild();
+      folder = mkdtempSync(join(tmpdir(), "metastore-follow-"));
+      // The short election timeout lets a restored etcd start quickly.
+      const flags = kind === "etcd" ? ["--heartbeat-interval=10", "--election-timeout=100"] : [];
+      server = await ServerProcess.start({ kind, folder, flags });
+      gate = await Gate.start(server.endpoint);
+      writer = connect({ endpoints: server.endpoint, timeoutMs: 30_000 });
+    });
+    beforeEach(() => {
+      gate.open();
+      reader = connect(gate.endpoint);
+    });
+    afterEach(() => reader?.destroy());
+    after(async () => {
+      writer?.destroy();
+      gate?.stop();
+      await server?.kill();
+      if (folder) rmSync(folder, { recursive: true, force: true });
+    });
+
+    for (const [index, { title, writes, token, bump }] of restores.entries()) {
+      it(`reports only the difference if the restored store has ${title}`, async () => {
+        const name = `case${index}/`;
+        const put = (key: string, value: string) => writer.kv.put(name + key, value);
+        await put("kept", "1");
+        await save();
+        await restore("same");
+        const before = (await put("reused", "old")).header;
+        for (let count = 1; count < 5; count++) await writer.kv.put("elsewhere", "");
+        const follower = new Follower(reader.namespace(name));
+        const mirror = await reader.mirror(name);
+        await follower.expect("put kept=1", "put reused=old", "synced");
+
+        gate.shut();
+        await restore(token, bump);
+        const after = (await put("reused", "new")).header;
+        for (let count = 1; count < writes; count++) await writer.kv.put("elsewhere", "");
+        assert.equal(after.clusterId === before.clusterId, token === "same");
+        assert.equal(after.revision === before.revision, bump === 0);
+        gate.open();
+
+        await follower.expect("put reused=new", "synced");
+        await eventually(() => Object.fromEntries(mirror), { kept: "1", reused: "new" });
+        assert.equal(mirror.revision, after.revision + writes - 1);
+        await put("later", "1");
+        await follower.expect("put later=1");
+      });
+    }
+
+    it(`equals a range read after ${writeCount} random writes with compactions, reconnections and a restore (seed ${seed})`, async () => {
+      const random = createPrng(seed);
+      const randomKey = () => `random/${random.below(20)}/${random.below(writeCount / 100)}`;
+      const follower = new Follower(reader.namespace("random/"));
+      const mirror = await reader.mirror("random/");
+      mirror.on("change", () => assert.equal(mirror.get("left"), mirror.get("right")));
+
+      function write(value: string): Promise<unknown> {
+        const choice = random.below(100);
+        if (choice < 65) return writer.kv.put(randomKey(), value);
+        if (choice < 85) return writer.kv.delete(randomKey());
+        if (choice < 87) return writer.kv.delete(prefix(`random/${random.below(20)}/`));
+        return writer.txn().do(op.put("random/left", value), op.put("random/right", value)).commit();
+      }
+      async function writeMany(count: number, label: string, hasFaults: boolean): Promise<void> {
+        for (let index = 0; index < count; index++) {
+          await write(`${label}${index}`);
+          if (!hasFaults) continue;
+          const fault = random.below(isFull ? 300 : 40);
+          if (fault === 0) await compactAll(writer);
+          else if (fault === 1) gate.shut();
+          else if (fault < 6) gate.open();
+          if (index % 250 === 249) await assertCaughtUp();
+        }
+      }
+      async function assertCaughtUp(): Promise<void> {
+        gate.open();
+        const expected = await readAll(writer.namespace("random/"));
+        await Promise.race([follower.ended, eventually(() => follower.values, expected)]);
+        await eventually(() => new Map(mirror), expected);
+      }
+
+      await writeMany(writeCount * 0.4, "a", true);
+      await save();
+      await writeMany(writeCount * 0.1, "lost", true);
+      await assertCaughtUp();
+      // The restored store passes the last revision that the readers saw before they can reconnect.
+      gate.shut();
+      await restore("same");
+      await writeMany(writeCount * 0.2, "b", false);
+      await assertCaughtUp();
+      await writeMany(writeCount * 0.3, "c", true);
+      await assertCaughtUp();
+      assert.ok(mirror.size > 0);
+    });
+  });
+}

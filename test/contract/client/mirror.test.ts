@@ -1,0 +1,177 @@
+/** Checks `mirror`: synchronous reads, atomic updates, staleness, invalid values and limits. */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { json, op, prefix } from "../../../src/client/index.ts";
+import { compactAll, eventually, Gate } from "./follow-fixture.ts";
+import { forEachServer, user } from "./servers.ts";
+
+forEachServer("mirror", (server) => {
+  let gate: Gate;
+  beforeEach(async () => {
+    gate = await Gate.start(server.process.endpoint);
+  });
+  afterEach(() => gate.stop());
+
+  it("serves the current values synchronously and emits each change", async () => {
+    const store = server.connect();
+    const { revision } = await store.put("m/a", "one");
+    const mirror = await store.mirror("m/");
+    assert.deepEqual(
+      [mirror.get("a"), mirror.has("a"), mirror.has("b"), mirror.size],
+      ["one", true, false, 1],
+    );
+    assert.equal(mirror.revision, revision);
+    const changes: unknown[] = [];
+    mirror.on("change", (change) => changes.push([change, mirror.revision]));
+    await store.put("m/b", "two");
+    await store.delete("m/a");
+    await eventually(
+      () => changes,
+      [
+        [{ type: "put", key: "b", value: "two", revision: revision + 1 }, revision + 1],
+        [{ type: "delete", key: "a", revision: revision + 2 }, revision + 2],
+      ],
+    );
+    assert.deepEqual([...mirror], [["b", "two"]]);
+  });
+
+  it("never shows part of a transaction or of a listing, even with an asynchronous codec", async () => {
+    const store = server.connect();
+    const keys = Array.from({ length: 50 }, (_, index) => `m/${index}`);
+    const writeAll = (value: string) =>
+      store
+        .txn()
+        .do(...keys.map((key) => op.put(key, value)))
+        .commit();
+    const states = new Set<string>();
+    let observe = (): void => undefined;
+    const codec = json(async (value) => {
+      await nextIteration();
+      observe();
+      return value;
+    });
+    await writeAll("1");
+    const mirror = await server.connect({ endpoints: gate.endpoint }).mirror("m/", codec);
+    observe = () => states.add(`${mirror.size} of ${[...new Set(new Map(mirror).values())]}`);
+    mirror.on("change", observe);
+    await writeAll("2");
+    await eventually(() => mirror.get("0"), 2);
+    gate.shut();
+    await writeAll("3");
+    await store.delete("m/1");
+    await compactAll(server.connectAsRoot());
+    gate.open();
+    await eventually(() => mirror.get("0"), 3);
+    assert.deepEqual([...states], ["50 of 1", "50 of 2", "49 of 3"]);
+  });
+
+  it("stays fresh on an idle prefix, whether or not other keys change", async () => {
+    const store = server.connect();
+    const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });
+    const becomesFresh = (sinceMs: number) =>
+      eventually(() => performance.now() - mirror.staleMs > sinceMs, true);
+    await becomesFresh(performance.now() + 20);
+    const { revision } = await store.put("other", "1");
+    await becomesFresh(performance.now() + 20);
+    assert.equal(mirror.revision, revision);
+  });
+
+  it("does not claim to be fresher than a write that it has not applied", async () => {
+    const store = server.connect();
+    let release = (): void => undefined;
+    const codec = json((value) => new Promise((resolve) => (release = () => resolve(value))));
+    const mirror = await store.mirror("m/", codec, { probeIntervalMs: 1 });
+    await store.put("m/a", "1");
+    const writtenAtMs = performance.now();
+    // The mirror's own probes succeed during these reads, and must not count.
+    for (let count = 0; count < 30; count++) await store.get("m/a");
+    assert.ok(performance.now() - writtenAtMs <= mirror.staleMs);
+    await eventually(() => {
+      release();
+      return mirror.get("a");
+    }, 1);
+  });
+
+  it("counts an outage and a blocked event loop as staleness, and recovers afterwards", async () => {
+    const mirror = await server
+      .connect({ endpoints: gate.endpoint })
+      .mirror("m/", json(), { probeIntervalMs: 10 });
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+    assert.ok(mirror.staleMs >= 99);
+    gate.shut();
+    const shutAtMs = performance.now();
+    await eventually(() => mirror.staleMs > 300, true);
+    assert.ok(performance.now() - shutAtMs <= mirror.staleMs);
+    gate.open();
+    await eventually(() => performance.now() - mirror.staleMs > shutAtMs + 100, true);
+  });
+
+  it("rejects an invalid value in the initial load unless onInvalid is set", async () => {
+    const store = server.connect();
+    await store.put("m/bad", "{");
+    await store.put("m/good", "1");
+    const key = `${server.namespace}m/bad`;
+    await assert.rejects(store.mirror("m/", json()), { name: "InvalidValueError", key });
+    const reported: unknown[] = [];
+    const mirror = await store.mirror("m/", json(), { onInvalid: (error) => reported.push(error.key) });
+    assert.deepEqual([[...mirror], reported], [[["good", 1]], [key]]);
+  });
+
+  it("keeps the last valid value and reports an invalid one as an event or a process warning", async () => {
+    const store = server.connect();
+    await store.put("m/a", "1");
+    const mirror = await store.mirror("m/", json());
+    for (const report of [() => once(mirror, "invalid"), () => once(process, "warning")]) {
+      const reported = report();
+      await store.put("m/a", "{");
+      assert.equal((await reported)[0].key, `${server.namespace}m/a`);
+      assert.equal(mirror.get("a"), 1);
+    }
+    await store.put("m/a", "2");
+    await eventually(() => mirror.get("a"), 2);
+  });
+
+  it("fails if the data exceeds maxBytes, and does not count replaced values", async () => {
+    const store = server.connect();
+    const mirror = await store.mirror("m/", undefined, { maxBytes: 2_000 });
+    const failed = once(mirror, "error");
+    for (const letter of "abc") await store.put("m/a", letter.repeat(1_000));
+    await store.put("m/b", "x".repeat(1_000));
+    const [error] = await failed;
+    assert.match(error.message, /^mirror ".*m\/": the data needs at least 2402 bytes, but maxBytes is 2000/);
+    assert.equal(mirror.signal.reason, error);
+    assert.deepEqual([...mirror], [["a", "c".repeat(1_000)]]);
+    await assert.rejects(store.mirror("m/", undefined, { maxBytes: 2_000 }), { code: "RESOURCE_EXHAUSTED" });
+  });
+
+  it("emits an error if it has lost its permission when it reconnects", async () => {
+    const { auth } = server.connectAsRoot();
+    await auth.roleGrantPermission(user.name, "read", prefix("temporary/"));
+    const mirror = await server.connect({ endpoints: gate.endpoint, namespace: "temporary/" }).mirror("");
+    const failed = once(mirror, "error");
+    await auth.roleRevokePermission(user.name, prefix("temporary/"));
+    gate.shut();
+    gate.open();
+    assert.equal((await failed)[0].code, "PERMISSION_DENIED");
+  });
+
+  it("gives up the initial load after timeoutMs, on its signal, and when the client closes", async () => {
+    gate.shut();
+    const store = server.connect({ endpoints: gate.endpoint });
+    await assert.rejects(store.mirror("m/", json(), { timeoutMs: 20 }), { code: "DEADLINE_EXCEEDED" });
+    await assert.rejects(store.mirror("m/", json(), { signal: AbortSignal.abort() }), { code: "CANCELLED" });
+    await Promise.all([assert.rejects(store.mirror("m/"), /the client is closed/), store.close()]);
+  });
+
+  it("keeps its data but stops changing once it is disposed", async () => {
+    const store = server.connect();
+    await store.put("m/a", "1");
+    const [closed, open] = [await store.mirror("m/"), await store.mirror("m/")];
+    await closed[Symbol.asyncDispose]();
+    await store.put("m/a", "2");
+    await eventually(() => open.get("a"), "2");
+    assert.deepEqual([closed.get("a"), closed.signal.aborted], ["1", true]);
+  });
+});
