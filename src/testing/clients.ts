@@ -22,7 +22,7 @@ export class Clients {
   }
 
   destroy(): void {
-    for (const client of this.#clients ?? []) client.close();
+    for (const client of this.#clients ?? []) client.destroy();
     this.#clients = undefined;
   }
 }

@@ -172,7 +172,8 @@ export class Passwords {
   }
 
   #startWorker(): Worker {
-    const worker = new Worker(workerPath);
+    // The worker must not inherit Node options such as --import from an application that embeds the server.
+    const worker = new Worker(workerPath, { execArgv: [] });
     const end = (error: Error): void => {
       // Ignore events from a worker that has already been replaced.
       if (this.#worker === worker) this.#failAll(error);
