@@ -1,0 +1,84 @@
+import assert from "node:assert/strict";
+import * as v from "valibot";
+import { z } from "zod";
+import { ExistsError, json, NotFoundError, text } from "../../../src/client/index.ts";
+import { forEachServer } from "./servers.ts";
+
+const validators = {
+  zod: json(z.object({ replicas: z.number() })),
+  valibot: json(v.object({ replicas: v.number() })),
+  "an asynchronous function": json(async (value) => {
+    const { replicas } = value as { replicas: unknown };
+    if (typeof replicas !== "number") throw new Error("replicas: expected a number");
+    return { replicas };
+  }),
+};
+
+forEachServer("Typed views", (server) => {
+  it("writes, reads, lists and deletes values by keys without the view's prefix", async () => {
+    const store = server.connect();
+    const config = store.view("config/", validators.zod);
+    const { revision } = await config.create("api", { replicas: 1 });
+    const entry = { key: "api", value: { replicas: 1 }, revision };
+    await assert.rejects(config.create("api", { replicas: 2 }), ExistsError);
+    assert.deepEqual(await config.get("api"), entry);
+    assert.equal((await store.get("config/api"))?.string(), '{"replicas":1}');
+    const listed = [];
+    for await (const each of config.list()) listed.push(each);
+    assert.deepEqual(listed, [entry]);
+    await config.delete("api", { ifRevision: revision });
+    assert.equal(await config.get("api"), undefined);
+  });
+
+  for (const [name, codec] of Object.entries(validators)) {
+    it(`names the key and the field if ${name} rejects a value that is read or written`, async () => {
+      const store = server.connect();
+      const config = store.view("config/", codec);
+      const { revision } = await store.put("config/api", '{"replicas":"two"}');
+      const expected = {
+        name: "InvalidValueError",
+        key: `${server.namespace}config/api`,
+        message: /replicas: /,
+      };
+      await assert.rejects(config.get("api"), { ...expected, revision });
+      await assert.rejects(config.put("api", { replicas: Number.NaN }), { ...expected, revision: undefined });
+      assert.equal((await store.get("config/api"))?.modRevision, revision);
+    });
+  }
+
+  it("rejects a stored value that is not valid JSON or not valid UTF-8", async () => {
+    const store = server.connect();
+    await store.put("a", "{");
+    await store.put("b", Buffer.from([0x22, 0xff, 0x22]));
+    await assert.rejects(store.view("", json()).get("a"), { name: "InvalidValueError" });
+    await assert.rejects(store.view("", json()).get("b"), { name: "InvalidValueError" });
+    await assert.rejects(store.view("", text).get("b"), { name: "InvalidValueError" });
+  });
+
+  it("applies each of 30 concurrent updates exactly once", async () => {
+    const counters = server.connect().view("counters/", json<number>());
+    await Promise.all(
+      Array.from({ length: 30 }, () => counters.update("a", (count) => count + 1, { initial: 0 })),
+    );
+    assert.equal((await counters.get("a"))?.value, 30);
+  });
+
+  it("keeps the key's lease in an update", async () => {
+    const store = server.connect();
+    const counters = store.view("", json<number>());
+    await counters.put("a", 1, { ttl: 300 });
+    const { lease } = (await store.get("a"))!;
+    await counters.update("a", (count) => count + 1);
+    assert.equal((await store.get("a"))?.lease, lease);
+  });
+
+  it("rejects an update of a missing key unless an initial value is given", async () => {
+    await assert.rejects(
+      server
+        .connect()
+        .view("", json<number>())
+        .update("a", (count) => count),
+      NotFoundError,
+    );
+  });
+});

@@ -1,0 +1,152 @@
+import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
+import { z } from "zod";
+import { withEnvironment } from "../../../src/client/environment.ts";
+import { allKeys, connect, json, OutcomeUnknownError } from "../../../src/client/index.ts";
+import {
+  decodeRangeRequest,
+  encodeLeaseGrantResponse,
+  encodeRangeResponse,
+} from "../../../src/codec/index.ts";
+import { createDeferred } from "../../../src/lib/async/deferred.ts";
+import { errorTable, grpcCode } from "../../../src/lib/errors.ts";
+import { openClients, Rejection, startFakeServer } from "./fake-server.ts";
+
+const header = { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 };
+const emptyRange = encodeRangeResponse({ header, kvs: [], more: false, count: 0 });
+const timeOut = (): never => {
+  throw new Rejection(grpcCode.unavailable, "etcdserver: request timed out");
+};
+
+describe("The client's high-level calls when the server fails", () => {
+  const open = openClients();
+
+  it("reports a put with a TTL as not applied if granting its lease has an unknown outcome", async () => {
+    const { endpoint } = await startFakeServer({ unary: { "Lease/LeaseGrant": timeOut } });
+    const expected = { name: "MetaStoreError", outcome: "not-applied", key: "a" };
+    await assert.rejects(open({ endpoints: endpoint }).put("a", "1", { ttl: 5 }), expected);
+  });
+
+  it("does not revoke the lease of a put whose outcome is unknown", async () => {
+    let revocations = 0;
+    const { endpoint } = await startFakeServer({
+      unary: {
+        "Lease/LeaseGrant": () => encodeLeaseGrantResponse({ header, id: 7n, ttl: 5, error: "" }),
+        "KV/Put": timeOut,
+        "Lease/LeaseRevoke": () => {
+          revocations += 1;
+          return Buffer.alloc(0);
+        },
+      },
+    });
+    const client = open({ endpoints: endpoint });
+    await assert.rejects(client.put("a", "1", { ttl: 5 }), OutcomeUnknownError);
+    await client.close();
+    assert.equal(revocations, 0);
+  });
+
+  it("does not repeat an update whose outcome is unknown", async () => {
+    const { endpoint } = await startFakeServer({
+      unary: { "KV/Range": () => emptyRange, "KV/Txn": timeOut },
+    });
+    let runs = 0;
+    const view = open({ endpoints: endpoint }).view("", json<number>());
+    await assert.rejects(
+      view.update("a", () => ++runs, { initial: 0 }),
+      OutcomeUnknownError,
+    );
+    assert.equal(runs, 1);
+  });
+
+  it("requests a smaller page if the server rejects a response as too large", async () => {
+    const limits: number[] = [];
+    const range = (request: Buffer): Buffer => {
+      limits.push(decodeRangeRequest(request).limit);
+      if (limits.length > 2) return emptyRange;
+      throw new Rejection(errorTable.responseTooLarge.grpc, errorTable.responseTooLarge.text);
+    };
+    const { endpoint } = await startFakeServer({ unary: { "KV/Range": range } });
+    await open({ endpoints: endpoint }).list(allKeys)[Symbol.asyncIterator]().next();
+    assert.deepEqual(limits, [32, 4, 1]);
+  });
+
+  it("cancels a write that is still in flight when the timeout of close() expires", async () => {
+    const received = createDeferred<void>();
+    const hang = (): Promise<Buffer> => new Promise(() => received.resolve());
+    const client = open({
+      endpoints: (await startFakeServer({ unary: { "KV/Put": hang } })).endpoint,
+      timeoutMs: 60_000,
+    });
+    const write = assert.rejects(client.put("a", "1"), { code: "CANCELLED", outcome: "unknown" });
+    await received.promise;
+    await client.close({ timeoutMs: 1 });
+    await write;
+  });
+
+  it("fails a call with a MetaStoreError if the response to authentication is malformed", async () => {
+    const { endpoint } = await startFakeServer({
+      unary: { "Auth/Authenticate": () => Buffer.from([0x12, 0x7f]) },
+    });
+    const client = open({ endpoints: endpoint, user: { name: "a", password: "b" } });
+    await assert.rejects(client.get("a"), { name: "MetaStoreError", code: "INTERNAL" });
+  });
+});
+
+describe("Argument validation in the client's high-level calls", () => {
+  const client = connect("127.0.0.1:1");
+  const cases: [call: () => unknown, message: RegExp][] = [
+    [() => client.get(""), /^get: the key must not be empty/],
+    [() => client.put("a", 1 as never), /^put: the value must be a string or a Uint8Array, not 1/],
+    [() => client.put("a", "1", { ttl: 0.5 }), /^put: ttl must be a positive integer/],
+    [() => client.put("a", "1", { ttl: 5, lease: 1n }), /^put: the options ttl and lease cannot be combined/],
+    [() => client.create("a", "1", { ifRevision: 1 } as never), /^create: unknown option "ifRevision"/],
+    [() => client.delete(allKeys, { ifRevision: 1 }), /^delete: ifRevision requires a single key/],
+    [() => client.list(allKeys, { pageSize: 0 }), /^list: pageSize must be a positive integer/],
+    [() => client.view("a/", z.string() as never), /^view: the codec must be a codec such as json\(\)/],
+    [() => client.auth.userDelete(1 as never), /^auth.userDelete: name must be a string/],
+    [() => json({} as never), /^json: the validator must be a function or a Standard Schema/],
+    [() => connect({ tls: { ca: "ca.pem" } }), /^connect: tls: ca must be the contents of a PEM file/],
+  ];
+  for (const [call, message] of cases) {
+    it(`throws a TypeError that matches ${message}`, () =>
+      assert.rejects(async () => call(), { name: "TypeError", message }));
+  }
+});
+
+describe("The client's settings from environment variables", () => {
+  const file = fileURLToPath(import.meta.url);
+
+  it("prefers an option to a METASTORE_ variable, and that variable to etcdctl's", () => {
+    const environment = {
+      METASTORE_ENDPOINTS: "a:1",
+      ETCDCTL_ENDPOINTS: "b:1",
+      ETCDCTL_USER: "app:pass:word",
+      METASTORE_TIMEOUT: "3s",
+    };
+    const expected = { endpoints: "a:1", user: { name: "app", password: "pass:word" }, timeoutMs: 3_000 };
+    assert.deepEqual(withEnvironment({}, environment), expected);
+    assert.deepEqual(withEnvironment({ timeoutMs: 9 }, environment), { ...expected, timeoutMs: 9 });
+  });
+
+  it("ignores the environment if the options include endpoints", () => {
+    assert.deepEqual(withEnvironment({ endpoints: "a:1" }, { METASTORE_USER: "a:b" }), { endpoints: "a:1" });
+  });
+
+  it("reads the file that METASTORE_CACERT names", () => {
+    assert.match(String(withEnvironment({}, { METASTORE_CACERT: file }).tls?.ca), /^import assert/);
+  });
+
+  for (const [name, value] of Object.entries({
+    METASTORE_TIMEOUT: "soon",
+    METASTORE_USER: "app",
+    METASTORE_CERT: `${file}.missing`,
+    METASTORE_INSECURE_SKIP_TLS_VERIFY: "maybe",
+  })) {
+    it(`throws a UsageError that names ${name} if that variable is unusable`, () => {
+      assert.throws(() => withEnvironment({}, { [name]: value }), {
+        name: "UsageError",
+        message: new RegExp(name),
+      });
+    });
+  }
+});
