@@ -275,7 +275,7 @@ describe("MetaStoreClient.setEndpoints()", () => {
   });
 });
 
-describe("MetaStoreClient.close()", () => {
+describe("MetaStoreClient.destroy()", () => {
   afterEach(() => {
     stopFakeNetworks();
     stopFakeServers();
@@ -352,16 +352,19 @@ describe("MetaStoreClient.close()", () => {
       console.log("watching");
       process.stdin.once("data", () => {
         client.kv.get("a").catch(() => undefined);
-        setTimeout(() => { client.close(); process.stdin.destroy(); console.log("closed"); }, 100);
+        setTimeout(async () => {
+          client.destroy();
+          process.stdin.destroy();
+          const hasSocket = () => process.getActiveResourcesInfo().includes("TCPSocketWrap");
+          for (let count = 0; count < 100 && hasSocket(); count++) await new Promise(setImmediate);
+          console.log(hasSocket() ? "open" : "closed");
+        }, 100);
       });`;
     const args = ["--import", "tsx", "--input-type=module", "--eval", program];
     const running = promisify(execFile)(process.execPath, args, { timeout: 15_000 });
     await once(running.child.stdout!, "data");
     network.dropAll();
     running.child.stdin!.write("go\n");
-    await once(running.child.stdout!, "data");
-    const closedMs = performance.now();
-    await running;
-    assert.ok(performance.now() - closedMs < 1_000);
+    assert.equal((await running).stdout, "watching\nclosed\n");
   });
 });
