@@ -53,10 +53,19 @@ export class MetaStoreClient extends Namespace {
     const innerCaller = new UnaryCaller(pool, authenticator, resolved, inFlight, true);
     const openStream = (path: string) => (handlers: StreamHandlers) =>
       new ResumingStream(path, pool, authenticator, resolved, handlers);
-    const watchStream = new WatchStream(openStream(watchPath), (key) => scope.kv.revisionAt(key));
+    const createWatchStream = () => new WatchStream(openStream(watchPath), (key) => scope.kv.revisionAt(key));
+    const watchStream = createWatchStream();
     const keepAliveStream = new KeepAliveStream(openStream(keepAlivePath));
     const innerLeases = new LeaseClient(innerCaller, keepAliveStream, pool, resolved);
-    const parts = { caller, innerCaller, innerLeases, watchStream, inFlight, timeoutMs: resolved.timeoutMs };
+    const parts = {
+      caller,
+      innerCaller,
+      innerLeases,
+      watchStream,
+      createWatchStream,
+      inFlight,
+      timeoutMs: resolved.timeoutMs,
+    };
     const scope: Scope = new Scope(parts, toByteString(options.namespace ?? ""));
     super(scope);
     this.#scope = scope;

@@ -19,6 +19,7 @@ export interface ClientParts {
   readonly innerCaller: UnaryCaller;
   readonly innerLeases: LeaseClient;
   readonly watchStream: WatchStream;
+  readonly createWatchStream: () => WatchStream;
   readonly inFlight: InFlightCalls;
   /** The client's default timeout of a call, in milliseconds. */
   readonly timeoutMs: number;
@@ -48,6 +49,14 @@ export class Scope {
   /** Returns the scope of a namespace inside this one. */
   within(prefix: Bytes): Scope {
     return new Scope(this.parts, (this.prefix.bytes + toByteString(prefix)) as ByteString);
+  }
+
+  /**
+   * Returns a scope for the same namespace whose watches use a separate gRPC stream. The caller must cancel
+   * those watches when `closing` is aborted.
+   */
+  withOwnWatchStream(): Scope {
+    return new Scope({ ...this.parts, watchStream: this.parts.createWatchStream() }, this.prefix.bytes);
   }
 
   /** Returns a key, or the start of a range, with the namespace's prefix. Error messages use this form. */

@@ -48,7 +48,9 @@ const clientSources = readdirSync(join(repositoryRoot, "src/client"), { recursiv
   .filter((name) => name.endsWith(".ts"))
   .map((name) => `src/client/${name}`)
   .sort();
-const guideExamples = examplesIn("docs/guides/client.md");
+const guideExamples = ["client", "live-configuration"].flatMap((name) =>
+  examplesIn(`docs/guides/${name}.md`),
+);
 const commentExamples = clientSources.flatMap(examplesIn);
 const examples = [...guideExamples, ...commentExamples];
 

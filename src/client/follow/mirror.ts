@@ -129,7 +129,9 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   /** @internal Creates a mirror of all keys of `scope` and waits until it is loaded. */
   static async open<T>(scope: Scope, codec: Codec<T>, options: MirrorOptions): Promise<Mirror<T>> {
     checkOptions("mirror", options, mirrorOptionKinds);
-    const mirror = new Mirror(scope, codec, options);
+    // `staleMs` depends on progress notifications. A server withholds them from a whole stream while any watch
+    // on that stream is catching up or waits for a future revision.
+    const mirror = new Mirror(scope.withOwnWatchStream(), codec, options);
     const timeoutMs = Math.min(options.timeoutMs ?? TIMER_MS_MAX, TIMER_MS_MAX);
     const text = `the initial load did not finish within ${timeoutMs} ms; check that the cluster is available`;
     const timer = setTimeout(() => mirror.#fail(mirror.#error(grpcCode.deadlineExceeded, text)), timeoutMs);

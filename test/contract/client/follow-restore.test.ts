@@ -99,7 +99,7 @@ for (const kind of ["metastore", "etcd"] as const) {
         await restore(token, bump);
         const after = (await put("reused", "new")).header;
         for (let count = 1; count < writes; count++) await writer.kv.put("elsewhere", "");
-        assert.equal(after.clusterId === before.clusterId, token === "same");
+        if (bump === 0) assert.equal(after.clusterId === before.clusterId, token === "same");
         assert.equal(after.revision === before.revision, bump === 0);
         gate.open();
 

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { json, op, prefix } from "../../../src/client/index.ts";
+import { startCluster } from "../../../src/testing/index.ts";
 import { compactAll, eventually, Gate } from "./follow-fixture.ts";
 import { forEachServer, user } from "./servers.ts";
 
@@ -76,6 +77,14 @@ forEachServer("mirror", (server) => {
     const { revision } = await store.put("other", "1");
     await becomesFresh(performance.now() + 20);
     assert.equal(mirror.revision, revision);
+  });
+
+  it("stays fresh while another watch of its client waits for a future revision", async () => {
+    const store = server.connect();
+    const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });
+    await store.watch("other", { startRevision: mirror.revision + 100 }).created;
+    const { revision } = await store.put("other", "1");
+    await eventually(() => mirror.revision, revision);
   });
 
   it("does not claim to be fresher than a write that it has not applied", async () => {
@@ -173,5 +182,29 @@ forEachServer("mirror", (server) => {
     await store.put("m/a", "2");
     await eventually(() => open.get("a"), "2");
     assert.deepEqual([closed.get("a"), closed.signal.aborted], ["1", true]);
+  });
+});
+
+describe("mirror on a partitioned member", function () {
+  this.timeout(120_000);
+
+  it("counts the whole partition as staleness, and catches up afterwards", async () => {
+    const cluster = await startCluster({ members: 3 });
+    try {
+      const leader = await cluster.leader();
+      const member = cluster.members.find((each) => each !== leader)!;
+      const reader = cluster.connect({ endpoints: member.endpoint });
+      const mirror = await reader.mirror("m/", json(), { probeIntervalMs: 10 });
+      await member.isolate();
+      const isolatedAtMs = performance.now();
+      await cluster.connect({ endpoints: leader.endpoint }).put("m/a", "1");
+      await assert.rejects(reader.get("m/a", { timeoutMs: 200 }));
+      assert.ok(performance.now() - isolatedAtMs <= mirror.staleMs);
+      await member.heal();
+      await eventually(() => mirror.get("a"), 1);
+      await eventually(() => performance.now() - mirror.staleMs > isolatedAtMs + 100, true);
+    } finally {
+      await cluster.close();
+    }
   });
 });

@@ -82,6 +82,14 @@ export const defaultSuites: readonly Suite[] = [
 /** Returns the suites that `npm test` leaves out. Those that draw random inputs start from `seed`. */
 export const extendedSuites = (seed: string): readonly Suite[] => [
   { name: "Unit and property tests with a new seed", command: inParallel(3, unitFiles) },
+  {
+    name: "follow, mirror and atomic at full size",
+    command: [
+      "env",
+      "METASTORE_FULL=1",
+      ...mocha(...matching(/^test\/contract\/client\/(follow-restore|atomic)\.test/)),
+    ],
+  },
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {
