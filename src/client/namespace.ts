@@ -1,7 +1,12 @@
 /** The high-level API of the client: everyday calls and coordination, all within one key prefix. */
 
 import { toUtf8 } from "../lib/bytes.ts";
+import type { LockOptions } from "./concurrency/acquire.ts";
 import { type AtomicOptions, runAtomic, type Transaction } from "./concurrency/atomic.ts";
+import { Election } from "./concurrency/election.ts";
+import { type Lease, type LeaseOptions, openLease } from "./concurrency/lease.ts";
+import { acquireLock, type Lock } from "./concurrency/lock.ts";
+import { Session } from "./concurrency/session.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
 import { type Codec, checkCodec, text } from "./keys/codec.ts";
@@ -291,6 +296,86 @@ export class Namespace {
    */
   watch(target: KeyTarget, options: WatchOptions = {}): Watcher {
     return this.#scope.watch(target, options);
+  }
+
+  /**
+   * Grants a lease and keeps it alive until it is revoked or lost.
+   *
+   * @param options - The TTL and the safety margin of the lease's signal.
+   * @returns The lease.
+   *
+   * @example
+   * ```ts
+   * const lease = await client.lease({ ttl: 10 });
+   * await lease.put("workers/w1", "busy");
+   * await lease.revoke();
+   * console.log(await client.get("workers/w1")); // => undefined
+   * ```
+   */
+  lease(options: LeaseOptions = {}): Promise<Lease> {
+    return openLease(this.#scope, options);
+  }
+
+  /**
+   * Creates a session, whose keys exist while this process lives and are written again after a lost lease.
+   * Nothing is sent until the first key is registered.
+   *
+   * @param options - The TTL and the safety margin of the session's leases.
+   * @returns The session.
+   *
+   * @example
+   * ```ts
+   * const session = client.session({ ttl: 10 });
+   * await session.register("services/api/a1", { url: "http://10.0.0.1:8080" });
+   * await session.close();
+   * ```
+   */
+  session(options: LeaseOptions = {}): Session {
+    return new Session(this.#scope, options);
+  }
+
+  /**
+   * Waits for a lock. Waiters acquire it in the order of their arrival, and calls of the same client exclude
+   * each other too. Once the caller has joined the queue, it waits through leader changes and outages.
+   *
+   * @param name - The name of the lock. The queue consists of all keys under `name + "/"`.
+   * @param options - The lease, the maximum time to wait, and cancellation.
+   * @returns The held lock.
+   * @throws {@link LockTimeoutError} if `waitMs` passes first.
+   * @throws {@link LeaseLostError} if the lease given in `lease` is lost.
+   * @throws {@link MetaStoreError} if the caller cannot join the queue. The `code` is `"CANCELLED"` if the
+   *   signal is aborted or the client is closed.
+   *
+   * @example
+   * ```ts
+   * const lock = await client.lock("nightly", { ttl: 10, waitMs: 5_000 });
+   * try {
+   *   await lock.put("report", "done"); // Applied only while the lock is held.
+   * } finally {
+   *   await lock.release();
+   * }
+   * ```
+   */
+  lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return acquireLock(this.#scope, name, options);
+  }
+
+  /**
+   * Returns an election, in which this client can campaign or observe the leader.
+   *
+   * @param name - The name of the election. The candidates are all keys under `name + "/"`.
+   * @returns The election.
+   *
+   * @example
+   * ```ts
+   * const election = client.election("scheduler");
+   * const seat = await election.campaign("host-1");
+   * console.log((await election.leader())?.value); // => host-1
+   * await seat.resign();
+   * ```
+   */
+  election(name: string): Election {
+    return new Election(this.#scope, name);
   }
 
   async #write(

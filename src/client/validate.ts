@@ -33,6 +33,10 @@ export const kinds = {
   },
   integer: { description: "an integer", matches: Number.isSafeInteger },
   above0: { description: "a positive number", matches: (value) => typeof value === "number" && value > 0 },
+  atLeast0: {
+    description: "a non-negative number",
+    matches: (value) => typeof value === "number" && value >= 0,
+  },
   id: {
     description: "a signed 64-bit bigint",
     matches: (value) => typeof value === "bigint" && BigInt.asIntN(64, value) === value,

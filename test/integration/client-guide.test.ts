@@ -48,7 +48,7 @@ const clientSources = readdirSync(join(repositoryRoot, "src/client"), { recursiv
   .filter((name) => name.endsWith(".ts"))
   .map((name) => `src/client/${name}`)
   .sort();
-const guideExamples = ["client", "live-configuration"].flatMap((name) =>
+const guideExamples = ["client", "coordination", "live-configuration"].flatMap((name) =>
   examplesIn(`docs/guides/${name}.md`),
 );
 const commentExamples = clientSources.flatMap(examplesIn);

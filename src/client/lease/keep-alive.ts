@@ -60,8 +60,10 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   readonly #feed: LeaseKeepAliveFeed;
   readonly #abort = new AbortController();
   #signal: AbortSignal | undefined;
-  /** The `performance.now()` time at which the lease is reported as lost unless a renewal succeeds first. */
+  /** The `performance.now()` time at which the server may expire the lease unless a renewal succeeds first. */
   #expiresMs: number;
+  /** The lease is reported as lost this many milliseconds before `#expiresMs`. */
+  #marginMs = 0;
   #expiryTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
   #isLost = false;
@@ -94,6 +96,17 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
       this.#arm();
     }
     return this.#signal;
+  }
+
+  /** @internal The time until the server could expire the lease, in milliseconds. */
+  get remainingMs(): number {
+    return Math.max(this.#expiresMs - performance.now(), 0);
+  }
+
+  /** @internal Makes the keep-alive report the lease as lost `marginMs` before the server could expire it. */
+  setMargin(marginMs: number): void {
+    this.#marginMs = marginMs;
+    this.#arm();
   }
 
   /** @internal True until the keep-alive is stopped. */
@@ -169,6 +182,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
 
   /** @internal Reports that the server has no such lease. */
   loseNotFound(): void {
+    this.#expiresMs = Math.min(this.#expiresMs, performance.now());
     this.lose(this.#error(errorTable.leaseNotFound.grpc, errorTable.leaseNotFound.text));
   }
 
@@ -179,7 +193,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   }
 
   #checkExpiry(): void {
-    if (!this.#isLost && performance.now() >= this.#expiresMs) this.expire();
+    if (!this.#isLost && this.remainingMs <= this.#marginMs) this.expire();
   }
 
   /**
@@ -189,7 +203,7 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   #arm(): void {
     clearTimeout(this.#expiryTimer);
     if (!this.isHeld) return;
-    const leftMs = Math.max(this.#expiresMs - performance.now(), 0);
+    const leftMs = Math.max(this.remainingMs - this.#marginMs, 0);
     this.#expiryTimer = setTimeout(
       () => {
         this.#checkExpiry();

@@ -1,0 +1,167 @@
+/** Waits in the queue of a lock or an election until the caller is first, or gives up and leaves the queue. */
+
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { closedError, isRejection, MetaStoreError } from "../errors.ts";
+import { type Bytes, checkKey } from "../kv/key.ts";
+import { checkOptions, checkText, kinds, type OptionKinds } from "../validate.ts";
+import { cancelledError, isLeaseNotFound, LeaseLostError, LockTimeoutError } from "./errors.ts";
+import { checkMargin, grantLease, Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
+import { type Queue, QueueEntry } from "./queue-entry.ts";
+import { duringElection, pause, type RetryPolicy, retry, whileTemporary, withAnySignal } from "./retry.ts";
+
+/** Options of {@link Namespace.lock} and {@link Election.campaign}. */
+export interface LockOptions extends LeaseOptions {
+  /**
+   * An existing lease to use, which saves a round trip. Releasing the lock does not revoke it. `ttl` and
+   * `marginMs` must not be set, because those of the lease apply.
+   *
+   * @defaultValue A new lease, which is revoked on release
+   */
+  readonly lease?: Lease;
+  /**
+   * Maximum time to wait, in milliseconds. With 0, the call tries once and does not wait for another holder.
+   * The requests that join the queue are limited by the client's `timeoutMs` instead, so a free lock is
+   * acquired however small this value is.
+   *
+   * @defaultValue No limit
+   */
+  readonly waitMs?: number;
+  /** Aborting this signal ends the wait. It has no effect once the lock has been acquired. */
+  readonly signal?: AbortSignal;
+}
+
+const lockOptionKinds: OptionKinds<LockOptions> = {
+  ...leaseOptionKinds,
+  lease: { description: "a Lease from client.lease()", matches: (value) => value instanceof Lease },
+  waitMs: kinds.atLeast0,
+  signal: kinds.signal,
+};
+
+/**
+ * Maximum time for which a caller that gives up waits for the removal of its key, in milliseconds. After
+ * that, the removal continues in the background.
+ */
+const removalWaitMsMax = 1_000;
+
+/** Throws a TypeError unless `name` can name a lock or an election. */
+export function checkName(call: string, name: string): void {
+  checkText(call, "the name", name);
+  checkKey(call, name, "the name");
+}
+
+/** Validates the options, and returns an entry that is the first in the queue and whose signal is not aborted. */
+export function acquire(queue: Queue, value: Bytes, options: LockOptions): Promise<QueueEntry> {
+  const { scope, name, operation: call } = queue;
+  checkOptions(call, options, lockOptionKinds);
+  if (options.lease !== undefined && (options.ttl !== undefined || options.marginMs !== undefined))
+    throw new TypeError(
+      `${call}: ttl and marginMs cannot be combined with lease; set them in client.lease()`,
+    );
+  checkMargin(call, options);
+  return scope.run(call, name, () =>
+    withAnySignal([scope.closing, options.signal], (cancel) =>
+      new Waiter(queue, value, options, cancel).run(),
+    ),
+  );
+}
+
+/** The state of one call to `lock()` or `campaign()`. */
+class Waiter {
+  readonly #queue: Queue;
+  readonly #value: Bytes;
+  readonly #options: LockOptions;
+  /** Aborted by the caller's signal and by closing the client. */
+  readonly #cancel: AbortSignal;
+  /** Aborted when `waitMs` has passed. */
+  readonly #timeout = new AbortController();
+  #timer: NodeJS.Timeout | undefined;
+  /** True once the caller has joined the queue. From then on, an unreachable cluster does not end the wait. */
+  #hasJoined = false;
+
+  constructor(queue: Queue, value: Bytes, options: LockOptions, cancel: AbortSignal) {
+    this.#queue = queue;
+    this.#value = value;
+    this.#options = options;
+    this.#cancel = cancel;
+  }
+
+  async run(): Promise<QueueEntry> {
+    const { scope, name, operation, title } = this.#queue;
+    const { waitMs } = this.#options;
+    if (waitMs !== undefined) this.#timeOutAt(performance.now() + waitMs);
+    try {
+      return await withAnySignal([this.#cancel, this.#timeout.signal], async (stop) => {
+        for (let round = 1; ; round++) {
+          const entry = await this.#queueUp(stop);
+          if (entry !== undefined) return entry;
+          await pause(round, stop);
+          stop.throwIfAborted();
+        }
+      });
+    } catch (error) {
+      if (scope.closing.aborted) throw closedError();
+      if (this.#cancel.aborted)
+        throw cancelledError(`the wait for ${title} was aborted`, this.#cancel.reason);
+      // Before the caller has joined, the failure of its request says more than a timeout would.
+      if (this.#timeout.signal.aborted && (this.#hasJoined || !(error instanceof MetaStoreError)))
+        throw new LockTimeoutError(
+          operation,
+          scope.fullKey(name),
+          `${title} was not acquired within ${waitMs} ms`,
+        );
+      throw error;
+    } finally {
+      clearTimeout(this.#timer);
+    }
+  }
+
+  /**
+   * Joins the queue and waits to be first. Returns undefined if the entry was lost meanwhile and the caller
+   * can join again, at the end of the queue.
+   */
+  async #queueUp(stop: AbortSignal): Promise<QueueEntry | undefined> {
+    const { scope, name, operation } = this.#queue;
+    const shared = this.#options.lease;
+    const policy: RetryPolicy = this.#hasJoined ? whileTemporary : duringElection();
+    const signal = this.#hasJoined ? stop : this.#cancel;
+    signal.throwIfAborted();
+    const lease = shared ?? (await retry(policy, stop, () => grantLease(scope, this.#options, signal)));
+    const entry = new QueueEntry(this.#queue, lease, shared === undefined);
+    try {
+      const isFirst = await retry(policy, stop, () => entry.join(this.#value, signal));
+      this.#hasJoined = true;
+      if (!isFirst) await entry.untilFirst(stop);
+      this.#cancel.throwIfAborted();
+      entry.signal.throwIfAborted();
+      return entry;
+    } catch (error) {
+      const isLost = entry.signal.aborted || lease.signal.aborted;
+      const cause = (entry.loss ?? lease.loss)?.cause;
+      await leaveSoon(entry);
+      if (shared?.signal.aborted) throw new LeaseLostError(operation, scope.fullKey(name), shared.loss!);
+      if (!isLost) throw error;
+      // A new entry would be lost in the same way if the server rejects its watch or its renewals.
+      if (cause instanceof MetaStoreError && isRejection(cause) && !isLeaseNotFound(cause)) throw cause;
+      return undefined;
+    }
+  }
+
+  /** Aborts `#timeout` at a `performance.now()` time, which may be further away than one timer can wait. */
+  #timeOutAt(endMs: number): void {
+    const leftMs = endMs - performance.now();
+    if (leftMs <= 0) this.#timeout.abort();
+    else this.#timer = setTimeout(() => this.#timeOutAt(endMs), Math.min(Math.ceil(leftMs), TIMER_MS_MAX));
+  }
+}
+
+/** Removes an entry from the queue, without keeping the caller waiting for an unreachable cluster. */
+function leaveSoon(entry: QueueEntry): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, removalWaitMsMax);
+    const done = (): void => {
+      clearTimeout(timer);
+      resolve();
+    };
+    entry.leave().then(done, done);
+  });
+}

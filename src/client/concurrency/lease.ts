@@ -1,0 +1,211 @@
+/** The object that `client.lease()` returns: a lease that is kept alive. Locks and sessions build on it. */
+
+import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
+import type { Written } from "../keys/write.ts";
+import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
+import type { LeaseKeepAlive } from "../lease/keep-alive.ts";
+import { type CallOptions, callOptionKinds } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { checkOnRead, onAbort } from "../transport/abort.ts";
+import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { isLeaseNotFound, LeaseLostError, type Loss } from "./errors.ts";
+import { duringElection, retry, withAnySignal } from "./retry.ts";
+
+/** Options for the lease of {@link Namespace.lease}, a session, a lock or a campaign. */
+export interface LeaseOptions {
+  /**
+   * The time to live in whole seconds. If the process dies, its keys are deleted after about this time. The
+   * server enforces a minimum, which is 2 by default.
+   *
+   * @defaultValue `10`
+   */
+  readonly ttl?: number;
+  /**
+   * The safety margin, in milliseconds. If renewals fail, the signal is aborted this long before the server
+   * could expire the lease. The margin must cover late timers, a clock that runs slower than the server's, and
+   * the time that the application needs to stop. It can be at most half of the TTL.
+   *
+   * @defaultValue A tenth of the TTL
+   */
+  readonly marginMs?: number;
+}
+
+const defaultTtl = 10;
+
+export const leaseOptionKinds: OptionKinds<LeaseOptions> = {
+  ttl: kinds.count,
+  marginMs: kinds.atLeast0,
+};
+
+/** Throws a TypeError if the margin leaves no time for a renewal, which is sent after a third of the TTL. */
+export function checkMargin(call: string, { ttl = defaultTtl, marginMs = 0 }: LeaseOptions): void {
+  if (marginMs > ttl * 500) {
+    throw new TypeError(
+      `${call}: marginMs must be at most half of the TTL (${ttl * 500} ms), not ${marginMs}; raise ttl or lower marginMs`,
+    );
+  }
+}
+
+/** Validates the options of `client.lease()` and grants the lease. */
+export async function openLease(scope: Scope, options: LeaseOptions): Promise<Lease> {
+  checkOptions("lease", options, leaseOptionKinds);
+  checkMargin("lease", options);
+  return scope.run("lease", allKeys, async () => {
+    const lease = await retry(duringElection(), scope.closing, () => grantLease(scope, options));
+    lease.signal.throwIfAborted();
+    return lease;
+  });
+}
+
+/**
+ * Grants a lease and starts to renew it. The lease is already lost if the response took almost as long as the
+ * TTL. Repeating a failed grant is harmless, because a lease without keys has no effect and expires.
+ */
+export async function grantLease(scope: Scope, options: LeaseOptions, cancel?: AbortSignal): Promise<Lease> {
+  const { id, ttl } = await withAnySignal([scope.closing, cancel], (signal) =>
+    scope.leases.grant(options.ttl ?? defaultTtl, { signal }),
+  );
+  if (scope.closing.aborted) throw closedError();
+  return new Lease(scope, id, ttl, options.marginMs ?? ttl * 100);
+}
+
+/**
+ * A lease that is renewed until it is revoked or lost. Create it with {@link Namespace.lease}. Closing the
+ * client revokes it.
+ *
+ * A lost lease stays lost. To have keys written again with a new lease, use a {@link Session}.
+ */
+export class Lease implements AsyncDisposable {
+  /** The id of the lease. */
+  readonly id: bigint;
+  /** The granted TTL in seconds, which can be longer than the requested one. */
+  readonly ttl: number;
+  /**
+   * A signal that is aborted when the lease is revoked or lost, with a {@link LeaseLostError} as its `reason`.
+   * If renewals fail, it is aborted {@link LeaseOptions.marginMs | marginMs} before the server could expire
+   * the lease. If another client revokes the lease, it is aborted by the next renewal.
+   *
+   * `aborted` and `throwIfAborted()` check the clock, so they are accurate even while the event loop is blocked.
+   */
+  readonly signal: AbortSignal;
+  /** @internal The full keys that locks and campaigns with this lease use, so that no two of them share a key. */
+  readonly queueKeys = new Set<string>();
+  /** @internal Why the signal was aborted. Undefined until then. */
+  loss: Loss | undefined;
+  readonly #scope: Scope;
+  readonly #keepAlive: LeaseKeepAlive;
+  readonly #abort = new AbortController();
+  readonly #stopListening: () => void;
+  #revocation: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(scope: Scope, id: bigint, ttl: number, marginMs: number) {
+    this.id = id;
+    this.ttl = ttl;
+    this.#scope = scope;
+    this.#keepAlive = scope.leases.keepAlive(id);
+    this.#keepAlive.setMargin(marginMs);
+    this.#stopListening = onAbort(scope.closing, () => void this.revoke());
+    const renewals = this.#keepAlive.signal;
+    // Reading the keep-alive's signal checks the clock, and runs the listener below if the time is up.
+    this.signal = checkOnRead(this.#abort.signal, () => void renewals.aborted);
+    onAbort(renewals, () => this.#lose(renewals.reason));
+    if (renewals.aborted) this.#lose(renewals.reason);
+  }
+
+  /**
+   * The time until the server could expire the lease, in milliseconds. The safety margin is not subtracted, so
+   * this keeps counting down after the signal was aborted. It is 0 once the lease is known to have ended.
+   */
+  get remainingMs(): number {
+    return this.#keepAlive.remainingMs;
+  }
+
+  /**
+   * Writes a key that is deleted when the lease ends.
+   *
+   * @param key - The key, within the namespace in which the lease was created.
+   * @param value - The value.
+   * @param options - Timeout and cancellation.
+   * @returns The revision of the write.
+   * @throws {@link LeaseLostError} if the lease is lost. Nothing was written.
+   * @throws {@link MetaStoreError} if the call fails.
+   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   */
+  async put(key: Bytes, value: Bytes, options: CallOptions = {}): Promise<Written> {
+    checkKey("lease.put", key);
+    checkBytes("lease.put", "the value", value);
+    checkOptions("lease.put", options, callOptionKinds);
+    const scope = this.#scope;
+    const put = () => scope.kv.put(key, value, { ...options, lease: this.id });
+    const { header } = await scope.run("lease.put", key, () =>
+      this.use("lease.put", scope.fullKey(key), put),
+    );
+    return { revision: header.revision };
+  }
+
+  /**
+   * Aborts the signal and then revokes the lease, which deletes its keys. Further calls only wait for the first.
+   *
+   * @throws {@link MetaStoreError} if the lease was still valid and the server did not confirm the revocation.
+   *   The lease is no longer renewed, so it expires by itself.
+   */
+  revoke(): Promise<void> {
+    if (this.#revocation !== undefined) return this.#revocation;
+    const wasLost = this.signal.aborted;
+    // The revocation is recorded before the signal is aborted, because a listener may call this method again.
+    const revocation = this.#sendRevoke(wasLost);
+    this.#revocation = revocation.catch(() => undefined);
+    this.abandon(this.#scope.closing.aborted ? closedText : "it was revoked");
+    return revocation;
+  }
+
+  /** Revokes the lease at the end of an `await using` block. See {@link Lease.revoke | revoke}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.revoke();
+  }
+
+  /** @internal Sends a request that needs the lease. Rejects with a LeaseLostError if the lease is lost. */
+  async use<T>(operation: string, key: string, request: () => Promise<T>): Promise<T> {
+    if (!this.signal.aborted) {
+      try {
+        return await request();
+      } catch (error) {
+        if (!isLeaseNotFound(error)) throw error;
+        this.#keepAlive.loseNotFound();
+      }
+    }
+    throw new LeaseLostError(operation, key, this.loss!);
+  }
+
+  /** @internal Aborts the signal and stops the renewals, so that the lease expires unless it is revoked. */
+  abandon(why: string, cause?: unknown): void {
+    if (this.loss !== undefined) return;
+    this.loss = { message: `the lease ${this.id.toString(16)} is no longer held: ${why}`, cause };
+    const error = new LeaseLostError("lease", undefined, this.loss);
+    this.#stopListening();
+    this.#abort.abort(error);
+    this.#keepAlive.lose(error);
+  }
+
+  #lose(cause: MetaStoreError): void {
+    const why = isLeaseNotFound(cause)
+      ? "it has expired or was revoked"
+      : `renewing it failed (${cause.message})`;
+    this.abandon(why, cause);
+  }
+
+  /** Sends the revocation. The transport is asynchronous, so nothing is sent before the caller has returned. */
+  async #sendRevoke(wasLost: boolean): Promise<void> {
+    const { leases, closing } = this.#scope;
+    try {
+      await retry(wasLost ? () => false : duringElection(), closing, () => leases.revoke(this.id));
+    } catch (error) {
+      if (!isLeaseNotFound(error)) {
+        if (wasLost || closing.aborted) return;
+        throw inContext(error, "lease.revoke", () => "");
+      }
+    }
+    this.#keepAlive.loseNotFound();
+  }
+}

@@ -1,0 +1,209 @@
+/** The object that `client.session()` returns: keys that exist while the process lives, across lost leases. */
+
+import { types } from "node:util";
+import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { Emitter } from "../emitter.ts";
+import type { MetaStoreError } from "../errors.ts";
+import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
+import { compare, op } from "../kv/txn.ts";
+import type { Scope } from "../scope.ts";
+import { onAbort } from "../transport/abort.ts";
+import { checkOptions, describeValue } from "../validate.ts";
+import { cancelledError, isLeaseNotFound, LeaseLostError } from "./errors.ts";
+import { checkMargin, grantLease, type Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
+import { duringElection, retry, withAnySignal } from "./retry.ts";
+
+/** The events of a {@link Session}, with the arguments of their listeners. */
+export interface SessionEvents {
+  /** The lease was lost, so the registered keys are gone or may disappear. The session starts to restore them. */
+  lost: [error: LeaseLostError];
+  /** All registered keys exist again, attached to a new lease. */
+  restored: [];
+  /** An attempt to restore the keys has failed. The session keeps trying until it is closed. */
+  restoreFailed: [error: MetaStoreError];
+}
+
+/**
+ * A set of keys that exist for as long as the session is open and the process can reach the cluster. Create it
+ * with {@link Namespace.session}. Closing the client closes it.
+ *
+ * The keys share one lease, which the first registration grants. If the lease is lost, the session grants a
+ * new one and writes the keys again. It does not watch the keys, so a key that another client deletes is not
+ * restored until then. The object is an `EventEmitter` with the events in {@link SessionEvents}.
+ */
+export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
+  readonly #scope: Scope;
+  readonly #options: LeaseOptions;
+  readonly #values = new Map<ByteString, Buffer>();
+  readonly #closed = new AbortController();
+  /** The ids of lost leases that may still exist on the server. */
+  readonly #formerLeases = new Set<bigint>();
+  #lease: Lease | undefined;
+  /** True between the events `lost` and `restored`. */
+  #isLost = false;
+  /** Settles when the latest task has ended. Tasks run one at a time, so that an old value never replaces a new one. */
+  #tasks: Promise<unknown> = Promise.resolve();
+  #closure: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(scope: Scope, options: LeaseOptions) {
+    super();
+    checkOptions("session", options, leaseOptionKinds);
+    checkMargin("session", options);
+    this.#scope = scope;
+    this.#options = { ...options };
+  }
+
+  /**
+   * Writes a key, and writes it again whenever the lease has been lost. Registering a key again replaces its value.
+   *
+   * @param key - The key. It should be unique to this process.
+   * @param value - The value. A string or `Uint8Array` is stored as it is, and any other value as JSON.
+   * @throws {@link MetaStoreError} if the call fails. The session does not remember the value then. If the
+   *   `outcome` is `"unknown"`, the value may have been written; register or unregister the key again.
+   * @throws TypeError if the key has the wrong type, or the value cannot be represented as JSON.
+   */
+  async register(key: Bytes, value: unknown): Promise<void> {
+    checkKey("session.register", key);
+    const [name, bytes] = [toByteString(key), toBytes(toByteString(encode(value)))];
+    await this.#call("session.register", key, async (lease) => {
+      const put = () => this.#scope.kv.put(toBytes(name), bytes, { lease: lease.id });
+      await lease.use("session.register", this.#scope.fullKey(key), put);
+      this.#values.set(name, bytes);
+    });
+  }
+
+  /**
+   * Deletes a registered key and stops restoring it. A key that another client has overwritten is not deleted.
+   *
+   * @param key - The key. It is not an error if the key is not registered.
+   * @throws {@link MetaStoreError} if the call fails. The key is no longer restored, but may exist until the
+   *   lease ends.
+   * @throws TypeError if the key has the wrong type.
+   */
+  async unregister(key: Bytes): Promise<void> {
+    checkKey("session.unregister", key);
+    const name = toByteString(key);
+    void this.#enqueue(async () => this.#values.delete(name));
+    await this.#call("session.unregister", key, async ({ id }) => {
+      const target = toBytes(name);
+      await this.#scope.kv.txn().if(compare.lease(target).equals(id)).do(op.delete(target)).commit();
+    });
+  }
+
+  /**
+   * Revokes the lease, which deletes all registered keys. Registrations that have not been sent are rejected.
+   * Further calls only wait for the first.
+   *
+   * @throws {@link MetaStoreError} if the lease was still valid and the server did not confirm the revocation.
+   *   The keys then expire with the lease.
+   */
+  close(): Promise<void> {
+    if (this.#closure !== undefined) return this.#closure;
+    this.#closed.abort();
+    const closure = this.#enqueue(async () => {
+      this.#values.clear();
+      // The former leases are no longer renewed, so they expire even if this fails.
+      await Promise.all([this.#lease?.revoke(), this.#revokeFormerLeases().catch(() => undefined)]);
+    });
+    this.#closure = closure.catch(() => undefined);
+    return closure;
+  }
+
+  /** Closes the session at the end of an `await using` block. See {@link Session.close | close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+    const result = this.#tasks.then(task);
+    this.#tasks = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Runs a write of the application with a valid lease. If the lease turns out to be lost, it tries once more. */
+  #call(operation: string, key: Bytes, write: (lease: Lease) => Promise<void>): Promise<void> {
+    const attempt = async (signal: AbortSignal): Promise<void> =>
+      write(await retry(duringElection(), signal, () => this.#validLease(signal)));
+    return this.#scope.run(operation, key, () =>
+      this.#enqueue(() =>
+        withAnySignal([this.#closed.signal, this.#scope.closing], (signal) =>
+          attempt(signal).catch((error) => {
+            if (error instanceof LeaseLostError) return attempt(signal);
+            throw error;
+          }),
+        ),
+      ),
+    );
+  }
+
+  /** Returns the lease, after granting it and restoring the keys if necessary. Call this only from a task. */
+  async #validLease(signal: AbortSignal): Promise<Lease> {
+    if (this.#closed.signal.aborted) throw cancelledError("the session is closed");
+    if (this.#lease === undefined || this.#lease.signal.aborted) {
+      const lease = await grantLease(this.#scope, this.#options, signal);
+      if (this.#lease !== undefined) this.#formerLeases.add(this.#lease.id);
+      this.#lease = lease;
+      onAbort(lease.signal, () => this.#onLost(lease));
+    }
+    const lease = this.#lease;
+    if (!this.#isLost) return lease;
+    // Moving the keys before the former lease is revoked keeps them from disappearing in between. Until that
+    // lease has ended, a delayed write can move a key back to it, so the keys are checked again afterwards.
+    await this.#attachKeys(lease, signal);
+    await this.#revokeFormerLeases();
+    await this.#attachKeys(lease, signal);
+    lease.signal.throwIfAborted();
+    this.#isLost = false;
+    if (!signal.aborted) this.emitSafely("restored");
+    return lease;
+  }
+
+  /** Writes each registered key that is not attached to `lease`. */
+  async #attachKeys(lease: Lease, signal: AbortSignal): Promise<void> {
+    for (const [name, value] of this.#values) {
+      const key = toBytes(name);
+      const txn = this.#scope.kv.txn({ signal }).if(compare.lease(key).notEquals(lease.id));
+      await lease.use("session", this.#scope.fullKey(key), () =>
+        txn.do(op.put(key, value, { lease: lease.id })).commit(),
+      );
+    }
+  }
+
+  async #revokeFormerLeases(): Promise<void> {
+    for (const id of this.#formerLeases) {
+      await this.#scope.leases.revoke(id).catch((error) => {
+        // A user may not revoke a lease with a key that it may not write. Such a lease is left to expire.
+        if (!isLeaseNotFound(error) && error.code !== "PERMISSION_DENIED") throw error;
+      });
+      this.#formerLeases.delete(id);
+    }
+  }
+
+  #onLost(lease: Lease): void {
+    const stops = [this.#closed.signal, this.#scope.closing];
+    if (this.#isLost || stops.some(({ aborted }) => aborted)) return;
+    this.#isLost = true;
+    this.emitSafely("lost", lease.signal.reason);
+    const restore = (signal: AbortSignal): Promise<unknown> => {
+      const reportAndRetry = (error: MetaStoreError): boolean => {
+        if (!signal.aborted) this.emitSafely("restoreFailed", error);
+        return true;
+      };
+      return retry(reportAndRetry, signal, () => this.#enqueue(() => this.#validLease(signal)));
+    };
+    // Every failure is retried, so this rejects only if the session or the client is closed.
+    withAnySignal(stops, restore).catch(() => undefined);
+  }
+}
+
+/** Returns strings and bytes unchanged, and other values as JSON. */
+function encode(value: unknown): Bytes {
+  if (typeof value === "string" || types.isUint8Array(value)) return value;
+  const text: string | undefined = JSON.stringify(value);
+  if (text === undefined)
+    throw new TypeError(
+      `session.register: the value must be representable as JSON, not ${describeValue(value)}`,
+    );
+  return text;
+}

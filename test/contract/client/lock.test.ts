@@ -1,0 +1,351 @@
+/** Tests of `client.lock()`: its queue, its signal, giving up, and fenced writes. */
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import {
+  compare,
+  LeaseLostError,
+  LockLostError,
+  LockTimeoutError,
+  type MetaStoreClient,
+  op,
+  prefix,
+} from "../../../src/client/index.ts";
+import { Connection } from "../../../src/client/transport/connection.ts";
+import { until } from "../../e2e/cluster/harness/polling.ts";
+import { startFakeNetwork, stopFakeNetworks } from "../../support/harness/fake-network.ts";
+import { findProgram } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { blockUntil, interceptNextTxn, unknownOutcome, untilAborted } from "./faults.ts";
+import { forEachServer, user } from "./servers.ts";
+
+/** A TTL that no test outlasts, so that a key which disappears was removed and has not expired. */
+const ttl = 600;
+
+async function queueOf(client: MetaStoreClient) {
+  return (await client.kv.range(prefix("job/"), { sort: { by: "create", order: "ascend" } })).kvs;
+}
+
+function untilQueued(client: MetaStoreClient, length: number): Promise<unknown> {
+  return until(`the queue has ${length} keys`, 60_000, async () => (await queueOf(client)).length === length);
+}
+
+forEachServer("A lock", (server) => {
+  it("passes to the waiters in order, with rising tokens, after the holder's signal is aborted", async () => {
+    const client = server.connect();
+    let holder = await client.lock("job", { ttl });
+    const [first] = await queueOf(client);
+    assert.deepEqual(
+      [holder.key, holder.revision],
+      [`job/${first!.lease.toString(16)}`, first!.createRevision],
+    );
+    const waiters = [];
+    for (const length of [2, 3]) {
+      waiters.push(server.connect().lock("job", { ttl }));
+      await untilQueued(client, length);
+    }
+    for (const waiter of waiters) {
+      const release = holder.release();
+      assert.ok(holder.signal.reason instanceof LockLostError);
+      const [next] = await Promise.all([waiter, release, holder.release()]);
+      assert.ok(next.revision > holder.revision && !next.signal.aborted);
+      assert.equal(holder.remainingMs, 0);
+      holder = next;
+    }
+    await holder[Symbol.asyncDispose]();
+    assert.deepEqual(await queueOf(client), []);
+    assert.equal(await client.leases.timeToLive(first!.lease), undefined);
+  });
+
+  for (const isShared of [false, true]) {
+    it(`excludes concurrent calls of one client ${isShared ? "with one lease" : "with their own leases"}`, async () => {
+      const client = server.connect();
+      const options = isShared ? { lease: await client.lease({ ttl }) } : { ttl };
+      const increment = async (): Promise<void> => {
+        const lock = await client.lock("job", options);
+        await lock.put("count", String(Number((await client.get("count"))?.string() ?? 0) + 1));
+        await lock.release();
+      };
+      await Promise.all(Array.from({ length: 8 }, increment));
+      assert.equal((await client.get("count"))?.string(), "8");
+      assert.deepEqual(await queueOf(client), []);
+    });
+  }
+
+  it("does not adopt a key that another client has created with the same lease", async () => {
+    const client = server.connect();
+    const lease = await client.lease({ ttl });
+    await lease.put(`job/${lease.id.toString(16)}`, "");
+    await assert.rejects(client.lock("job", { lease, waitMs: 0 }), LockTimeoutError);
+    assert.equal((await queueOf(client)).length, 1);
+  });
+
+  it("takes one unary request if it is free and a lease exists", async () => {
+    const client = server.connect();
+    const lease = await client.lease({ ttl });
+    const { unary } = Connection.prototype;
+    const paths: string[] = [];
+    Connection.prototype.unary = function (...args) {
+      paths.push(args[0]);
+      return unary.apply(this, args);
+    };
+    try {
+      for (const round of [1, 2]) {
+        const lock = await client.lock("job", { lease });
+        assert.deepEqual(paths.splice(0), ["/etcdserverpb.KV/Txn"], `round ${round}`);
+        assert.equal(lock.key, `job/${lease.id.toString(16)}`);
+        await lock.release();
+        assert.deepEqual(paths.splice(0), ["/etcdserverpb.KV/Txn"]);
+      }
+    } finally {
+      Connection.prototype.unary = unary;
+    }
+  });
+
+  it("shares its queue with etcdctl lock", async function () {
+    skipIf(this, findProgram("etcdctl") === undefined && "etcdctl is not on the PATH");
+    const client = server.connect();
+    const first = await client.lock("job", { ttl });
+    const flags = ["--endpoints", server.process.endpoint, "--user", `${user.name}:${user.password}`];
+    const etcdctl = spawn("etcdctl", [...flags, "lock", `${server.namespace}job`]);
+    try {
+      const acquired = once(etcdctl.stdout, "data");
+      await untilQueued(client, 2);
+      await first.release();
+      await acquired;
+      await assert.rejects(client.lock("job", { waitMs: 0 }), LockTimeoutError);
+      etcdctl.kill("SIGINT");
+      await client.lock("job");
+    } finally {
+      etcdctl.kill("SIGKILL");
+    }
+  });
+
+  it("leaves no key behind if a waiter times out, is aborted or is closed", async () => {
+    const client = server.connect();
+    await client.lock("job", { ttl, waitMs: 0 });
+    for (const options of [{ ttl }, { lease: await client.lease({ ttl }) }]) {
+      for (const waitMs of [0, 30]) {
+        const expected = { name: "LockTimeoutError", operation: "lock", key: `${server.namespace}job` };
+        await assert.rejects(client.lock("job", { ...options, waitMs }), expected);
+        await untilQueued(client, 1);
+      }
+      const [controller, other] = [new AbortController(), server.connect()];
+      const rejections = [
+        assert.rejects(client.lock("job", { ...options, signal: controller.signal }), {
+          code: "CANCELLED",
+          cause: "why",
+        }),
+        assert.rejects(other.lock("job", options), { code: "CANCELLED" }),
+      ];
+      await untilQueued(client, 3);
+      controller.abort("why");
+      await Promise.all([other.close(), ...rejections]);
+      await untilQueued(client, 1);
+    }
+  });
+
+  it("is acquired if the response to its first request is lost", async () => {
+    const client = server.connect();
+    interceptNextTxn((send) => send().then(() => Promise.reject(unknownOutcome())));
+    const lock = await client.lock("job", { ttl });
+    assert.deepEqual(
+      (await queueOf(client)).map((kv) => kv.createRevision),
+      [lock.revision],
+    );
+  });
+
+  it("deletes a key that a delayed request creates after the waiter has given up", async () => {
+    const client = server.connect();
+    const lease = await client.lease({ ttl });
+    let sendLate = async (): Promise<unknown> => assert.fail("no request was delayed");
+    interceptNextTxn((send) => {
+      sendLate = send;
+      return Promise.reject(unknownOutcome());
+    });
+    await assert.rejects(client.lock("job", { lease, waitMs: 0 }));
+    const next = await client.lock("job", { lease });
+    await sendLate();
+    await untilQueued(client, 1);
+    await next.put("still", "held");
+  });
+
+  it("is not released by a delayed request of an earlier holder with the same lease", async () => {
+    const client = server.connect();
+    const lease = await client.lease({ ttl });
+    const first = await client.lock("job", { lease });
+    let sendLate = async (): Promise<unknown> => assert.fail("no request was delayed");
+    interceptNextTxn((send) => {
+      sendLate = send;
+      return Promise.reject(unknownOutcome());
+    });
+    await first.release();
+    const second = await client.lock("job", { lease });
+    assert.equal(second.key, first.key);
+    await sendLate();
+    await second.put("still", "held");
+  });
+
+  it("joins the queue again if its key is deleted while it waits, unless its shared lease is lost", async () => {
+    const client = server.connect();
+    const [holder, lease] = [await client.lock("job", { ttl }), await client.lease({ ttl })];
+    const waiter = client.lock("job", { ttl });
+    await untilQueued(client, 2);
+    const rejection = assert.rejects(client.lock("job", { lease }), LeaseLostError);
+    await untilQueued(client, 3);
+    const [, deleted] = await queueOf(client);
+    await server.connect().leases.revoke(lease.id);
+    await Promise.all([client.delete(deleted!.key), rejection, holder.release()]);
+    const lock = await waiter;
+    assert.ok(lock.revision > deleted!.createRevision);
+    await lock.put("now", "held");
+  });
+
+  it("keeps waiting and holding if the history is compacted before a watch starts", async () => {
+    const [client, root] = [server.connect(), server.connectAsRoot()];
+    const thenCompact =
+      (change: () => Promise<unknown>) =>
+      async <T>(send: () => Promise<T>): Promise<T> => {
+        const response = await send();
+        await change();
+        await client.put("other", "1");
+        await root.kv.compact((await client.put("other", "2")).revision);
+        return response;
+      };
+    const holder = await client.lock("job", { ttl });
+    interceptNextTxn(async (join) => {
+      const response = await join();
+      interceptNextTxn(thenCompact(() => holder.release()));
+      return response;
+    });
+    const lock = await client.lock("job", { ttl });
+    await lock.release();
+    interceptNextTxn(thenCompact(async () => undefined));
+    const watched = await client.lock("job", { ttl });
+    await watched.put("still", "held");
+    await client.delete(watched.key);
+    await untilAborted(watched.signal);
+  });
+
+  it("keeps waiting and holding while the server restarts", async () => {
+    const client = server.connect();
+    const holder = await client.lock("job", { ttl });
+    const waiter = server.connect().lock("job", { ttl });
+    await untilQueued(client, 2);
+    await server.process.kill();
+    server.process.spawn();
+    await server.process.ready(60_000);
+    await client.ready();
+    assert.equal(holder.signal.aborted, false);
+    await holder.release();
+    await (await waiter).put("now", "held");
+  });
+
+  it("aborts its signal if another client deletes the key or revokes the lease", async () => {
+    const [client, other] = [server.connect(), server.connect()];
+    for (const isRevoked of [false, true]) {
+      const lock = await client.lock("job", { ttl });
+      if (isRevoked) await other.leases.revoke((await queueOf(other))[0]!.lease);
+      else await other.delete(lock.key);
+      await untilAborted(lock.signal);
+      assert.ok(lock.signal.reason instanceof LockLostError);
+      assert.equal(lock.remainingMs, 0);
+      await lock.release();
+    }
+  });
+
+  it("aborts its signal a margin before the lease can expire, even while the event loop is blocked", async () => {
+    const client = server.connect();
+    const lock = await client.lock("job", { ttl: 2, marginMs: 1_000 });
+    // Reading the remaining time first makes the test independent of how late this process runs.
+    blockUntil(() => {
+      const { remainingMs } = lock;
+      const { aborted } = lock.signal;
+      assert.ok(aborted || remainingMs > 1_000, `not aborted with ${remainingMs} ms left`);
+      return aborted;
+    });
+    assert.ok(lock.remainingMs <= 1_000);
+    await assert.rejects(lock.put("report", "late"), LockLostError);
+    await lock.release();
+    assert.deepEqual(await queueOf(client), []);
+  });
+
+  it("aborts its signal before the next waiter acquires, if the holder is cut off", async () => {
+    const network = await startFakeNetwork(server.process.clientPort);
+    try {
+      const holder = await server.connect({ endpoints: network.endpoint }).lock("job", { ttl: 2 });
+      let hasListenerRun = false;
+      void untilAborted(holder.signal).then(() => {
+        hasListenerRun = true;
+      });
+      network.dropAll();
+      await server.connect().lock("job");
+      assert.ok(hasListenerRun);
+    } finally {
+      stopFakeNetworks();
+    }
+  });
+
+  it("applies fenced writes and reports their results", async () => {
+    const client = server.connect();
+    const lock = await client.lock("job", { ttl });
+    const { header } = await lock.put("a", "1");
+    assert.equal((await client.get("a"))?.modRevision, header.revision);
+    const result = await lock
+      .txn()
+      .if(compare.version("a").equals(0))
+      .else(op.range("a"), op.put("b", "2"))
+      .commit();
+    assert.deepEqual([result.succeeded, result.header.revision], [false, header.revision + 1]);
+    assert.equal(result.responses[0]?.kind === "range" && result.responses[0].kvs[0]?.keyString(), "a");
+    assert.equal((await lock.delete("b")).deleted, 1);
+  });
+
+  it("has its writes rejected by the server if it is lost while they are in flight", async () => {
+    const client = server.connect();
+    await client.put("a", "kept");
+    for (const kind of ["put", "delete", "txn"]) {
+      const lock = await client.lock("job", { ttl });
+      interceptNextTxn((send) => client.kv.delete(lock.key).then(send));
+      const txn = lock.txn().do(op.put("a", "then")).else(op.put("a", "else"));
+      const write =
+        kind === "put" ? lock.put("a", "new") : kind === "delete" ? lock.delete("a") : txn.commit();
+      await assert.rejects(write, {
+        name: "LockLostError",
+        operation: `lock.${kind}`,
+        outcome: "not-applied",
+      });
+      assert.equal((await client.get("a"))?.string(), "kept");
+    }
+  });
+
+  it("is aborted and then released when the client closes", async () => {
+    const client = server.connect();
+    const locks = [
+      await client.lock("job", { ttl }),
+      await client.lock("job2", { lease: await client.lease({ ttl }) }),
+    ];
+    const closed = client.close();
+    assert.ok(locks.every(({ signal }) => signal.aborted));
+    await closed;
+    assert.equal((await server.connect().kv.range(prefix("job"))).count, 0);
+    for (const lock of locks) await lock.release();
+  });
+
+  it("fails instead of waiting if the user may not write its key", async () => {
+    await assert.rejects(server.connect({ namespace: "forbidden/" }).lock("job"), {
+      etcdCode: "permissionDenied",
+    });
+  });
+
+  it("rejects invalid arguments by name", async () => {
+    const client = server.connect();
+    const lease = await client.lease();
+    await assert.rejects(client.lock(""), /TypeError: lock: the name/);
+    await assert.rejects(client.lock("job", { waitMs: -1 }), /TypeError: lock: waitMs/);
+    await assert.rejects(client.lock("job", { ttl: 2, marginMs: 1_001 }), /TypeError: lock: marginMs/);
+    await assert.rejects(client.lock("job", { lease, ttl: 5 }), /TypeError: lock: ttl and marginMs/);
+    await assert.rejects(client.lock("job", { lease: lease.id as never }), /TypeError: lock: lease/);
+  });
+});
