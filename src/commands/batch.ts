@@ -33,7 +33,7 @@ The batch stops at the first command that fails and exits with that command's ex
     const out = this.outputFor(flags);
     const { runLine } = this.config as PackageConfig;
     // Every command in the batch reads its format from METASTORE_OUTPUT, unless its line has an output flag.
-    process.env["METASTORE_OUTPUT"] = out.format;
+    process.env["METASTORE_OUTPUT"] = out.isYaml ? "yaml" : out.format;
     let firstFailure = 0;
     let number = 0;
     for await (const line of linesOfStdin()) {

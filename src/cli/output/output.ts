@@ -5,7 +5,7 @@ import { escapeControls, escapeJsonControls } from "./escape.ts";
 import type { JsonRecord } from "./json-records.ts";
 import { formatTable } from "./table.ts";
 
-export const outputFormats = ["table", "simple", "json", "jsonl"] as const;
+export const outputFormats = ["table", "simple", "json", "jsonl", "yaml"] as const;
 export type OutputFormat = (typeof outputFormats)[number];
 
 export interface OutputOptions {
@@ -27,14 +27,18 @@ export interface OutputStream {
 
 /** Writes data to stdout, and messages for the user to stderr. */
 export class Output {
-  readonly format: OutputFormat;
+  /** The structure of the output. It is "json" for YAML too, which prints the same documents as JSON. */
+  readonly format: Exclude<OutputFormat, "yaml">;
+  /** True if `json()` and `record()` print YAML. */
+  readonly isYaml: boolean;
   readonly #stdout: OutputStream;
   readonly #stderr: OutputStream;
   readonly #options: OutputOptions;
   readonly #chalk: ChalkInstance;
 
   constructor(options: OutputOptions, stdout: OutputStream, stderr: OutputStream) {
-    this.format = options.format;
+    this.format = options.format === "yaml" ? "json" : options.format;
+    this.isYaml = options.format === "yaml";
     this.#options = options;
     this.#chalk = new Chalk({ level: options.isColored ? 1 : 0 });
     this.#stdout = stdout;
@@ -45,7 +49,12 @@ export class Output {
     return this.#stdout.isTTY === true;
   }
 
-  /** True if the format is json or jsonl. */
+  /** True if output may contain colour. */
+  get isColored(): boolean {
+    return this.#options.isColored;
+  }
+
+  /** True if the format is json, jsonl or yaml. */
   get isJson(): boolean {
     return this.format === "json" || this.format === "jsonl";
   }
@@ -63,18 +72,23 @@ export class Output {
     return this.bytes(`${this.isTerminal ? escapeControls(text) : text}\n`);
   }
 
-  /** Writes one JSON document: indented on a terminal, and on one line in a pipe or with jsonl. */
+  /** Writes one JSON or YAML document. JSON is indented on a terminal, and one line in a pipe or with jsonl. */
   json(document: JsonRecord): Promise<void> {
     return this.#json(document, this.format === "json" && this.isTerminal);
   }
 
-  /** Writes one record of a stream as a single line of JSON, even on a terminal. */
+  /** Writes one record of a stream as a single line of JSON, even on a terminal, or as a YAML document. */
   record(record: JsonRecord): Promise<void> {
     return this.#json(record, false);
   }
 
-  #json(document: JsonRecord, isIndented: boolean): Promise<void> {
+  async #json(document: JsonRecord, isIndented: boolean): Promise<void> {
     const text = JSON.stringify(document, undefined, isIndented ? 2 : undefined);
+    if (this.isYaml) {
+      const { toYaml } = await import("./yaml.ts");
+      // The marker separates the documents of a stream, and those of the commands in a batch.
+      return this.bytes(`---\n${toYaml(JSON.parse(text))}`);
+    }
     return this.bytes(`${this.isTerminal ? escapeJsonControls(text) : text}\n`);
   }
 

@@ -38,7 +38,8 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
         "Snapshots have replaced part of this log, so some repeated or outdated commands may not be marked as skipped.",
       );
     }
-    if (out.format === "json") await printDocument(out, dump);
+    if (out.isYaml) await printYaml(out, dump);
+    else if (out.format === "json") await printDocument(out, dump);
     else if (out.format === "jsonl") for (const entry of dump.entries) await out.record({ ...entry });
     else for (const entry of dump.entries) await out.line(entryLine(entry));
     out.remark(`member ${dump.memberId} · cluster ${dump.clusterId} · commit index ${dump.commitIndex}`);
@@ -55,6 +56,18 @@ async function printDocument(out: Output, { entries, ...header }: WalDump): Prom
     separator = ",";
   }
   await out.line("]}");
+}
+
+/** Prints the same document as `printDocument` in YAML, also entry by entry. */
+async function printYaml(out: Output, { entries, ...header }: WalDump): Promise<void> {
+  const { toYaml } = await import("../../cli/output/yaml.ts");
+  await out.json(header);
+  let heading = "entries:\n";
+  for (const entry of entries) {
+    await out.bytes(heading + toYaml([entry]));
+    heading = "";
+  }
+  if (heading !== "") await out.line("entries: []");
 }
 
 function entryLine({ index, term, committed, skipped, kind, user, request }: DumpedEntry): string {

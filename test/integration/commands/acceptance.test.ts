@@ -239,7 +239,7 @@ describe("CLI commands against a single server", function () {
       ["get a --timeout", "--timeout requires a value", ".*--help.*"],
       [
         "get a -o xml",
-        "invalid value xml for --output; expected one of: table, simple, json, jsonl",
+        "invalid value xml for --output; expected one of: table, simple, json, jsonl, yaml",
         ".*--help.*",
       ],
     ] as const) {

@@ -1,0 +1,64 @@
+/** Shows the progress of a long operation on one line of stderr, if stderr is a terminal. */
+
+import type { Output } from "../output/output.ts";
+
+/** Minimum time between two updates of the line. An operation that is shorter than this shows nothing. */
+const REDRAW_INTERVAL_MS = 200;
+
+/** Counts completed work and shows it, as in "importing: 1,200 of 5,000 keys (24%), 950/s". */
+export class Progress {
+  readonly #out: Output;
+  readonly #label: string;
+  readonly #unit: string;
+  readonly #startedMs = performance.now();
+  #drawnMs = this.#startedMs;
+  #isVisible = false;
+  #done = 0;
+  /** The amount of work in all, if it is known. */
+  total: number | undefined;
+
+  constructor(out: Output, label: string, options: { readonly total?: number; readonly unit?: string } = {}) {
+    this.#out = out;
+    this.#label = label;
+    this.#unit = options.unit ?? "keys";
+    this.total = options.total;
+  }
+
+  /** Adds to the completed work. This is cheap enough to call for every key. */
+  advance(count = 1): void {
+    this.#done += count;
+    const nowMs = performance.now();
+    if (nowMs - this.#drawnMs < REDRAW_INTERVAL_MS) return;
+    this.#drawnMs = nowMs;
+    this.#isVisible = true;
+    const amount = this.total
+      ? `${grouped(this.#done)} of ${grouped(this.total)} ${this.#unit} (${Math.floor((100 * this.#done) / this.total)}%)`
+      : `${grouped(this.#done)} ${this.#unit}`;
+    const perSecond = Math.round((1_000 * this.#done) / (nowMs - this.#startedMs));
+    this.#out.progress(`${this.#label}: ${amount}, ${grouped(perSecond)}/s`);
+  }
+
+  /** Erases the line. Call this before printing anything else, and when the operation ends or fails. */
+  clear(): void {
+    if (this.#isVisible) this.#out.progress(undefined);
+    this.#isVisible = false;
+  }
+}
+
+/** Runs `work` with a {@link Progress}, and erases the line when `work` succeeds or fails. */
+export async function withProgress<T>(
+  out: Output,
+  label: string,
+  work: (progress: Progress) => Promise<T>,
+): Promise<T> {
+  const progress = new Progress(out, label);
+  try {
+    return await work(progress);
+  } finally {
+    progress.clear();
+  }
+}
+
+function grouped(count: number): string {
+  return count.toLocaleString("en-US");
+}

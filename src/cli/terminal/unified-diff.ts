@@ -1,0 +1,72 @@
+/** Formats the change of one key's value as a unified diff. */
+
+import { isUtf8 } from "node:buffer";
+import { Chalk } from "chalk";
+import { structuredPatch } from "diff";
+import { escapeControls, toLine } from "../output/escape.ts";
+
+/** Maximum number of added and removed lines to search for. The search takes quadratic time. */
+const EDIT_LINES_MAX = 2_000;
+
+/** Two values of a key. A value is undefined if the key does not exist on that side. */
+export interface ValueChange {
+  readonly key: Buffer;
+  readonly before: Buffer | undefined;
+  readonly after: Buffer | undefined;
+  /** Text that follows the key in the `---` line, such as "revision 5". */
+  readonly beforeLabel?: string;
+  /** Text that follows the key in the `+++` line. */
+  readonly afterLabel?: string;
+}
+
+/**
+ * Returns the unified diff of a change, or "" if the values are equal. Control characters are escaped, so print
+ * the result with `Output.bytes`, which keeps the colours. Binary values are described by their sizes.
+ *
+ * Most values do not end with a newline, so a missing final newline is marked only if the other value has one.
+ */
+export function unifiedDiff(change: ValueChange, options: { readonly isColored: boolean }): string {
+  const { key, before, after } = change;
+  if (before === undefined || after === undefined ? before === after : before.equals(after)) return "";
+  const chalk = new Chalk({ level: options.isColored ? 1 : 0 });
+  const colors: Record<string, (text: string) => string> = {
+    "-": chalk.red,
+    "+": chalk.green,
+    "@": chalk.cyan,
+  };
+  const heading = (mark: string, value: Buffer | undefined, label: string | undefined): string => {
+    const name = value === undefined ? "/dev/null" : toLine(key);
+    return chalk.bold(escapeControls(`${mark} ${name}${label === undefined ? "" : `\t${label}`}`));
+  };
+  const body = bodyLines(before, after).map((line) => (colors[line[0]!] ?? String)(escapeControls(line)));
+  const headings = [heading("---", before, change.beforeLabel), heading("+++", after, change.afterLabel)];
+  return `${[...headings, ...body].join("\n")}\n`;
+}
+
+function bodyLines(before: Buffer | undefined, after: Buffer | undefined): string[] {
+  const values = [before, after];
+  if (values.some((value) => value !== undefined && (!isUtf8(value) || value.includes(0)))) {
+    const [from, to] = values.map((value) => (value === undefined ? "absent" : `${value.length} bytes`));
+    return [`Binary values differ (${from} -> ${to})`];
+  }
+  const [from = "", to = ""] = values.map((value) => value?.toString("utf8"));
+  const isNewlineMarked = from !== "" && to !== "" && from.endsWith("\n") !== to.endsWith("\n");
+  const patch = structuredPatch("", "", from, to, "", "", { context: 3, maxEditLength: EDIT_LINES_MAX });
+  return (patch?.hunks ?? [replacement(from, to)]).flatMap((hunk) => [
+    `@@ -${lineRange(hunk.oldStart, hunk.oldLines)} +${lineRange(hunk.newStart, hunk.newLines)} @@`,
+    ...hunk.lines.filter((line) => isNewlineMarked || !line.startsWith("\\")),
+  ]);
+}
+
+/** Returns a hunk that removes every line of `from` and adds every line of `to`. */
+function replacement(from: string, to: string) {
+  const linesOf = (text: string): string[] => (text === "" ? [] : text.replace(/\n$/, "").split("\n"));
+  const [removed, added] = [linesOf(from), linesOf(to)];
+  const lines = [...removed.map((line) => `-${line}`), ...added.map((line) => `+${line}`)];
+  return { oldStart: 1, oldLines: removed.length, newStart: 1, newLines: added.length, lines };
+}
+
+/** Formats a range of lines. By the convention of diff, an empty range names the line before it. */
+function lineRange(start: number, count: number): string {
+  return count === 1 ? String(start) : `${count === 0 ? start - 1 : start},${count}`;
+}
