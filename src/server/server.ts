@@ -161,21 +161,12 @@ async function start(
     signal?.removeEventListener("abort", onAbort);
     logReady(log, config.name, identity, addresses);
     let closing: Promise<void> | undefined;
-    return {
-      ...identity,
-      addresses,
-      log,
-      node,
-      fatal: fatal.promise,
-      close: () => {
-        closing ??= closeGracefully(parts);
-        return closing;
-      },
-      kill: () => {
-        closing ??= closeAbruptly(parts);
-        return closing;
-      },
+    const once = (stop: typeof closeGracefully) => (): Promise<void> => {
+      closing ??= stop(parts);
+      return closing;
     };
+    const stops = { close: once(closeGracefully), kill: once(closeAbruptly) };
+    return { ...identity, addresses, log, node, fatal: fatal.promise, ...stops };
   } catch (error) {
     signal?.removeEventListener("abort", onAbort);
     throw await abortStartup(parts, member, asUsageError(error));

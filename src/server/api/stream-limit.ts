@@ -1,4 +1,4 @@
-/** The process-wide limit on open client streams, which bounds the memory that pending requests can hold. */
+/** A member's limit on open client streams, which bounds the memory that pending requests can hold. */
 
 import type { Clock } from "../../lib/clock.ts";
 import { IntMap } from "../../lib/collections/int-map.ts";
@@ -25,7 +25,7 @@ const EVICTED_SHARE = 1 / 16;
 const ANONYMOUS_SHARE = 1 / 16;
 const WARNING_INTERVAL_MS = 10_000;
 
-/** Returns the process-wide limit on streams for a member that can hold `storeBytes` of data in memory. */
+/** Returns the member's limit on streams for a member that can hold `storeBytes` of data in memory. */
 export function streamsMaxOf(storeBytes: number): number {
   return Math.max(limits.streamsMin, Math.floor(storeBytes / 2 / STREAM_BYTES));
 }
@@ -37,7 +37,7 @@ export function streamWeightOf(headerBytes: number): number {
   return 1 + Math.floor(headerBytes / HEADER_BYTES_PER_STREAM);
 }
 
-/** Counts the open streams of one client connection toward the process-wide limit on open streams. */
+/** Counts the open streams of one client connection toward the member's limit on open streams. */
 export interface StreamAccount {
   /** Counts a new stream. Returns false if the stream must be rejected. */
   acquire(weight: number): boolean;
@@ -45,7 +45,7 @@ export interface StreamAccount {
   /** Records that the connection has presented valid credentials. */
   markAuthenticated(): void;
   /**
-   * Stops counting this connection's streams toward the process-wide limit on open streams. Calling it again
+   * Stops counting this connection's streams toward the member's limit on open streams. Calling it again
    * has no effect.
    */
   close(): void;
@@ -91,7 +91,7 @@ export class StreamLimit {
   }
 
   /**
-   * Starts counting a client connection's streams toward the process-wide limit on open streams. The `evict`
+   * Starts counting a client connection's streams toward the member's limit on open streams. The `evict`
    * callback must close the connection; it is called to free capacity for other connections.
    */
   open(host: string, evict: () => void): StreamAccount {

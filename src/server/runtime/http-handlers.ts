@@ -124,6 +124,7 @@ export class HttpHandlers {
       operations: keyOperationsOf(operations, clock),
       audit: auditLog && ((method: string, peer: string) => new AuditEntry(method, peer, auditLog, clock)),
       requestBytesMax: config.requestSizeBytesMax,
+      clock,
     };
     return {
       ...{ node: operations.node, surface, metrics, health: metrics.health, log },

@@ -10,6 +10,7 @@ import { ByteSemaphore } from "../../../lib/async/byte-semaphore.ts";
 import type { Timer } from "../../../lib/clock.ts";
 import { errorCode, type GrpcCode, grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
+import { perMember } from "../per-member.ts";
 import { type CallStatus, deadlineExceeded, toStatus } from "../transport/status.ts";
 import type { CallContext, TransportOptions } from "../transport/transport.ts";
 import { oversized, tooManyRequests, trailersOf, trailersOnly, unexpectedEnd } from "./grpc-status.ts";
@@ -19,8 +20,8 @@ import { grpcOkFields, MESSAGE_PREFIX_BYTES } from "./http2/sender.ts";
 import { Http2Stream, type StreamHost } from "./http2/stream.ts";
 import { MessageReader, type MessageSink } from "./message-reader.ts";
 
-/** Process-wide memory budget for decompressed requests. */
-const decompressionBudget = new ByteSemaphore(limits.decompressedRequestBytesMax);
+/** A member's memory budget for decompressed requests. */
+const decompressionBudgetOf = perMember(() => new ByteSemaphore(limits.decompressedRequestBytesMax));
 
 const decompressors = { gzip: promisify(gunzip), deflate: promisify(inflate) } as const;
 
@@ -50,7 +51,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   #isHalfClosed = false;
   /** True if this gRPC call discards any further request data from the client. */
   #isDiscardingInput = false;
-  /** Bytes that this call has reserved in the process-wide memory budget for decompressed requests. */
+  /** Bytes that this call has reserved in the member's memory budget for decompressed requests. */
   #decompressedBytes = 0;
   /**
    * Bytes of HTTP/2 DATA frames that arrived while this gRPC call had paused reading. The client gets
@@ -268,7 +269,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
     const { messageBytesMax } = this.options;
     // The decompressed size is not known in advance, so reserve the maximum.
-    await decompressionBudget.acquire(messageBytesMax);
+    await decompressionBudgetOf(this.options.clock).acquire(messageBytesMax);
     let unusedBytes = messageBytesMax;
     try {
       if (this.isFinished) return;
@@ -286,7 +287,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
       );
       return;
     } finally {
-      decompressionBudget.release(unusedBytes);
+      decompressionBudgetOf(this.options.clock).release(unusedBytes);
     }
     if (!this.keepsRequest) this.#releaseDecompressed();
     this.#isDecompressing = false;
@@ -296,7 +297,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   /** Releases the memory that this call has reserved for its decompressed request. */
   #releaseDecompressed(): void {
     if (this.#decompressedBytes === 0) return;
-    decompressionBudget.release(this.#decompressedBytes);
+    decompressionBudgetOf(this.options.clock).release(this.#decompressedBytes);
     this.#decompressedBytes = 0;
   }
 

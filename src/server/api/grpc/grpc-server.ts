@@ -10,7 +10,7 @@ import { IntMap } from "../../../lib/collections/int-map.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import { limits } from "../../../lib/limits.ts";
 import { Listeners } from "../transport/listener.ts";
-import { responseBudget } from "../transport/response-budget.ts";
+import { responseBudgetOf } from "../transport/response-budget.ts";
 import type {
   MethodTable,
   Transport,
@@ -233,6 +233,7 @@ export class GrpcServer implements Transport, ConnectionHooks {
    * may simply be fetching one large response over a slow link.
    */
   #closeSlowReaders(): void {
+    const responseBudget = responseBudgetOf(this.#options.clock);
     this.#contendedChecks =
       responseBudget.isFull && responseBudget.hasWaiters ? this.#contendedChecks + 1 : 0;
     if (!responseBudget.isFull) return;

@@ -1,5 +1,5 @@
 /**
- * Counts HTTP/1.1 requests toward the same process-wide limit as gRPC streams, which bounds the memory that
+ * Counts HTTP/1.1 requests toward the same limit as gRPC streams, which bounds the memory that
  * open requests use.
  */
 
@@ -29,7 +29,7 @@ export function markAuthenticated(socket: Socket): void {
 }
 
 /**
- * Wraps an HTTP listener so that each request counts toward the process-wide limit on open requests until its
+ * Wraps an HTTP listener so that each request counts toward the member's limit on open requests until its
  * response is closed. At the limit, the server either closes busier connections to free capacity or answers the
  * new request with status 503.
  */

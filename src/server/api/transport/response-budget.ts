@@ -4,8 +4,9 @@
  */
 
 import { limits } from "../../../lib/limits.ts";
+import { perMember } from "../per-member.ts";
 
-/** Memory budget for responses that clients have not read yet, shared by all connections of the process. */
+/** Memory budget for responses that clients have not read yet, shared by all connections of a member. */
 export class ResponseBudget {
   readonly #bytesMax: number;
   #bytes = 0;
@@ -69,4 +70,4 @@ export class ResponseBudget {
   }
 }
 
-export const responseBudget = new ResponseBudget(limits.unreadResponseBytesMax);
+export const responseBudgetOf = perMember(() => new ResponseBudget(limits.unreadResponseBytesMax));

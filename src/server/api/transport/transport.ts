@@ -41,7 +41,7 @@ export interface CallContext {
    */
   audit?: AuditEntry | undefined;
   /**
-   * Records that the call's connection has presented valid credentials. At the process-wide limit on open
+   * Records that the call's connection has presented valid credentials. At the member's limit on open
    * streams, anonymous connections are normally closed first.
    */
   markAuthenticated?(): void;

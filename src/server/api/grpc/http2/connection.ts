@@ -11,7 +11,7 @@ import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import type { StreamAccount, StreamLimit } from "../../stream-limit.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { HpackError } from "../hpack/hpack-error.ts";
 import { partialMessageBudget } from "../message-reader.ts";
 import { type ControlFrameHost, ControlFrames } from "./control-frames.ts";
@@ -143,7 +143,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#options = options;
     this.#hooks = hooks;
     this.#account = options.streamLimit?.open(peer.replace(/:\d+$/, ""), () => this.closeForMemory());
-    this.#output = new WriteBuffer(socket);
+    this.#output = new WriteBuffer(socket, responseBudgetOf(options.clock));
     this.sender = new Sender(this.#output, () => this.requestFlush());
     this.#reader = new FrameReader(this);
     this.#share = new ConnectionShare(hooks.scheduler);
@@ -192,10 +192,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
 
   /**
    * Whether so many response bytes are queued for the client that its requests should be paused. While the
-   * process-wide memory budget for unread responses is exhausted, the threshold drops to zero.
+   * member's memory budget for unread responses is exhausted, the threshold drops to zero.
    */
   get hasBackpressure(): boolean {
-    return this.#unreadBytes > (responseBudget.isFull ? 0 : limits.http2QueuedBytesMax);
+    return this.#unreadBytes > (this.#output.budget.isFull ? 0 : limits.http2QueuedBytesMax);
   }
 
   get #unreadBytes(): number {
@@ -517,9 +517,9 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
    * for when memory is freed. The callback lets this connection's paused streams resume.
    */
   #awaitBudget(): void {
-    if (this.#isBudgetAwaited || !responseBudget.isFull) return;
+    if (this.#isBudgetAwaited || !this.#output.budget.isFull) return;
     this.#isBudgetAwaited = true;
-    responseBudget.onCapacity(() => {
+    this.#output.budget.onCapacity(() => {
       this.#isBudgetAwaited = false;
       if (this.#streams.blocked.size > 0) this.requestFlush();
     });

@@ -4,7 +4,6 @@
  */
 
 import { assert } from "../../../../lib/assert.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
 import { ResponseHeaderEncoder } from "../hpack/hpack-encoder.ts";
 import {
   FRAME_HEADER_BYTES,
@@ -173,7 +172,7 @@ export class Sender {
   discardStream(state: SendState): void {
     state.isSendClosed = true;
     this.queuedBytes -= state.waitingBytes;
-    if (state.waitingBytes > 0) responseBudget.add(-state.waitingBytes);
+    if (state.waitingBytes > 0) this.#output.budget.add(-state.waitingBytes);
     state.waitingBytes = 0;
     state.pieces = undefined;
     state.pendingEnd = undefined;
@@ -366,7 +365,7 @@ export class Sender {
     state.pieces.push({ bytes, position: 0, messageBytes });
     state.waitingBytes += bytes.length;
     this.queuedBytes += bytes.length;
-    responseBudget.add(bytes.length);
+    this.#output.budget.add(bytes.length);
     this.#markReady(state);
     this.#requestFlush();
   }
@@ -394,7 +393,7 @@ export class Sender {
     this.#consumeWindows(state, budget);
     state.waitingBytes -= budget;
     this.queuedBytes -= budget;
-    responseBudget.add(-budget);
+    this.#output.budget.add(-budget);
     this.workFrames++;
     this.#finishFrame(this.#beginFrame(budget, frameType.data, 0, state.id));
     let left = budget;

@@ -52,7 +52,7 @@ export abstract class Http2Stream extends SendState {
   readonly declaredBytes: number;
   receivedBytes = 0;
   /**
-   * How much this HTTP/2 stream counts toward the process-wide limit on open streams. An open stream counts
+   * How much this HTTP/2 stream counts toward the member's limit on open streams. An open stream counts
    * as 1, or more if its request headers are large.
    */
   weight = 0;

@@ -4,7 +4,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import { responseBudget } from "../../transport/response-budget.ts";
+import type { ResponseBudget } from "../../transport/response-budget.ts";
 
 /** Size of each reusable buffer in which small outgoing HTTP/2 frames are collected, in bytes. */
 const CHUNK_BYTES = 16_384;
@@ -46,12 +46,15 @@ export class WriteBuffer {
   #partBytes = 0;
   #flushedBytes = 0;
   /**
-   * Bytes that are still in the socket's write queue and are charged to the process-wide memory budget for
+   * Bytes that are still in the socket's write queue and are charged to the member's memory budget for
    * unread responses.
    */
   #heldBytes = 0;
 
-  constructor(socket: Duplex) {
+  readonly budget: ResponseBudget;
+
+  constructor(socket: Duplex, budget: ResponseBudget) {
+    this.budget = budget;
     this.#socket = socket;
   }
 
@@ -132,7 +135,7 @@ export class WriteBuffer {
   }
 
   /**
-   * Measures the socket's write queue and charges its size to the process-wide memory budget for unread
+   * Measures the socket's write queue and charges its size to the member's memory budget for unread
    * responses. A queue below the socket's high-water mark counts as empty. Must also be called when the
    * socket drains or closes.
    */
@@ -141,7 +144,7 @@ export class WriteBuffer {
     // Below the high-water mark the socket emits no "drain", so those bytes would never be released.
     const held = closed || writableLength < writableHighWaterMark ? 0 : writableLength;
     if (held === this.#heldBytes) return;
-    responseBudget.add(held - this.#heldBytes);
+    this.budget.add(held - this.#heldBytes);
     this.#heldBytes = held;
   }
 

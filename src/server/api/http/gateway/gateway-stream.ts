@@ -9,7 +9,7 @@ import type { Logger } from "../../../../lib/logger.ts";
 import type { CallContext, DuplexStream } from "../../transport/transport.ts";
 import { statusByCode } from "../errors.ts";
 import { tooSlow } from "../io/body.ts";
-import { requestYieldQueue } from "../io/yield-queue.ts";
+import { requestYieldQueueOf } from "../io/yield-queue.ts";
 import { errorBody, statusOf } from "./gateway-call.ts";
 import { JsonSplitter } from "./json-splitter.ts";
 import { NdjsonWriter } from "./ndjson-writer.ts";
@@ -56,7 +56,7 @@ export class GatewayStream implements DuplexStream {
   constructor(options: GatewayStreamOptions) {
     this.#options = options;
     this.context = options.context;
-    this.#splitter = new JsonSplitter(options.messageBytesMax, () => this.end(tooSlow()));
+    this.#splitter = new JsonSplitter(options.messageBytesMax, () => this.end(tooSlow()), options.clock);
     const { req, res, responseType: type, clock } = options;
     this.#writer = new NdjsonWriter({
       ...{ res: res, type, clock },
@@ -181,9 +181,11 @@ export class GatewayStream implements DuplexStream {
   #deliverLater(): void {
     if (this.#isDeliveryScheduled) return;
     this.#isDeliveryScheduled = true;
-    void requestYieldQueue.next(this.#options.clock).then(() => {
-      this.#isDeliveryScheduled = false;
-      this.#deliver();
-    });
+    void requestYieldQueueOf(this.#options.clock)
+      .next(this.#options.clock)
+      .then(() => {
+        this.#isDeliveryScheduled = false;
+        this.#deliver();
+      });
   }
 }

@@ -10,7 +10,7 @@ import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import type { Logger } from "../../../../lib/logger.ts";
 import { verifiedCommonName } from "../../../../tls/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { deadlineExceeded } from "../../transport/status.ts";
 import type { MethodTable, UnaryHandler } from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
@@ -92,7 +92,7 @@ export function createGateway(options: GatewayOptions): (req: IncomingMessage, r
       }
       return;
     }
-    readBody(req, res, bodyBytesMax)
+    readBody(req, res, bodyBytesMax, clock)
       .then((body) => method.handle(fromJson(requestType, parseBody(body) ?? {}), stream))
       .catch((error: Error) => stream.end(error));
   };
@@ -109,7 +109,7 @@ async function serveUnary(
     const response = await invoke(
       handle,
       requestType,
-      readBody(req, res, jsonBytesMax(messageBytesMax)),
+      readBody(req, res, jsonBytesMax(messageBytesMax), clock),
       call,
     );
     const json = await jsonOf(responseType, response, res, clock);
@@ -148,11 +148,11 @@ async function jsonOf(
   clock: Clock,
 ): Promise<string | Buffer> {
   if (isWriteResponse[type]?.(message) !== true) return jsonText(type, message);
-  responseBudget.add(message.length);
+  responseBudgetOf(clock).add(message.length);
   try {
     return await chunkedJson(type, message, clock, () => !res.destroyed && !res.headersSent);
   } finally {
-    responseBudget.add(-message.length);
+    responseBudgetOf(clock).add(-message.length);
   }
 }
 

@@ -5,8 +5,9 @@
 
 import { isUtf8 } from "node:buffer";
 import { parseJson } from "../../../../codec/index.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import { DecodeError } from "../../../../lib/errors.ts";
-import { type PartialBody, requestBodyBudget } from "../io/body-budget.ts";
+import { type PartialBody, requestBodyBudgetOf } from "../io/body-budget.ts";
 
 const NOTHING = Buffer.alloc(0);
 const QUOTE = 0x22;
@@ -19,6 +20,7 @@ const CLOSE = 0x7d;
  * string or an object.
  */
 export class JsonSplitter {
+  readonly #clock: Clock;
   readonly #bytesMax: number;
   readonly #onEvicted: () => void;
   /**
@@ -43,7 +45,8 @@ export class JsonSplitter {
    * @param onEvicted - Called if the server discards the incomplete object because all buffered request
    *   bodies together use too much memory.
    */
-  constructor(bytesMax: number, onEvicted: () => void) {
+  constructor(bytesMax: number, onEvicted: () => void, clock: Clock) {
+    this.#clock = clock;
     this.#bytesMax = bytesMax;
     this.#onEvicted = onEvicted;
   }
@@ -92,7 +95,7 @@ export class JsonSplitter {
   }
 
   #buffer(rest: Buffer): void {
-    this.#partial ??= requestBodyBudget.begin(this.#bytesMax, this.#onEvicted);
+    this.#partial ??= requestBodyBudgetOf(this.#clock).begin(this.#bytesMax, this.#onEvicted);
     if (this.#partial.length + rest.length > this.#bytesMax)
       throw new DecodeError(`a request message is larger than the limit of ${this.#bytesMax} bytes`);
     this.#partial.add(rest);

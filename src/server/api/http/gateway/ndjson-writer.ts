@@ -6,10 +6,10 @@
 import type { ServerResponse } from "node:http";
 import { toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { chunkedJson } from "../io/chunked-json.ts";
 import { StreamBackpressure } from "../io/stream-backpressure.ts";
-import { responseYieldQueue } from "../io/yield-queue.ts";
+import { responseYieldQueueOf } from "../io/yield-queue.ts";
 
 /**
  * Response messages of at least this many bytes are converted to JSON incrementally, because the conversion
@@ -117,14 +117,14 @@ export class NdjsonWriter {
 
   #count(bytes: number): void {
     this.#waitingBytes += bytes;
-    responseBudget.add(bytes);
+    responseBudgetOf(this.#options.clock).add(bytes);
   }
 
   async #sendWaiting(): Promise<void> {
     const { type, clock, onError } = this.#options;
     const waiting = this.#waiting;
     while (waiting.length > 0) {
-      await responseYieldQueue.next(clock);
+      await responseYieldQueueOf(clock).next(clock);
       const message = waiting[0];
       if (this.#waiting !== waiting || message === undefined) return;
       try {

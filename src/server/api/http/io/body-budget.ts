@@ -4,6 +4,7 @@
  */
 
 import { limits } from "../../../../lib/limits.ts";
+import { perMember } from "../../per-member.ts";
 
 /** An HTTP request or response body that counts against a memory budget. */
 interface Holder {
@@ -139,7 +140,7 @@ export class PartialBody {
   }
 }
 
-/** Process-wide memory budget for HTTP request bodies that are still being received. */
-export const requestBodyBudget = new BodyBudget(limits.httpUnfinishedBytesMax);
-/** Process-wide memory budget for finished HTTP responses and key listings that clients have not read yet. */
-export const responseBodyBudget = new BodyBudget(limits.httpUnreadBytesMax);
+/** A member's memory budget for HTTP request bodies that are still being received. */
+export const requestBodyBudgetOf = perMember(() => new BodyBudget(limits.httpUnfinishedBytesMax));
+/** A member's memory budget for finished HTTP responses and key listings that clients have not read yet. */
+export const responseBodyBudgetOf = perMember(() => new BodyBudget(limits.httpUnreadBytesMax));

@@ -1,8 +1,9 @@
-/** Reads HTTP request bodies within the per-request size limit and the process-wide memory budget. */
+/** Reads HTTP request bodies within the per-request size limit and the member's memory budget. */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Clock } from "../../../../lib/clock.ts";
 import { HttpError } from "../errors.ts";
-import { requestBodyBudget } from "./body-budget.ts";
+import { requestBodyBudgetOf } from "./body-budget.ts";
 
 /**
  * Reads the raw bytes of a request body, ignoring its content type. Never buffers more than `bytesMax` bytes.
@@ -10,7 +11,12 @@ import { requestBodyBudget } from "./body-budget.ts";
  * @throws HttpError with status 413 if the declared or received length exceeds `bytesMax`, 503 if the server
  *   drops the incomplete body to free memory, or 499 if the client disconnects.
  */
-export function readBody(req: IncomingMessage, res: ServerResponse, bytesMax: number): Promise<Buffer> {
+export function readBody(
+  req: IncomingMessage,
+  res: ServerResponse,
+  bytesMax: number,
+  clock: Clock,
+): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const rejectBody = (reason: HttpError): void => {
       // The rest of the body is still arriving, so the connection cannot be reused. The headers may already
@@ -24,7 +30,7 @@ export function readBody(req: IncomingMessage, res: ServerResponse, bytesMax: nu
       rejectBody(tooLarge(bytesMax));
       return;
     }
-    const body = requestBodyBudget.begin(bytesMax, () => rejectBody(tooSlow()));
+    const body = requestBodyBudgetOf(clock).begin(bytesMax, () => rejectBody(tooSlow()));
     req.on("data", (chunk: Buffer) => {
       if (body.length + chunk.length <= bytesMax) {
         body.add(chunk);

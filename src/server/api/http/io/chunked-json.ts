@@ -5,7 +5,7 @@
 
 import { jsonChunks } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { responseYieldQueue } from "./yield-queue.ts";
+import { responseYieldQueueOf } from "./yield-queue.ts";
 
 /**
  * Approximate number of JSON characters generated before yielding to the event loop. With keys of a few
@@ -31,7 +31,7 @@ export async function chunkedJson(
     if (text.length < BATCH_LENGTH) continue;
     parts.push(Buffer.from(text));
     text = "";
-    await responseYieldQueue.next(clock);
+    await responseYieldQueueOf(clock).next(clock);
     if (!isWanted()) break;
   }
   parts.push(Buffer.from(text));

@@ -10,7 +10,7 @@ import { createDeferred } from "../../../../lib/async/deferred.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WaitForPendingWrites } from "../../transport/transport.ts";
-import { responseBodyBudget } from "./body-budget.ts";
+import { responseBodyBudgetOf } from "./body-budget.ts";
 
 /**
  * Tracks an HTTP server's connections and the responses that have not been fully sent, so that shutdown can
@@ -52,7 +52,7 @@ export class InFlightResponses {
       if (res.writableLength === 0) return;
       res.once(
         "close",
-        responseBodyBudget.hold(res.writableLength, () => socket.destroy()),
+        responseBodyBudgetOf(this.#clock).hold(res.writableLength, () => socket.destroy()),
       );
     });
     res.once("close", () => {

@@ -5,7 +5,7 @@
 
 import type { ServerResponse } from "node:http";
 import type { Clock, Timer } from "../../../../lib/clock.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 
 /**
  * Interval between checks of how fast a client reads a streaming HTTP response. If the server's memory limit
@@ -83,7 +83,7 @@ export class StreamBackpressure {
   }
 
   #count(bytes: number): void {
-    responseBudget.add(bytes - this.#bytes);
+    responseBudgetOf(this.#clock).add(bytes - this.#bytes);
     this.#bytes = bytes;
   }
 
@@ -94,7 +94,7 @@ export class StreamBackpressure {
         Math.max(this.#flushedBytes, this.#baselineBytes - bytes) >= 0.1 * this.#baselineBytes;
       this.#baselineBytes = bytes;
       this.#flushedBytes = 0;
-      if (isReading || !responseBudget.isFull) {
+      if (isReading || !responseBudgetOf(this.#clock).isFull) {
         this.#checkTimer = this.#scheduleCheck();
         return;
       }

@@ -4,6 +4,7 @@
  */
 
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
+import { perMember } from "../../per-member.ts";
 
 /**
  * Schedules work that takes a millisecond or more, so that at most one task from this queue runs per
@@ -23,9 +24,9 @@ export class YieldQueue {
 }
 
 /**
- * Process-wide queue in which streaming calls to the JSON gateway wait to parse their requests. Responses
+ * A member's queue in which streaming calls to the JSON gateway wait to parse their requests. Responses
  * have their own queue, so that a flood of requests does not delay them.
  */
-export const requestYieldQueue = new YieldQueue();
-/** Process-wide queue for converting large responses to JSON. */
-export const responseYieldQueue = new YieldQueue();
+export const requestYieldQueueOf = perMember(() => new YieldQueue());
+/** A member's queue for converting large responses to JSON. */
+export const responseYieldQueueOf = perMember(() => new YieldQueue());

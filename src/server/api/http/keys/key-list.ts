@@ -5,7 +5,8 @@ import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import type { KeyValue } from "../../../../codec/index.ts";
 import { type ByteString, toBytes } from "../../../../lib/bytes.ts";
-import { responseBodyBudget } from "../io/body-budget.ts";
+import type { Clock } from "../../../../lib/clock.ts";
+import { responseBodyBudgetOf } from "../io/body-budget.ts";
 import type { PagedList } from "./pagination.ts";
 
 export interface ListShape {
@@ -46,6 +47,7 @@ export async function sendList(
   res: ServerResponse,
   { header, count, more, pages }: PagedList,
   shape: ListShape,
+  clock: Clock,
 ): Promise<void> {
   res.setHeader("Content-Type", shape.isObject ? "application/json" : "application/x-ndjson; charset=utf-8");
   if (shape.isObject) {
@@ -59,7 +61,7 @@ export async function sendList(
       // written.
       const isFlowing = res.write(Buffer.from(shape.isObject ? `${separator}${record}` : `${record}\n`));
       separator = ",";
-      if (!isFlowing && !(await drained(res))) return;
+      if (!isFlowing && !(await drained(res, clock))) return;
     }
   }
   res.end(shape.isObject ? "]}\n" : "");
@@ -70,9 +72,9 @@ export async function sendList(
  * the wait, the buffered bytes count toward the server's memory limit for responses that clients have not
  * read yet.
  */
-async function drained(res: ServerResponse): Promise<boolean> {
+async function drained(res: ServerResponse, clock: Clock): Promise<boolean> {
   if (res.destroyed) return false;
-  const release = responseBodyBudget.hold(res.writableLength, () => res.destroy());
+  const release = responseBodyBudgetOf(clock).hold(res.writableLength, () => res.destroy());
   const abort = new AbortController();
   const closed = once(res, "close", { signal: abort.signal }).then(() => false);
   const ready = once(res, "drain", { signal: abort.signal }).then(() => true);

@@ -15,6 +15,7 @@ import {
   prefixEnd,
   toBytes,
 } from "../../../../lib/bytes.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { silentLogger } from "../../../../lib/logger.ts";
@@ -47,6 +48,7 @@ const usage =
 
 export interface PlainKeyOptions {
   readonly operations: KeyOperationsOf;
+  readonly clock: Clock;
   /**
    * Maximum size of a request, in bytes (`--max-request-bytes`). A key and its value must fit in it together;
    * see value-limit.ts.
@@ -74,20 +76,20 @@ export interface PageOrigins {
  * with an endpoint or with a member (see member-routes.ts).
  */
 export function createPlainKeyRouter(options: PlainKeyOptions & PageOrigins): Router {
-  const { requestBytesMax, corsOrigins } = options;
+  const { requestBytesMax, corsOrigins, clock } = options;
   const router = express.Router({ caseSensitive: true, strict: true });
   const serve = async (operations: KeyOperations, req: Request, res: Response): Promise<void> => {
     switch (req.method) {
       case "GET":
       case "HEAD":
-        return read(operations, req, res);
+        return read(operations, req, res, clock);
       case "PUT":
-        return write(operations, requestBytesMax, req, res);
+        return write(operations, requestBytesMax, req, res, clock);
       case "DELETE":
         if (await tryRemoveMember(operations, req, res)) return;
         return remove(operations, req, res);
       case "POST":
-        if (await tryAddMember(operations, corsOrigins, req, res)) return;
+        if (await tryAddMember(operations, corsOrigins, req, res, clock)) return;
         return methodNotAllowed(res);
       default:
         return methodNotAllowed(res);
@@ -113,11 +115,11 @@ function methodNotAllowed(res: Response): void {
   sendPlainError(res, 405, `Method Not Allowed\n${usage}`);
 }
 
-async function read(operations: KeyOperations, req: Request, res: Response): Promise<void> {
+async function read(operations: KeyOperations, req: Request, res: Response, clock: Clock): Promise<void> {
   const { key, options } = keyRequest(req);
   const known = ["prefix", "keysOnly", "limit", "after", "revision", "serializable"];
   assertKnownOptions(options, known, "GET");
-  if (booleanOption(options, "prefix")) return list(operations, key, options, req, res);
+  if (booleanOption(options, "prefix")) return list(operations, key, options, req, res, clock);
   for (const name of ["keysOnly", "limit", "after"]) {
     if (options.has(name))
       throw badRequest(`the option ${name} can only be used together with prefix`, `use ?prefix&${name}=...`);
@@ -150,6 +152,7 @@ async function list(
   options: ReadonlyMap<string, string>,
   req: Request,
   res: Response,
+  clock: Clock,
 ): Promise<void> {
   const requestedLimit = integerOption(options, "limit", 1, limits.httpListKeysMax);
   const keysOnly = booleanOption(options, "keysOnly");
@@ -171,7 +174,7 @@ async function list(
   res.setHeader("X-Metastore-More", String(found.more));
   res.setHeader("Cache-Control", "no-cache");
   res.setHeader("X-Content-Type-Options", "nosniff");
-  await sendList(res, found, { isObject: acceptsJson(req), keysOnly });
+  await sendList(res, found, { isObject: acceptsJson(req), keysOnly }, clock);
 }
 
 async function write(
@@ -179,6 +182,7 @@ async function write(
   requestBytesMax: number,
   req: Request,
   res: Response,
+  clock: Clock,
 ): Promise<void> {
   const { key, options } = keyRequest(req);
   assertKnownOptions(options, [], "PUT");
@@ -186,7 +190,7 @@ async function write(
   const conditions = conditionsOf(key, req.headers);
   const bytesMax = valueBytesMax(requestBytesMax, key, conditions.length);
   if (bytesMax < 0) throw new RequestError("requestTooLarge");
-  const value = fromBytes(await readBody(req, res, bytesMax));
+  const value = fromBytes(await readBody(req, res, bytesMax, clock));
   const request = { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
   const revision =
     conditions.length === 0

@@ -17,6 +17,7 @@
 import type { Request, Response } from "express";
 import type { Member } from "../../../../codec/index.ts";
 import { fromUtf8 } from "../../../../lib/bytes.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import { acceptsJson, badRequest, HttpError, sendBody } from "../errors.ts";
 import { readBody } from "../io/body.ts";
 import { parseOptions, parseRequestTarget } from "../io/request-target.ts";
@@ -37,6 +38,7 @@ export async function tryAddMember(
   corsOrigins: readonly string[],
   req: Request,
   res: Response,
+  clock: Clock,
 ): Promise<boolean> {
   const target = parseRequestTarget(req.originalUrl);
   const name = /^\/([1-9]\d{0,4})$/.exec(target?.path ?? "")?.[1];
@@ -45,7 +47,7 @@ export async function tryAddMember(
   const options = parseOptions(target?.query ?? "");
   assertKnownOptions(options, ["learner"], "POST");
   const isLearner = booleanOption(options, "learner");
-  const body = (await readBody(req, res, peerUrlsBytesMax)).toString("utf8").trim();
+  const body = (await readBody(req, res, peerUrlsBytesMax, clock)).toString("utf8").trim();
   if (body === "") {
     throw badRequest(
       "the request body must contain the peer URL of the new member",

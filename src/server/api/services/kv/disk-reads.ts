@@ -7,9 +7,11 @@ import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
 import { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import { RequestError } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { perMember } from "../../per-member.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
 /**
@@ -19,13 +21,13 @@ import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 const LIST_KEYS_UNSEEN = 16;
 
 /**
- * Process-wide memory budgets for reads in progress. They are separate so that single-key reads do not wait
+ * A member's memory budgets for reads in progress. They are separate so that single-key reads do not wait
  * behind range reads.
  */
-const budgets = {
+const budgetsOf = perMember(() => ({
   forKey: new ByteSemaphore(limits.loadedResponseBytesMax),
   forLists: new ByteSemaphore(limits.loadedResponseBytesMax),
-};
+}));
 
 interface DiskRead<T> {
   /**
@@ -52,8 +54,8 @@ interface DiskResponse<T> extends DiskRead<T> {
  * Reads the data for a client request from disk and encodes the response. If the data would take too much
  * memory while other reads are running, the read is retried in a queue that runs one read at a time.
  */
-export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buffer> {
-  const response = await readFromDisk(diskRead);
+export async function respondFromDisk<T>(clock: Clock, diskRead: DiskResponse<T>): Promise<Buffer> {
+  const response = await readFromDisk(clock, diskRead);
   return response === undefined ? diskRead.readAlone() : diskRead.encode(response);
 }
 
@@ -61,19 +63,23 @@ export async function respondFromDisk<T>(diskRead: DiskResponse<T>): Promise<Buf
  * Reserves memory for a disk read, waiting until enough is available, and then performs the read. Returns
  * undefined if the data is too large to hold in memory while other reads are running.
  */
-export async function readFromDisk<T>({
-  keyCount,
-  valueBytesMax,
-  read,
-}: DiskRead<T>): Promise<T | undefined> {
+export async function readFromDisk<T>(
+  clock: Clock,
+  { keyCount, valueBytesMax, read }: DiskRead<T>,
+): Promise<T | undefined> {
   const isOneKey = keyCount === 1;
+  const budgets = budgetsOf(clock);
   const budget = isOneKey ? budgets.forKey : budgets.forLists;
   const reservedBytes = keyCount * valueBytesMax;
   await budget.acquire(reservedBytes);
   try {
     // While the budget for unread responses is exhausted, a large result would only wait in memory, so it is
     // not loaded.
-    const bytesMax = responseBudget.isFull ? LARGE_BYTES : isOneKey ? Number.POSITIVE_INFINITY : BATCH_BYTES;
+    const bytesMax = responseBudgetOf(clock).isFull
+      ? LARGE_BYTES
+      : isOneKey
+        ? Number.POSITIVE_INFINITY
+        : BATCH_BYTES;
     return await read(bytesMax);
   } catch (error) {
     if (error instanceof RequestError && error.code === "responseTooLarge") return undefined;

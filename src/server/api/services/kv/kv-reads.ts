@@ -6,6 +6,7 @@
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../../../../codec/index.ts";
 import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
+import type { Clock } from "../../../../lib/clock.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { CallContext } from "../../transport/transport.ts";
@@ -24,13 +25,15 @@ const IMMEDIATE_KEYS_MAX = 256;
  */
 export class KvReads {
   readonly #node: ServerNode;
+  readonly #clock: Clock;
   readonly #valueBytesMax: number;
   readonly #encoder: RangeEncoder;
   readonly #complete = <T extends RangeResponse | TxnResponse>(response: T): T =>
     completeHeader(response, this.#node);
 
-  constructor({ node, requestBytesMax }: ServiceContext, encoder: RangeEncoder) {
+  constructor({ node, requestBytesMax, clock }: ServiceContext, encoder: RangeEncoder) {
     this.#node = node;
+    this.#clock = clock;
     this.#valueBytesMax = requestBytesMax;
     this.#encoder = encoder;
   }
@@ -47,7 +50,13 @@ export class KvReads {
       mayBeLong && response.more ? readAlone() : encoder.encode(response, call);
     if (this.#node.kv.isInMemory) return andThen(read(), encode);
     const valueBytesMax = this.#valueBytesMax;
-    return respondFromDisk({ keyCount: unseenKeys(request), valueBytesMax, read, encode, readAlone });
+    return respondFromDisk(this.#clock, {
+      keyCount: unseenKeys(request),
+      valueBytesMax,
+      read,
+      encode,
+      readAlone,
+    });
   }
 
   txn(request: TxnRequest, call: CallContext): MaybePromise<Buffer> {
@@ -58,7 +67,13 @@ export class KvReads {
     if (kv.isInMemory) return andThen(read(), encode);
     const readAlone = () => encoder.readAndEncodeTxn(read, call);
     const valueBytesMax = this.#valueBytesMax;
-    return respondFromDisk({ keyCount: unseenKeysOfTxn(request), valueBytesMax, read, encode, readAlone });
+    return respondFromDisk(this.#clock, {
+      keyCount: unseenKeysOfTxn(request),
+      valueBytesMax,
+      read,
+      encode,
+      readAlone,
+    });
   }
 
   #readFromStore(

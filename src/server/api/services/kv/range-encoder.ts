@@ -14,7 +14,7 @@ import {
 } from "../../../../codec/index.ts";
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { type ResponseBudget, responseBudgetOf } from "../../transport/response-budget.ts";
 import {
   isLarge,
   isLargeTxn,
@@ -33,34 +33,36 @@ import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;
+  readonly #budget: ResponseBudget;
 
   constructor(clock: Clock) {
     this.#queue = new LargeResponseQueue(clock);
+    this.#budget = responseBudgetOf(clock);
   }
 
   encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
-    if (!isLong(kvs) && !(responseBudget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
+    if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
     return this.#queue.enqueue(() => partsOfRange(response), call);
   }
 
   /** Encodes a range response as one message of KV.RangeStream. */
   encodeChunk(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
-    if (!isLong(kvs) && !(responseBudget.isFull && isLarge(kvs)))
+    if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
     return this.#queue.enqueue(() => partsOfChunk(response), call);
   }
 
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
-    if (!isLong(prevKvs) && !(responseBudget.isFull && isLarge(prevKvs)))
+    if (!isLong(prevKvs) && !(this.#budget.isFull && isLarge(prevKvs)))
       return encodeDeleteRangeResponse(response);
     return this.#queue.enqueue(() => partsOfDeleteRange(response), call);
   }
 
   encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
-    if (!isLongTxn(response) && !(responseBudget.isFull && isLargeTxn(response)))
+    if (!isLongTxn(response) && !(this.#budget.isFull && isLargeTxn(response)))
       return encodeTxnResponse(response);
     return this.#queue.enqueue(() => partsOfTxn(response), call);
   }

@@ -15,7 +15,7 @@ import { keyAfter } from "../../../../lib/bytes.ts";
 import { assertValidRangeStream } from "../../../mvcc/index.ts";
 import { recorded } from "../../dispatch/audit.ts";
 import { completeHeader } from "../../response-header.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 import type { MethodHandler, ServerStream } from "../../transport/transport.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { createWritableWaiter } from "../shared/wait-writable.ts";
@@ -63,7 +63,7 @@ async function sendChunks(
   context: ServiceContext,
   encoder: RangeEncoder,
 ): Promise<void> {
-  const { node, requestBytesMax } = context;
+  const { node, requestBytesMax, clock } = context;
   const writable = createWritableWaiter(stream);
   const keysMax = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
   let chunkKeys = FIRST_CHUNK_KEYS;
@@ -74,7 +74,7 @@ async function sendChunks(
   for (;;) {
     // Wait for the memory budget before reading the next chunk. Chunks read ahead for thousands of stalled
     // clients would exhaust the memory.
-    if (responseBudget.isFull) await responseBudget.waitForCapacity();
+    if (responseBudgetOf(clock).isFull) await responseBudgetOf(clock).waitForCapacity();
     if (stream.context.isCancelled) return;
     const limit = Math.min(chunkKeys, keysMax - sentKeys);
     // Only the last chunk reports a count.
@@ -120,10 +120,10 @@ async function sendChunks(
 function readChunk(
   request: RangeRequest,
   isCounted: boolean,
-  { node, requestBytesMax }: ServiceContext,
+  { node, requestBytesMax, clock }: ServiceContext,
 ): MaybePromise<RangeResponse | undefined> {
   if (node.kv.isInMemory) return node.kv.range(request, isCounted);
-  return readFromDisk({
+  return readFromDisk(clock, {
     keyCount: unseenKeys(request),
     valueBytesMax: requestBytesMax,
     // A single key is read whatever its size.

@@ -5,7 +5,7 @@
 
 import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
 import type { CallContext } from "../../transport/transport.ts";
 import { joinParts, type ResponseParts } from "./chunked-encoder.ts";
 
@@ -43,6 +43,7 @@ export class LargeResponseQueue {
 
   async #build(begin: () => MaybePromise<ResponseParts>, call: Call): Promise<Buffer> {
     if (call.isCancelled) return NOTHING;
+    const responseBudget = responseBudgetOf(this.#clock);
     if (responseBudget.isFull) await responseBudget.waitForCapacity();
     if (call.isCancelled) return NOTHING;
     const response = joinParts(await begin());

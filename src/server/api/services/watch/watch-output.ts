@@ -7,7 +7,7 @@ import { createDeferred, type Deferred } from "../../../../lib/async/deferred.ts
 import { type Clock, yieldToEventLoop } from "../../../../lib/clock.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { WatchDelivery } from "../../../mvcc/index.ts";
-import { responseBudget } from "../../transport/response-budget.ts";
+import { type ResponseBudget, responseBudgetOf } from "../../transport/response-budget.ts";
 import type { ServerStream } from "../../transport/transport.ts";
 import { LARGE_BYTES } from "../shared/chunked-encoder.ts";
 import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
@@ -20,12 +20,14 @@ import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
 export class LongWatchResponseQueue {
   readonly #encoder: WatchResponseEncoder;
   readonly #clock: Clock;
+  readonly budget: ResponseBudget;
   /** Resolves when all responses queued so far have been sent. */
   #tail: Promise<void> = Promise.resolve();
 
   constructor(encoder: WatchResponseEncoder, clock: Clock) {
     this.#encoder = encoder;
     this.#clock = clock;
+    this.budget = responseBudgetOf(clock);
   }
 
   /**
@@ -36,7 +38,7 @@ export class LongWatchResponseQueue {
   enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#tail = this.#tail.then(async () => {
       await yieldToEventLoop(this.#clock);
-      if (isWanted() && responseBudget.isFull) await responseBudget.waitForCapacity();
+      if (isWanted() && this.budget.isFull) await this.budget.waitForCapacity();
       if (!isWanted()) return;
       for (const message of this.#encoder.encodeInBatches(delivery)) {
         if (message !== undefined) send(message);
@@ -125,7 +127,7 @@ export class WatchOutput {
    * clients have not read, every response of 64 KiB or more is queued.
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
-    if (responseBudget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
+    if (this.#longResponses.budget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
     return this.#encoder.encode(delivery);
   }
 

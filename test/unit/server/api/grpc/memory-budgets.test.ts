@@ -8,7 +8,10 @@ import { createDeferred } from "../../../../../src/lib/async/deferred.ts";
 import { SystemClock, type Timer } from "../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../src/lib/limits.ts";
 import { createGrpcServer } from "../../../../../src/server/api/grpc/index.ts";
-import { responseBudget } from "../../../../../src/server/api/transport/response-budget.ts";
+import {
+  type ResponseBudget,
+  responseBudgetOf,
+} from "../../../../../src/server/api/transport/response-budget.ts";
 import type { MethodHandler, Transport } from "../../../../../src/server/api/transport/transport.ts";
 import { transportOptions } from "../../../../contract/transport-fixture.ts";
 import { until } from "../fake-call.ts";
@@ -24,6 +27,7 @@ const MEBIBYTE = 1 << 20;
 
 describe("The gRPC server's memory limits across all connections", () => {
   let transport: Transport | undefined;
+  let responseBudget: ResponseBudget;
   const sessions: ClientHttp2Session[] = [];
 
   async function start(
@@ -32,6 +36,7 @@ describe("The gRPC server's memory limits across all connections", () => {
     clock = new SystemClock(),
   ): Promise<void> {
     const methods = new Map([["/a.B/Call", handle]]);
+    responseBudget = responseBudgetOf(clock);
     transport = createGrpcServer(methods, {
       ...transportOptions,
       messageBytesMax,
@@ -87,8 +92,6 @@ describe("The gRPC server's memory limits across all connections", () => {
   });
 
   it("close the stalled connection with the most unread data when unreadResponseBytesMax is exceeded", async () => {
-    // Clear what the fake connections of other tests have left in the process-wide budget.
-    responseBudget.add(-responseBudget.bytes);
     const response = Buffer.alloc(limits.unreadResponseBytesMax / 6);
     await start(
       { kind: "unary", handle: (request) => (request.length === 0 ? response : request) },
@@ -115,7 +118,6 @@ describe("The gRPC server's memory limits across all connections", () => {
   });
 
   it("disconnect a slow client whose unread data exceeds unreadResponseBytesMax only when another response needs the memory", async () => {
-    responseBudget.add(-responseBudget.bytes);
     const response = Buffer.alloc(limits.unreadResponseBytesMax + 32 * MEBIBYTE);
     await start({ kind: "unary", handle: () => response }, 1_000, new FastClock());
     const slow = await session();
@@ -135,7 +137,6 @@ describe("The gRPC server's memory limits across all connections", () => {
   });
 
   it("resume a client's delayed request once the total size of unread responses falls below unreadResponseBytesMax", async () => {
-    responseBudget.add(-responseBudget.bytes);
     const list = Buffer.alloc(MEBIBYTE);
     await start({ kind: "unary", handle: (request) => (request.length === 0 ? list : request) }, 1_000);
     const from = await session();

@@ -96,7 +96,7 @@ export class HttpFixture {
       serverVersion: "3.7.0",
       corsOrigins: options.corsOrigins ?? [],
       hostWhitelist: options.hostWhitelist ?? ["*"],
-      keys: { operations: keyOperationsOf(operations, clock), requestBytesMax },
+      keys: { operations: keyOperationsOf(operations, clock), requestBytesMax, clock },
       ...(options.surface === "client"
         ? {
             gateway: {

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { WriteBuffer } from "../../../../../../src/server/api/grpc/http2/write-buffer.ts";
-import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { ResponseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { contentOf, PeerSocket } from "../frame-peer.ts";
+
+const responseBudget = new ResponseBudget(Number.POSITIVE_INFINITY);
 
 function write(output: WriteBuffer, bytes: Buffer): void {
   const at = output.reserve(bytes.length);
@@ -21,7 +23,7 @@ describe("HTTP/2 WriteBuffer", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const socket = new PeerSocket();
-        const output = new WriteBuffer(socket);
+        const output = new WriteBuffer(socket, responseBudget);
         const model: Buffer[] = [];
         const total = (buffers: readonly Buffer[]) => buffers.reduce((sum, { length }) => sum + length, 0);
         let fill = 0;
@@ -47,7 +49,7 @@ describe("HTTP/2 WriteBuffer", () => {
   });
 
   it("reuses its memory for new data once the socket has written the old data", () => {
-    const output = new WriteBuffer(new PeerSocket());
+    const output = new WriteBuffer(new PeerSocket(), responseBudget);
     write(output, contentOf(10));
     const { chunk } = output;
     output.flush();
@@ -58,13 +60,13 @@ describe("HTTP/2 WriteBuffer", () => {
   it("does not reuse memory whose data the socket has yet to write, even for another connection", () => {
     const stuck = new PeerSocket();
     stuck.isStuck = true;
-    const output = new WriteBuffer(stuck);
+    const output = new WriteBuffer(stuck, responseBudget);
     for (let i = 0; i < 5; i++) write(output, Buffer.alloc(10_000, "a"));
     output.flush();
     write(output, Buffer.alloc(100, "b"));
     output.flush();
     const others = Array.from({ length: 20 }, () => {
-      const other = new WriteBuffer(new PeerSocket());
+      const other = new WriteBuffer(new PeerSocket(), responseBudget);
       for (let i = 0; i < 5; i++) write(other, Buffer.alloc(10_000, "x"));
       return other;
     });
@@ -75,7 +77,7 @@ describe("HTTP/2 WriteBuffer", () => {
 
   it("writes nothing if it is empty or was discarded", () => {
     const socket = new PeerSocket();
-    const output = new WriteBuffer(socket);
+    const output = new WriteBuffer(socket, responseBudget);
     output.flush();
     write(output, contentOf(10));
     output.reference(contentOf(10_000));
@@ -90,7 +92,7 @@ describe("HTTP/2 WriteBuffer", () => {
     const before = responseBudget.bytes;
     for (const end of [(socket: PeerSocket) => socket.release(), (socket: PeerSocket) => socket.destroy()]) {
       const socket = new PeerSocket();
-      const output = new WriteBuffer(socket);
+      const output = new WriteBuffer(socket, responseBudget);
       socket.on("drain", () => output.countHeld()).on("close", () => output.countHeld());
       output.reference(contentOf(100_000));
       output.flush();
@@ -110,7 +112,7 @@ describe("HTTP/2 WriteBuffer", () => {
   it("is congested when it and its socket together hold more than 1 MiB", () => {
     const socket = new PeerSocket();
     socket.isStuck = true;
-    const output = new WriteBuffer(socket);
+    const output = new WriteBuffer(socket, responseBudget);
     output.reference(contentOf(1_048_576));
     assert.equal(output.isCongested, false);
     output.flush();

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
+import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { DecodeError } from "../../../../../../src/lib/errors.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { JsonSplitter, parseBody } from "../../../../../../src/server/api/http/gateway/json-splitter.ts";
+
+const clock = new SystemClock();
 
 const neverEvicted = (): void => assert.fail("no object should be evicted");
 
@@ -16,7 +19,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
 
   it("finds every object when the body arrives in chunks of any size", () => {
     for (let size = 1; size <= text.length; size++) {
-      const reader = new JsonSplitter(1_000, neverEvicted);
+      const reader = new JsonSplitter(1_000, neverEvicted, clock);
       const found: unknown[] = [];
       for (let at = 0; at < text.length; at += size)
         found.push(...read(reader, text.subarray(at, at + size)));
@@ -27,7 +30,7 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
   it("preserves all digits of 64-bit integers and leaves strings and fractions unchanged", () => {
     const json =
       '{"ID":7219812006403102505,"ids":[-9223372036854775808, 7],"x":1234567890123456.5,"t":"[1234567890123456789"}';
-    const [found] = read(new JsonSplitter(1_000, neverEvicted), Buffer.from(json));
+    const [found] = read(new JsonSplitter(1_000, neverEvicted, clock), Buffer.from(json));
     assert.deepEqual(found, {
       ID: "7219812006403102505",
       ids: ["-9223372036854775808", 7],
@@ -50,8 +53,11 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
   });
 
   it("rejects an object that is malformed or exceeds the size limit", () => {
-    assert.throws(() => [...read(new JsonSplitter(100, neverEvicted), Buffer.from("{a}"))], DecodeError);
-    const reader = new JsonSplitter(100, neverEvicted);
+    assert.throws(
+      () => [...read(new JsonSplitter(100, neverEvicted, clock), Buffer.from("{a}"))],
+      DecodeError,
+    );
+    const reader = new JsonSplitter(100, neverEvicted, clock);
     assert.deepEqual([...read(reader, Buffer.from(`{"a":"${"x".repeat(90)}`))], []);
     assert.throws(() => [...read(reader, Buffer.from("x".repeat(20)))], DecodeError);
     reader.takePartial();
@@ -61,14 +67,14 @@ describe("JsonSplitter (splits a request body into JSON objects)", () => {
     const half = Buffer.alloc(limits.httpUnfinishedBytesMax / 2, "x");
     const evicted: string[] = [];
     const readers = ["first", "second"].map((name) => {
-      const reader = new JsonSplitter(2 * half.length, () => evicted.push(name));
+      const reader = new JsonSplitter(2 * half.length, () => evicted.push(name), clock);
       for (const chunk of [Buffer.from('{"a":"'), half]) assert.deepEqual([...read(reader, chunk)], []);
       return reader;
     });
     assert.deepEqual(evicted, ["first"]);
     assert.equal(readers[1]?.takePartial().length, half.length + 6);
     for (const name of ["third", "fourth"]) {
-      const reader = new JsonSplitter(2 * half.length, () => evicted.push(name));
+      const reader = new JsonSplitter(2 * half.length, () => evicted.push(name), clock);
       for (const chunk of [Buffer.from('{"a":"'), half]) assert.deepEqual([...read(reader, chunk)], []);
       reader.takePartial();
     }

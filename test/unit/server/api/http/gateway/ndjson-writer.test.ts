@@ -2,9 +2,12 @@ import assert from "node:assert/strict";
 import { encodeLeaseKeepAliveResponse } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { lineOf, NdjsonWriter } from "../../../../../../src/server/api/http/gateway/ndjson-writer.ts";
-import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { until } from "../../fake-call.ts";
 import { FakeResponse } from "../fake-response.ts";
+
+const clock = new SystemClock();
+const responseBudget = responseBudgetOf(clock);
 
 const TYPE = "etcdserverpb.LeaseKeepAliveResponse";
 const small = encodeLeaseKeepAliveResponse({ header: undefined, id: 5n, ttl: 7 });
@@ -24,7 +27,7 @@ describe("The writer of newline-delimited JSON responses", () => {
     const res = new FakeResponse();
     const events: string[] = [];
     const lines = new NdjsonWriter({
-      ...{ res: res.asResponse, type: TYPE, clock: new SystemClock() },
+      ...{ res: res.asResponse, type: TYPE, clock },
       onDrain: () => events.push("drain"),
       onError: () => events.push("error"),
       onStalled: () => events.push("stalled"),

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
+import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { HttpError } from "../../../../../../src/server/api/http/errors.ts";
 import { declaredLength, readBody } from "../../../../../../src/server/api/http/io/body.ts";
+
+const clock = new SystemClock();
 
 function exchange(headers: Record<string, string> = {}): { req: IncomingMessage; res: ServerResponse } {
   const req = new IncomingMessage(new Socket());
@@ -18,7 +21,7 @@ const hasStatus =
 describe("Reading the body of an HTTP request", () => {
   it("returns the whole body if it arrives in several chunks", async () => {
     const { req, res } = exchange();
-    const body = readBody(req, res, 10);
+    const body = readBody(req, res, 10, clock);
     req.push("abc");
     req.push("def");
     req.push(null);
@@ -27,13 +30,13 @@ describe("Reading the body of an HTTP request", () => {
 
   it("rejects a body whose declared length exceeds the limit, without reading it", async () => {
     const { req, res } = exchange({ "content-length": "11" });
-    await assert.rejects(readBody(req, res, 10), hasStatus(413));
+    await assert.rejects(readBody(req, res, 10, clock), hasStatus(413));
     assert.equal(res.getHeader("Connection"), "close");
   });
 
   it("rejects a body without a declared length as soon as it exceeds the limit", async () => {
     const { req, res } = exchange();
-    const body = readBody(req, res, 5);
+    const body = readBody(req, res, 5, clock);
     req.push("abc");
     req.push("def");
     await assert.rejects(body, hasStatus(413));
@@ -41,7 +44,7 @@ describe("Reading the body of an HTTP request", () => {
 
   it("rejects an oversized body with 413 even if a response has already been sent", async () => {
     const { req, res } = exchange();
-    const body = readBody(req, res, 5);
+    const body = readBody(req, res, 5, clock);
     res.writeHead(504).end();
     req.push("abcdef");
     await assert.rejects(body, hasStatus(413));
@@ -49,12 +52,12 @@ describe("Reading the body of an HTTP request", () => {
 
   it("fails with status 499 (client closed request) if the connection closes or fails before the body is complete", async () => {
     const gone = exchange();
-    const body = readBody(gone.req, gone.res, 10);
+    const body = readBody(gone.req, gone.res, 10, clock);
     gone.req.push("abc");
     gone.req.destroy();
     await assert.rejects(body, hasStatus(499));
     const broken = exchange();
-    const second = readBody(broken.req, broken.res, 10);
+    const second = readBody(broken.req, broken.res, 10, clock);
     broken.req.destroy(new Error("ECONNRESET"));
     await assert.rejects(second, hasStatus(499));
   });

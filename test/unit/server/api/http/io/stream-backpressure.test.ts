@@ -8,7 +8,7 @@ import { connect } from "node:tls";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { StreamBackpressure } from "../../../../../../src/server/api/http/io/stream-backpressure.ts";
 import { exposeWriteProgress } from "../../../../../../src/server/api/http/io/write-progress.ts";
-import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeResponse } from "../fake-response.ts";
 
@@ -24,16 +24,19 @@ describe("Backpressure on streamed HTTP responses", () => {
   };
 
   it("counts data toward the memory limit for unread responses until the client reads it or disconnects", () => {
-    const before = responseBudget.bytes;
+    const before = responseBudgetOf(clock).bytes;
     const { res, stream } = open();
     stream.write(Buffer.alloc(1_000));
     stream.write(Buffer.alloc(500));
-    assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [1_500, 2, 1_500]);
+    assert.deepEqual(
+      [stream.bytes, stream.messages, responseBudgetOf(clock).bytes - before],
+      [1_500, 2, 1_500],
+    );
     res.read();
-    assert.deepEqual([stream.bytes, stream.messages, responseBudget.bytes - before], [0, 0, 0]);
+    assert.deepEqual([stream.bytes, stream.messages, responseBudgetOf(clock).bytes - before], [0, 0, 0]);
     stream.write(Buffer.alloc(700));
     res.destroy();
-    assert.equal(responseBudget.bytes, before);
+    assert.equal(responseBudgetOf(clock).bytes, before);
   });
 
   it("disconnects a client that has stopped reading if the server holds too much unread data (unreadResponseBytesMax)", () => {
@@ -86,13 +89,13 @@ describe("Backpressure on streamed HTTP responses", () => {
     client.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     const [, res] = (await once(server, "request")) as [unknown, ServerResponse];
     const bytes = 32 << 20;
-    responseBudget.add(limits.unreadResponseBytesMax);
+    responseBudgetOf(clock).add(limits.unreadResponseBytesMax);
     new StreamBackpressure(res, clock, () => {}).write(Buffer.alloc(bytes));
     for await (const _ of client.iterator({ destroyOnReturn: false }))
       if (client.bytesRead > bytes / 2) break;
     clock.advance(10_000);
     const isConnected = !res.destroyed;
-    responseBudget.add(-limits.unreadResponseBytesMax);
+    responseBudgetOf(clock).add(-limits.unreadResponseBytesMax);
     client.destroy();
     server.close();
     assert.ok(isConnected);

@@ -1,15 +1,19 @@
 import assert from "node:assert/strict";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import {
-  requestYieldQueue,
-  responseYieldQueue,
+  requestYieldQueueOf,
+  responseYieldQueueOf,
 } from "../../../../../../src/server/api/http/io/yield-queue.ts";
 
 describe("YieldQueue (spreads HTTP work over event-loop iterations)", () => {
   it("runs tasks in order, each in its own event-loop iteration", async () => {
     const clock = new SystemClock();
     const seen: string[] = [];
-    const tasks = ["a", "b", "c"].map((name) => requestYieldQueue.next(clock).then(() => seen.push(name)));
+    const tasks = ["a", "b", "c"].map((name) =>
+      requestYieldQueueOf(clock)
+        .next(clock)
+        .then(() => seen.push(name)),
+    );
     const others = async () => {
       while (seen.length < 5) {
         await new Promise((resolve) => setImmediate(resolve));
@@ -23,8 +27,12 @@ describe("YieldQueue (spreads HTTP work over event-loop iterations)", () => {
   it("keeps processing responses promptly while a thousand incoming requests are queued", async () => {
     const clock = new SystemClock();
     let read = 0;
-    const requests = Array.from({ length: 1_000 }, () => requestYieldQueue.next(clock).then(() => read++));
-    for (let i = 0; i < 10; i++) await responseYieldQueue.next(clock);
+    const requests = Array.from({ length: 1_000 }, () =>
+      requestYieldQueueOf(clock)
+        .next(clock)
+        .then(() => read++),
+    );
+    for (let i = 0; i < 10; i++) await responseYieldQueueOf(clock).next(clock);
     assert.ok(read < 20, `${read} requests were processed first`);
     await Promise.all(requests);
   });

@@ -4,10 +4,13 @@ import { createServer } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import type { KeyValue } from "../../../../../../src/codec/index.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { jsonRecord, sendList } from "../../../../../../src/server/api/http/keys/key-list.ts";
 import type { PagedList } from "../../../../../../src/server/api/http/keys/pagination.ts";
 import { until } from "../../fake-call.ts";
+
+const clock = new SystemClock();
 
 const kv = (key: string, value: string): KeyValue => ({
   key: fromUtf8(key),
@@ -34,14 +37,16 @@ describe("Key listings", () => {
   });
 
   it("are valid JSON even if there are no keys", async () => {
-    const text = await served((res) => sendList(res, response([]), { isObject: true, keysOnly: false }));
+    const text = await served((res) =>
+      sendList(res, response([]), { isObject: true, keysOnly: false }, clock),
+    );
     assert.deepEqual(JSON.parse(text), { revision: 9, count: 0, more: false, kvs: [] });
   });
 
   it("disconnect stalled clients when unread data exceeds httpUnreadBytesMax", async () => {
     const kvs = [kv("a", "\u0001".repeat(4_000_000)), kv("b", "")];
     const server = createServer((_req, res) => {
-      void sendList(res, response(kvs), { isObject: false, keysOnly: false });
+      void sendList(res, response(kvs), { isObject: false, keysOnly: false }, clock);
     });
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
@@ -69,7 +74,7 @@ describe("Key listings", () => {
       const meter = setInterval(() => {
         queuedBytesMax = Math.max(queuedBytesMax, res.writableLength);
       }, 5);
-      void sendList(res, response(kvs), { isObject: false, keysOnly: false }).then(() => {
+      void sendList(res, response(kvs), { isObject: false, keysOnly: false }, clock).then(() => {
         clearInterval(meter);
         isFinished = true;
       });

@@ -14,7 +14,7 @@ import {
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
 import { RangeEncoder } from "../../../../../../src/server/api/services/kv/range-encoder.ts";
-import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 
 const header = { clusterId: 7n, memberId: 8n, revision: 9, raftTerm: 3 };
@@ -136,11 +136,11 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     const second = encoder.readAndEncode(read, activeCall);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    responseBudget.add(limits.unreadResponseBytesMax);
+    responseBudgetOf(clock).add(limits.unreadResponseBytesMax);
     await iterationsUntil(clock, first);
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(reads, 1);
-    responseBudget.add(-limits.unreadResponseBytesMax);
+    responseBudgetOf(clock).add(-limits.unreadResponseBytesMax);
     await iterationsUntil(clock, second);
     assert.equal(reads, 2);
     assert.ok((await second).equals(await first));
@@ -151,7 +151,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     const encoder = new RangeEncoder(clock);
     const [small, large] = [responseOf(1, 200), responseOf(1, 100_000)];
     assert.ok(Buffer.isBuffer(encoder.encode(large, activeCall)));
-    responseBudget.add(limits.unreadResponseBytesMax);
+    responseBudgetOf(clock).add(limits.unreadResponseBytesMax);
     assert.ok(Buffer.isBuffer(encoder.encode(small, activeCall)));
     const waiting = encoder.encode(large, activeCall) as Promise<Buffer>;
     let isDone = false;
@@ -160,7 +160,7 @@ describe("RangeEncoder (encodes large responses in batches)", () => {
     });
     await new Promise((resolve) => setImmediate(resolve));
     assert.equal(isDone, false);
-    responseBudget.add(-limits.unreadResponseBytesMax);
+    responseBudgetOf(clock).add(-limits.unreadResponseBytesMax);
     await iterationsUntil(clock, waiting);
     assert.ok((await waiting).equals(encodeRangeResponse(large)));
   });

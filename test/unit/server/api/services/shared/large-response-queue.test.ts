@@ -9,12 +9,16 @@ import {
   type RequestOp,
 } from "../../../../../../src/codec/index.ts";
 import { EMPTY, fromUtf8, OPEN_END } from "../../../../../../src/lib/bytes.ts";
+import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { limits } from "../../../../../../src/lib/limits.ts";
-import { responseBudget } from "../../../../../../src/server/api/transport/response-budget.ts";
+import { responseBudgetOf } from "../../../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../../../simulation/environment/clock.ts";
 import { FakeApi, until } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { putRequest, rangeRequest, txnRequest, watchCreate } from "../../requests.ts";
+
+const systemClock = new SystemClock();
+const responseBudget = responseBudgetOf(systemClock);
 
 const KV = "/etcdserverpb.KV";
 const LEASE = "/etcdserverpb.Lease";
@@ -50,7 +54,7 @@ describe("Large responses", () => {
   }
 
   it("to unary calls are delayed while clients have more than unreadResponseBytesMax bytes left to read", async () => {
-    const api = new FakeApi(node);
+    const api = new FakeApi(node, { clock: systemClock });
     for (let i = 1; i <= 5_000; i++) await node.leaseGrant(BigInt(i), 100);
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     for (let i = 0; i < 5; i++) node.kv.put(putRequest("k".repeat(300_000) + i, "v", { lease: 1n }));
@@ -72,7 +76,7 @@ describe("Large responses", () => {
   });
 
   it("to Watch and RangeStream calls are delayed while clients have more than unreadResponseBytesMax bytes left to read", async () => {
-    const api = new FakeApi(node);
+    const api = new FakeApi(node, { clock: systemClock });
     node.kv.put(putRequest("large", "v".repeat(100_000)));
     const watch = api.open("/etcdserverpb.Watch/Watch");
     watch.receive(encodeWatchRequest({ case: "create", request: watchCreate("large") }));

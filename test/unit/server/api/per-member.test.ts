@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { SystemClock } from "../../../../src/lib/clock.ts";
+import { responseYieldQueueOf } from "../../../../src/server/api/http/io/yield-queue.ts";
+import { responseBudgetOf } from "../../../../src/server/api/transport/response-budget.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+
+describe("The state of members that share a process", () => {
+  it("has a separate response budget for each member", () => {
+    const [busy, idle] = [new SystemClock(), new SystemClock()];
+    responseBudgetOf(busy).add(Number.MAX_SAFE_INTEGER);
+    assert.deepEqual([responseBudgetOf(busy).isFull, responseBudgetOf(idle).isFull], [true, false]);
+  });
+
+  it("does not make a member wait in the queue of a paused member", async () => {
+    const [paused, running] = [new SimClock(), new SystemClock()];
+    const first = await Promise.race([
+      responseYieldQueueOf(paused)
+        .next(paused)
+        .then(() => "paused"),
+      responseYieldQueueOf(running)
+        .next(running)
+        .then(() => "running"),
+    ]);
+    assert.equal(first, "running");
+  });
+});
