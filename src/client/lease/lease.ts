@@ -57,7 +57,7 @@ export interface LeaseGrantResult {
 }
 
 /**
- * Manages leases. Available as {@link MetaStoreClient.lease}.
+ * Manages leases. Available as {@link MetaStoreClient.leases}.
  *
  * A lease expires unless it is renewed within its time to live (TTL). Keys that are attached to it are
  * deleted when it expires or is revoked. Every method fails with a `TypeError` if an argument has the wrong
