@@ -23,7 +23,8 @@ export interface CertificateInfo {
 
 /**
  * Returns the certificates in a PEM file, a directory of PEM files, or a member's data directory.
- * @throws UsageError if the path is inaccessible, contains no certificate, or contains a corrupt one.
+ * @throws UsageError if the path or one of its certificate files cannot be read, if a certificate cannot be
+ *   parsed, or if no certificate is found.
  */
 export async function certificatesAt(path: string): Promise<CertificateInfo[]> {
   const found = (await Promise.all((await filesAt(path)).map(readCertificates))).flat();
@@ -53,7 +54,13 @@ async function filesAt(path: string): Promise<string[]> {
 }
 
 async function readCertificates(path: string): Promise<CertificateInfo[]> {
-  return certificatesIn(await readFile(path)).map((pem) => {
+  const contents = await readFile(path).catch(({ message }: Error) => {
+    throw new UsageError(
+      `cannot read ${path}: ${message}`,
+      "check that it is a file that this user may read",
+    );
+  });
+  return certificatesIn(contents).map((pem) => {
     const { subject, subjectAltName, validTo } = parse(pem, path);
     return {
       path,

@@ -50,4 +50,15 @@ describe("Certificate inspection", () => {
       await assert.rejects(certificatesAt(path), UsageError);
     }
   });
+
+  it("fails with a usage error that names the file if a PEM file in a directory cannot be read", async () => {
+    const directory = join(folder, "unreadable");
+    const path = join(directory, "member.pem");
+    // Reading a directory fails for every user, whereas root can read a file without permissions.
+    mkdirSync(path, { recursive: true });
+    await assert.rejects(
+      certificatesAt(directory),
+      (error) => error instanceof UsageError && error.message.startsWith(`cannot read ${path}: `),
+    );
+  });
 });
