@@ -1,11 +1,11 @@
-/** Tracks the clients of a test cluster or embedded server, so that they end with it. */
+/** Tracks the clients of a test cluster or embedded server, so that closing it also destroys its clients. */
 
 import { type ConnectOptions, connect, type MetaStoreClient } from "../index.ts";
 
 /** The clients that one cluster or server has created. */
 export class Clients {
   readonly #endpoints: readonly string[];
-  /** Undefined after `destroy`. */
+  /** The clients created so far. Undefined once `destroy` has been called. */
   #clients: MetaStoreClient[] | undefined = [];
 
   constructor(endpoints: readonly string[]) {

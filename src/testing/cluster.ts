@@ -16,7 +16,10 @@ type Node = RunningServer["node"];
 const MEMBERS_MAX = 9;
 const WAIT_MS_MAX = 30_000;
 const POLL_INTERVAL_MS = 2;
-/** The longest time that one call can skip: about 300 years, which exceeds the longest TTL. */
+/**
+ * Maximum duration that a test can pass to `advanceLeaseTime`: about 300 years, which exceeds the longest
+ * lease TTL.
+ */
 const SKIP_MS_MAX = 1e13;
 
 /**
@@ -34,13 +37,14 @@ const reservedFlags = [
 
 /**
  * Starts a cluster in the calling process, on free ports and with temporary files. The members are the same
- * server as `metastore serve`, so any etcd client can connect. The cluster installs no signal handlers, changes
- * no V8 flags and prints nothing. Several clusters can run at the same time.
+ * server as `metastore serve`, so any etcd client can connect. The cluster installs no signal handlers,
+ * changes no V8 flags and prints nothing. Several clusters can run at the same time.
  *
  * @param options - The number of members, server flags and callbacks.
  * @returns The cluster, once every member serves clients. It keeps the process alive until it is closed.
  * @throws `UsageError` if a flag is invalid.
- * @throws TypeError if an option is unknown or has the wrong type.
+ * @throws TypeError if an option is unknown or invalid, or if `flags` has a flag that the cluster sets
+ *   itself, such as `data-dir`.
  *
  * @example Check that a write survives the loss of the leader
  * ```ts
@@ -185,7 +189,10 @@ class Cluster implements TestCluster {
     if (this.#closing !== undefined) throw new Error(`${call}: the cluster is closed`);
   }
 
-  /** Whether enough voters are reachable to elect a leader. A voter that was added from outside counts as reachable. */
+  /**
+   * Whether enough voters are reachable to elect a leader. A voter that this test cluster did not start
+   * counts as reachable.
+   */
   get #hasMajority(): boolean {
     const known = this.members.find((member) => member.isReachable && member.server)?.server?.node.voters;
     const voters = known ?? this.members.map(({ id }) => id);
@@ -246,7 +253,10 @@ class Cluster implements TestCluster {
   }
 }
 
-/** Adds the name of the call to the error of a server operation. */
+/**
+ * Awaits a server operation. If it fails, throws an error whose message starts with `call`, the name of the
+ * test API's method.
+ */
 async function explain(call: string, operation: Promise<unknown>): Promise<void> {
   await operation.catch((cause: Error) => {
     throw new Error(`${call}: ${cause.message}`, { cause });

@@ -16,13 +16,15 @@ const rules = {
 const peerFlags = ["listen-peer-urls", "initial-advertise-peer-urls", "initial-cluster", "cluster"];
 
 /**
- * Starts a durable member in the calling process, with the same defaults and guarantees as `metastore serve`.
- * It installs no signal handlers, changes no V8 flags and prints nothing.
+ * Starts a durable member in the calling process, with the same guarantees as `metastore serve`. By default,
+ * it listens on free ports of 127.0.0.1. It installs no signal handlers, changes no V8 flags and prints
+ * nothing.
  *
  * @param options - The data directory, the port and further server flags.
  * @returns The server, once it serves clients. It keeps the process alive until it is closed.
  * @throws `UsageError` if a flag is invalid, a port is in use or the data directory is locked.
- * @throws TypeError if an option is unknown or has the wrong type.
+ * @throws TypeError if an option is unknown or invalid, or if `flags` has a flag that this function sets
+ *   itself, such as `data-dir`.
  * @throws The reason of `options.signal`, if the signal cancels the start.
  *
  * @example

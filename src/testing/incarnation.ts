@@ -17,11 +17,14 @@ export interface IncarnationOptions {
   readonly onPeerPorts?: (memberId: bigint, ports: readonly number[]) => void;
 }
 
-/** One lifetime of a member. It corresponds to one process of `metastore serve`. */
+/**
+ * One run of an in-process member, from its start to its stop. It corresponds to one process of `metastore
+ * serve`.
+ */
 export class Incarnation {
   readonly name: string;
   readonly clock: MemberClock;
-  /** Resolves when the member serves clients. Rejects if the start fails or `stop` is called first. */
+  /** Resolves when the member serves clients. Rejects if the start fails or `stop` cancels it. */
   readonly ready: Promise<RunningServer>;
   /** Resolves at the first fatal error. The owner must then call `stop`. */
   readonly fatal: Promise<Error>;
@@ -53,7 +56,10 @@ export class Incarnation {
     );
   }
 
-  /** Stops the member, or cancels its start. Only the first call decides how. */
+  /**
+   * Stops the member, or cancels its start. "close" shuts down gracefully and "kill" simulates a crash. Later
+   * calls return the first call's promise.
+   */
   stop(how: "close" | "kill"): Promise<void> {
     this.#stopping ??= this.#stop(how);
     return this.#stopping;

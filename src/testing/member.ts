@@ -1,4 +1,7 @@
-/** One member of a test cluster: its proxies, its current incarnation and the faults that apply to it. */
+/**
+ * One member of a test cluster: its server, the TCP proxies in front of its ports, and the faults that a test
+ * has injected.
+ */
 
 import { createDeferred } from "../lib/async/deferred.ts";
 import { FROM_HEADER, type RunningServer } from "../server/index.ts";
@@ -34,7 +37,7 @@ export class Member implements TestMember {
   readonly #clientProxy = new TcpProxy(() => () => (this.#isPaused ? "hold" : "forward"));
   readonly #peerProxy = new TcpProxy((head) => this.#routeFrom(head));
   #incarnation: Incarnation | undefined;
-  /** Settles when the previous incarnation has released the data directory. */
+  /** Settles when this member's previous server has stopped, so that a new one can use the data directory. */
   #stopped: Promise<void> = Promise.resolve();
   /** Number of calls of `kill`. A restart is abandoned if the member is killed again before it begins. */
   #kills = 0;
@@ -65,8 +68,8 @@ export class Member implements TestMember {
   }
 
   /**
-   * Starts a new incarnation. Resolves once it listens for peers, which needs no quorum, and rejects if the start
-   * fails before that. A later failure is reported to the cluster as fatal.
+   * Starts this member's server. Resolves once it listens for peers, which needs no quorum, and rejects if
+   * the start fails before that. A later failure is reported to the cluster as fatal.
    */
   start(): Promise<void> {
     const listening = createDeferred<void>();
@@ -154,8 +157,9 @@ export class Member implements TestMember {
   }
 
   /**
-   * Returns the route of a connection to this member's peer port. `head` is the start of an HTTP request. Only
-   * Raft traffic names its sender; the queries of a starting member do not, and are never held by an isolation.
+   * Returns the callback that decides whether a connection to this member's peer port is relayed, stalled or
+   * closed. `head` is the start of the connection's HTTP request. Isolating a member stalls only requests
+   * that name their sender, as Raft traffic does. The queries of a starting member still pass.
    */
   #routeFrom(head: Buffer): Route {
     const senderId = SENDER_PATTERN.exec(head.toString("latin1"))?.[1];

@@ -25,7 +25,10 @@ export function integerRule(min: number, max: number): Rule {
   ];
 }
 
-/** Throws TypeError if the argument `name` of `call` breaks the rule. */
+/**
+ * Throws TypeError if `value` does not satisfy the given rule. The message names the function (`call`) and
+ * its argument (`name`).
+ */
 export function checkArgument(
   call: string,
   name: string,

@@ -8,7 +8,11 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
 const HOST = "127.0.0.1";
 
-/** Decides what happens to one connection. The proxy asks again at each `update`. */
+/**
+ * A callback that tells a test cluster's TCP proxy what to do with one connection: relay its data
+ * ("forward"), keep it open without relaying ("hold") or close it ("reset"). The proxy calls it repeatedly,
+ * so a test can inject a fault into an open connection.
+ */
 export type Route = () => "forward" | "hold" | "reset";
 
 interface Link {
@@ -18,7 +22,10 @@ interface Link {
   isForwarding: boolean;
 }
 
-/** Listens on a free port and relays each connection to `targetPort`. */
+/**
+ * A TCP proxy that listens on a free port and relays connections to `targetPort`. It can also stall or close
+ * individual connections, to simulate network faults.
+ */
 export class TcpProxy {
   /** The port to which connections are relayed. While it is undefined, they are reset. */
   targetPort: number | undefined;
@@ -26,7 +33,10 @@ export class TcpProxy {
   readonly #routeFor: (firstChunk: Buffer) => Route;
   readonly #server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#accept(socket));
 
-  /** Creates the proxy. `routeFor` receives the first bytes of each connection, which identify its sender. */
+  /**
+   * Creates the proxy. `routeFor` receives the first bytes of each connection, and returns the callback that
+   * decides whether the connection is relayed, stalled or closed.
+   */
   constructor(routeFor: (firstChunk: Buffer) => Route) {
     this.#routeFor = routeFor;
   }
@@ -39,7 +49,10 @@ export class TcpProxy {
     return `${HOST}:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Applies the routes of all connections again. Call this after a route or `targetPort` has changed. */
+  /**
+   * Decides again for each open connection whether to relay, stall or close it. Call this after injecting or
+   * ending a fault, or after clearing `targetPort`.
+   */
   update(): void {
     for (const link of this.#links) this.#apply(link);
   }

@@ -4,8 +4,8 @@ import type { FsFile, OpenOptions } from "../lib/fs/fs.ts";
 import { NodeFs } from "../server/index.ts";
 
 /**
- * The real file system without waiting for the disk. The data survives the restart of a member, which is all
- * that a test cluster needs, but not a power failure.
+ * Uses the real file system, but skips fsync. The data survives the restart of a member, which is all that a
+ * test cluster needs, but not a power failure.
  */
 export class ScratchFs extends NodeFs {
   constructor() {

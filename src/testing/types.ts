@@ -18,8 +18,8 @@ export interface MemberOptions {
    */
   readonly log?: ((line: string, member: string) => void) | undefined;
   /**
-   * Called after a member has stopped because of a fatal error, such as a disk failure or its removal from
-   * the cluster. The process keeps running. Without this callback, `close()` rejects with the error.
+   * Called when a member stops because of a fatal error, such as a disk failure or its removal from the
+   * cluster. The process keeps running. Without this callback, `close()` rejects with the error.
    */
   readonly onFatal?: ((error: Error, member: string) => void) | undefined;
 }
@@ -77,7 +77,8 @@ export interface TestCluster extends AsyncDisposable {
    */
   expireLease(id: bigint): Promise<void>;
   /**
-   * Lets time pass for all leases without waiting. Resolves once the leases that have run out are revoked.
+   * Lets time pass for all leases without waiting. Resolves once the leader has finished its attempts to
+   * revoke the leases that have expired.
    *
    * The clocks of clients do not move, so a lease that is kept alive also expires if `durationMs` exceeds its
    * remaining time.
@@ -126,8 +127,8 @@ export interface TestMember {
   /** Continues after {@link TestMember.pause}. The member then handles what was sent to it meanwhile. */
   resume(): Promise<void>;
   /**
-   * Stops all traffic between this member and the others, until {@link TestMember.heal} is called. Clients can
-   * still reach the member. The isolation outlasts a restart.
+   * Blocks Raft traffic between this member and the others, until {@link TestMember.heal} is called. Clients
+   * can still reach the member. The isolation outlasts a restart.
    */
   isolate(): Promise<void>;
   /** Ends the isolation. The member then catches up in the background. */
@@ -145,8 +146,9 @@ export interface EmbeddedServer extends AsyncDisposable {
    */
   connect(options?: ConnectOptions): MetaStoreClient;
   /**
-   * Shuts down gracefully: transfers leadership, lets requests in flight finish, unlocks the data directory
-   * and destroys the clients from {@link EmbeddedServer.connect}. Calling it again returns the same promise.
+   * Shuts down gracefully: tries to transfer leadership, gives requests in flight a limited time to finish,
+   * unlocks the data directory and destroys the clients from {@link EmbeddedServer.connect}. Calling it again
+   * returns the same promise.
    *
    * @throws The member's fatal error, if it had one and {@link MemberOptions.onFatal} is not set.
    */

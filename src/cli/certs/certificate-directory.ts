@@ -72,9 +72,10 @@ export interface IssuedCa extends IssuedCertificate {
 type Issued<Made> = { readonly files: Made; readonly pair: CertifiedKey };
 
 /**
- * Creates the certificates of `owners`. Every owner gets NAME.pem, signed by the client CA in ca.pem. A
- * member also gets NAME-peer.pem, signed by the peer CA in peer-ca.pem, so that no client certificate is
- * valid on a peer port. A missing CA is created.
+ * Creates a certificate and a key for each member or client in `owners`, and writes them to `folder`. Every
+ * owner gets NAME.pem, signed by the client CA in ca.pem. A member also gets NAME-peer.pem, signed by the
+ * peer CA in peer-ca.pem, so that a peer port that trusts only this CA rejects client certificates. A CA is
+ * created if it is needed and does not exist.
  *
  * @throws UsageError if, for example, a name is repeated, a CA cannot sign, or a file exists and
  *   `isOverwriting` is false.
@@ -126,7 +127,7 @@ function pathsOf(folder: string, file: string): { certPath: string; keyPath: str
   return { certPath: join(folder, `${file}.pem`), keyPath: join(folder, `${file}.key`) };
 }
 
-/** Reads the CA in `file`.pem and `file`.key, or creates one in memory if neither exists. */
+/** Reads a CA's certificate and key from `folder`. If neither file exists, creates a CA in memory. */
 async function openCa(folder: string, file: string, name: string): Promise<Issued<IssuedCa>> {
   const paths = pathsOf(folder, file);
   const found = await readCa(paths.certPath, paths.keyPath);
@@ -170,7 +171,11 @@ async function assertNotExisting(paths: readonly string[]): Promise<void> {
   }
 }
 
-/** Reads a CA's certificate and key. Returns undefined if neither file exists. */
+/**
+ * Reads a CA's certificate and key. Returns undefined if neither file exists.
+ * @throws UsageError if only one file exists, a file is unreadable, the key does not match or the CA has
+ *   expired.
+ */
 async function readCa(certPath: string, keyPath: string): Promise<CertifiedKey | undefined> {
   const [hasCert, hasKey] = [await exists(certPath), await exists(keyPath)];
   if (!hasCert && !hasKey) return undefined;
@@ -195,8 +200,8 @@ async function readCa(certPath: string, keyPath: string): Promise<CertifiedKey |
 }
 
 /**
- * Returns the key in `keyPath` and the certificate in `certPath` that matches it. During a CA rotation,
- * `certPath` holds both the old and the new CA certificate.
+ * Returns the key in `keyPath` and the certificate in `certPath` that matches it, if any. During a CA
+ * rotation, `certPath` holds both the old and the new CA certificate.
  */
 async function findPair(
   certPath: string,
@@ -221,7 +226,7 @@ function expiryOf(cert: string): number {
 
 /**
  * Returns whether the path exists. A dangling symlink counts, because it may point to a key on a disk that is
- * not mounted.
+ * not mounted. A path that cannot be examined counts as missing.
  */
 function exists(path: string): Promise<boolean> {
   return lstat(path).then(
@@ -234,8 +239,8 @@ function exists(path: string): Promise<boolean> {
  * Writes a certificate and its key through temporary files.
  *
  * Both temporary files are written before either is renamed, so a full disk cannot leave a key without its
- * certificate. The key is renamed first; a member that reloads in between waits until the two files match. If
- * the certificate cannot be replaced, the function tries to restore the old key.
+ * certificate. The key is renamed first, so the two files briefly do not match. If the certificate cannot be
+ * replaced, the function tries to restore the old key.
  */
 async function writePair(
   { certPath, keyPath }: Pick<IssuedCertificate, "certPath" | "keyPath">,

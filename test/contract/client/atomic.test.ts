@@ -10,7 +10,7 @@ const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const transferCount = process.env["METASTORE_FULL"] === "1" ? 1_000 : 50;
 
 forEachServer("atomic", (server) => {
-  it("reads its own writes, commits them in one revision and returns the function's result", async () => {
+  it("a transaction reads its own writes, commits them in one revision and returns its callback's result", async () => {
     const store = server.connect();
     const { revision } = await store.put("old", "1");
     const result = await store.atomic(async (tx) => {
@@ -24,7 +24,7 @@ forEachServer("atomic", (server) => {
     assert.deepEqual([kvs.map((kv) => kv.string()), header.revision], [['{"n":1}'], revision + 1]);
   });
 
-  it("reads one snapshot, also with concurrent reads, while another client writes", async () => {
+  it("a transaction's reads, including concurrent ones, see one snapshot while another client writes", async () => {
     const store = server.connect();
     const keys = ["a", "b", "c", "d", "e", "f"];
     const writeAll = (value: number) =>
@@ -44,7 +44,7 @@ forEachServer("atomic", (server) => {
     }
   });
 
-  it("runs again if a key that it only read was created, changed or deleted", async () => {
+  it("a transaction is retried if a key that it only read was created, changed or deleted", async () => {
     const store = server.connect();
     const interference = [() => store.put("in", "1"), () => store.put("in", "2"), () => store.delete("in")];
     const seen: unknown[] = [];
@@ -57,7 +57,7 @@ forEachServer("atomic", (server) => {
     assert.equal((await store.get("out"))?.string(), "4");
   });
 
-  it("runs again if its snapshot is compacted, even if the function catches the error", async () => {
+  it("a transaction is retried if the revision that it reads is compacted, even if its callback catches the error", async () => {
     const store = server.connect();
     await store.put("b", "2");
     let attempts = 0;
@@ -69,7 +69,7 @@ forEachServer("atomic", (server) => {
     assert.deepEqual([result, attempts], [2, 3]);
   });
 
-  it("writes nothing if the function throws, and rejects later use of the transaction", async () => {
+  it("a transaction writes nothing if its callback throws, and cannot be used afterwards", async () => {
     const store = server.connect();
     const failure = new Error("insufficient funds");
     let leaked!: Transaction;
@@ -84,7 +84,7 @@ forEachServer("atomic", (server) => {
     await assert.rejects(leaked.get("a"), /the transaction has ended/);
   });
 
-  it("does not run again if the response to its commit is lost", async () => {
+  it("a transaction is not retried if the response to its commit is lost", async () => {
     const gate = await Gate.start(server.process.endpoint);
     try {
       let attempts = 0;
@@ -104,7 +104,7 @@ forEachServer("atomic", (server) => {
     }
   });
 
-  it("explains the server's limit on operations, and names a key that is not JSON", async () => {
+  it("a transaction's errors explain the server's limit on operations, and name a key whose value is not JSON", async () => {
     const store = server.connect();
     const running = store.atomic((tx) => {
       for (let index = 0; index < 129; index++) tx.put(`${index}`, "");
@@ -120,7 +120,7 @@ forEachServer("atomic", (server) => {
     );
   });
 
-  it("stops on its timeout or signal without writing, even if the function never returns", async () => {
+  it("a transaction whose callback never returns fails without writing when it times out or its signal is aborted", async () => {
     const store = server.connect();
     const hang = (tx: Transaction) => new Promise(() => tx.put("a", "1"));
     await assert.rejects(store.atomic(hang, { timeoutMs: 20 }), {
@@ -134,7 +134,7 @@ forEachServer("atomic", (server) => {
     assert.equal(await store.get("a"), undefined);
   });
 
-  it(`applies each of ${transferCount} concurrent transfers between 10 accounts once (seed ${seed})`, async () => {
+  it(`${transferCount} concurrent transactions that transfer amounts between 10 accounts each take effect once (seed ${seed})`, async () => {
     const clients = [server.connect(), server.connect(), server.connect()] as const;
     const random = createPrng(seed);
     const balances = Array.from({ length: 10 }, () => 1_000);

@@ -4,13 +4,16 @@ import { type Compare, compareResult, compareTarget } from "../../../codec/index
 import { compare, EMPTY } from "../../../lib/bytes.ts";
 import type { VersionedRecord } from "../../storage/index.ts";
 
-/** The field values that a transaction's comparison uses for a key that does not exist. */
+/**
+ * The field values that a transaction's comparison uses for a key that does not exist. The exception is a
+ * comparison of such a key's value, which always fails.
+ */
 const missing = { version: 0, createRevision: 0, modRevision: 0, value: EMPTY, lease: 0n };
 type Comparable = Pick<VersionedRecord, keyof typeof missing>;
 
 /**
- * Returns whether the compare holds for every key in its range. `records` are the live records in that range.
- * An empty range is compared like one missing key.
+ * Returns whether a transaction's condition is true for every key in the condition's key range. `records` are
+ * the keys that exist in that range. If there are none, the condition is evaluated for one missing key.
  */
 export function holds(condition: Compare, records: readonly VersionedRecord[]): boolean {
   if (records.length === 0) {

@@ -29,8 +29,8 @@ export function isAffordable(request: TxnRequest, keysMax: number, countKeys: Ke
 }
 
 /**
- * Returns how many keys the store must examine to serve a Range request. `count` is the total number of keys
- * in the requested range.
+ * Estimates how many keys the store must examine to serve a Range request. `count` is the total number of
+ * keys in the requested range.
  */
 export function keysVisited(request: RangeRequest, count: number): number {
   if (request.revision > 0) return count;

@@ -29,7 +29,10 @@ export interface TxnPrefetcherOptions {
   readonly engine: Engine;
   readonly writes: WriteTransaction;
   readonly keysPerPageMax: number;
-  /** Maximum size of the transaction's response in memory, in bytes. 0 if no client is waiting for it. */
+  /**
+   * Maximum total size of the keys and values in the transaction's response, in bytes. It is 0 if no client
+   * is waiting for the response.
+   */
   readonly responseBytesMax: number;
 }
 
@@ -40,7 +43,10 @@ export interface TxnPrefetcherOptions {
 export class TxnPrefetcher {
   readonly #options: TxnPrefetcherOptions;
   #responseBytesLeft: number;
-  /** Number of the transaction's next put operations whose keys have already been loaded from disk. */
+  /**
+   * Counts the put operations whose keys have been loaded from disk but that have not run yet. The keys of
+   * consecutive puts are loaded in batches.
+   */
   #putsLoaded = 0;
 
   constructor(options: TxnPrefetcherOptions) {

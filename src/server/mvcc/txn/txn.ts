@@ -1,6 +1,6 @@
 /**
- * Executes a Txn request in three phases, as etcd does: evaluate the compares to choose the branches, check
- * that no chosen operation can fail, then run the operations.
+ * Executes a Txn request in three phases, as etcd does: evaluate the compares to choose the branches,
+ * validate the chosen operations against the current state, then run them.
  */
 
 import type { RequestOp, ResponseOp, TxnRequest, TxnResponse } from "../../../codec/index.ts";
@@ -17,8 +17,8 @@ import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /**
- * Ratio between the number of keys that a transaction and a Range request may each examine before yielding to
- * the event loop. A transaction may examine more, because it does less work per key.
+ * A transaction may examine this many times as many keys as a Range request before it yields to the event
+ * loop, because it does less work per key.
  */
 const VISITS_PER_READ = 2;
 /**
@@ -135,9 +135,9 @@ function* choose(
 }
 
 /**
- * Checks that every operation in a transaction's selected branches can succeed. Otherwise throws the first
- * error: compacted, futureRevision, leaseNotFound or keyNotFound. Call this before the transaction changes
- * anything.
+ * Checks that the revisions, leases and keys that a transaction's selected operations require are available.
+ * Otherwise throws a RequestError for the first that is not: compacted, futureRevision, leaseNotFound or
+ * keyNotFound. Call this before the transaction changes anything.
  */
 export function* assertRunnable(
   chosen: ChosenTxn,
@@ -169,8 +169,8 @@ export function* assertRunnable(
 }
 
 /**
- * Runs the operations in the selected branches of a Txn request as one atomic write. Each operation's
- * response carries the revision that it saw or created.
+ * Runs the operations in the selected branches of a Txn request as one atomic write. The response of each
+ * put, range and delete carries the revision that the operation saw or created.
  *
  * @param isAwaited - Whether a client waits for the response. If not, Range operations are skipped.
  */
@@ -234,7 +234,7 @@ function* runAll(
   return responses;
 }
 
-/** Runs a transaction that contains only ranges. */
+/** Runs a transaction that has only range reads in its selected branch. */
 export function* runReadTxn(
   chosen: ChosenTxn,
   engine: EngineView,

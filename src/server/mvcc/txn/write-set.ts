@@ -23,7 +23,8 @@ export function assertNoDuplicates(request: TxnRequest): void {
 /** The keys that a list of operations may write. */
 interface WriteSet {
   /**
-   * The keys that the operations may put. A key maps to true if its put sets ignore_value or ignore_lease.
+   * The keys that the operations may put. A key maps to true if any put of it sets ignore_value or
+   * ignore_lease.
    */
   puts: Map<ByteString, boolean>;
   deletes: DeletedKeys;

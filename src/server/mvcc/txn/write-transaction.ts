@@ -41,8 +41,8 @@ export function assertPuttable(request: PutRequest, engine: EngineView, leases: 
 }
 
 /**
- * A write to the key-value store, implemented as a generator so that a long write can pause. The generator
- * yields the keys that must be loaded from disk before it can continue.
+ * A write to the key-value store, implemented as a generator so that a long write can pause. At each pause,
+ * the generator yields the keys, if any, that must be loaded from disk before it can continue.
  */
 export type WriteSteps<T> = Steps<T, readonly PrefetchRequest[] | undefined>;
 

@@ -58,7 +58,7 @@ export class DiskStallDetector {
    * @param ticksWithoutWrite - Number of ticks for which disk writes have been pending without any
    *   completing.
    * @returns true if the leader should transfer leadership because its disk has fallen behind the followers'
-   *   disks. During a stall, the result is true about once per election timeout.
+   *   disks. A long stall can return true more than once.
    */
   tick(ticksWithoutWrite: number): boolean {
     const { isLeader, committed, stableIndex, lastIndex } = this.#raw;

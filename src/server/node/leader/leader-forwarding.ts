@@ -17,7 +17,7 @@ export interface LeaderForwardingOptions {
 
 /**
  * Runs an operation on the leader: locally if this member leads, otherwise by a call to the leader. Retries
- * while leadership changes.
+ * for a limited time while leadership changes.
  */
 export class LeaderForwarding {
   readonly #options: LeaderForwardingOptions;
@@ -60,7 +60,7 @@ export class LeaderForwarding {
 
   /**
    * Runs an idempotent operation on the leader, forwarding it if this member is not the leader. If the leader
-   * changes, the operation is retried without waiting for the old leader's response.
+   * changes, a forwarded operation is retried without waiting for the old leader's response.
    */
   runIdempotent<T>(runLocally: () => Promise<T>, remote: (leader: bigint) => Promise<T>): Promise<T> {
     return this.run(runLocally, (leader) => {
@@ -74,7 +74,10 @@ export class LeaderForwarding {
     });
   }
 
-  /** Aborts idempotent calls to a former leader. Call this whenever the leader changes or is lost. */
+  /**
+   * Stops waiting for the idempotent requests that were forwarded to a former leader, so that they can be
+   * retried. Call this whenever the leader changes or is lost.
+   */
   leaderChanged(): void {
     const { leader } = this.#options.raw;
     for (const [abort, target] of this.#inFlight) if (target !== leader) abort();

@@ -47,7 +47,7 @@ export interface LeaderOperationsOptions {
   readonly readBarrier: () => Promise<void>;
   readonly wake: () => void;
   readonly isEnded: () => boolean;
-  /** Test hook (a failpoint) that runs before an existing lease is renewed and can delay the renewal. */
+  /** Test hook (a failpoint) that runs during the renewal of an existing lease and can delay the response. */
   readonly beforeRenewal: (() => Promise<void>) | undefined;
 }
 
@@ -104,16 +104,17 @@ export class LeaderOperations {
   }
 
   /**
-   * Promotes a learner that awaits automatic promotion, if it has caught up. Call this once per heartbeat
-   * interval.
+   * On the leader, tries to promote a learner that awaits automatic promotion and has caught up. Call this
+   * once per heartbeat interval.
    */
   tick(): void {
     this.#autoPromotion.promoteCaughtUp();
   }
 
   /**
-   * Transfers leadership to the connected voter with the longest log, if there is one. Rejects with
-   * RequestError if the transfer fails or times out.
+   * Tries to give up leadership, and resolves once any other member leads. Does nothing if this member is not
+   * the leader or no other voter is connected.
+   * @throws RequestError if the attempt ends and no other member is known to lead.
    */
   transferAway(timeoutMs: number): Promise<void> {
     return this.#transfer.transferAway(timeoutMs);
@@ -128,9 +129,9 @@ export class LeaderOperations {
   }
 
   /**
-   * Removes a member. If that member is the leader, it transfers leadership first. Otherwise it might exit
-   * before the others learn that its removal is committed, and in a cluster of two the remaining member could
-   * not elect itself.
+   * Removes a member. If that member is the leader, it first tries to transfer leadership. Otherwise it might
+   * exit before the others learn that its removal is committed, and in a cluster of two the remaining member
+   * could not elect itself.
    */
   async remove(id: bigint, call?: ClientCall): Promise<Member[]> {
     this.#changes.assertRemovable(id);
@@ -186,8 +187,8 @@ export class LeaderOperations {
   }
 
   /**
-   * Sends a membership change to the leader, because only the leader knows whether another change is in
-   * progress.
+   * Has the leader propose a membership change, forwarding the change if this member is not the leader. Only
+   * the leader knows whether another change is in progress.
    */
   async #requestChange(
     type: ConfChangeType,

@@ -69,7 +69,9 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers leadership to the connected voter with the longest log. Does nothing if there is no such voter.
+   * Tries to transfer leadership to the connected voter with the longest log, and resolves once any other
+   * member leads. Does nothing if this member is not the leader or no other voter is connected.
+   * @throws RequestError if the attempt ends and no other member is known to lead.
    */
   async transferAway(timeoutMs: number): Promise<void> {
     if (!this.#raw.isLeader) return;

@@ -34,13 +34,10 @@ const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
  * counter, similar to etcd's request ids.
  */
 const ID_COUNT_MASK = (1n << 48n) - 1n;
-/** Maximum encoded size of one lease in a leaseTick or leaseFloat command, in bytes. */
+/** Maximum encoded size of one lease in a Raft command that stores or clears lease deadlines, in bytes. */
 const LEASE_IN_COMMAND_BYTES = 25;
 
-/**
- * Number of leases for which a new leader starts to track expiry in one event-loop iteration. A batch takes
- * one or two milliseconds.
- */
+/** Number of leases for which a new leader starts to track expiry in one event-loop iteration. */
 const TAKEOVER_BATCH_SIZE = 2_000;
 
 /**
@@ -102,7 +99,8 @@ export class LeaseManager {
    */
   readonly #floating = new Set<Deferred<void>>();
   /**
-   * Keep-alive requests for expired leases, by lease id. Each request waits until its lease has been revoked.
+   * Keep-alive requests for expired leases, by lease id. Each request waits until its lease has been revoked,
+   * a timeout expires or this member stops being the leader.
    */
   readonly #expiring = new Map<bigint, Deferred<void>>();
   /**
@@ -110,8 +108,9 @@ export class LeaseManager {
    */
   #listed: Promise<unknown> = Promise.resolve();
   #nextListing: Promise<bigint[]> | undefined;
-  /** Numbers of leases that have expired and of lease renewals on this member, for metrics. */
+  /** Number of expired leases that this member has revoked as leader, for metrics. */
   expiredTotal = 0;
+  /** Number of lease renewals that this member has completed as leader, for metrics. */
   renewedTotal = 0;
 
   constructor(options: {
@@ -136,8 +135,8 @@ export class LeaseManager {
     readonly memberId: bigint;
     readonly minTtlSeconds: number;
     /**
-     * Maximum time for which the renewal of an expired lease waits for the revocation. Also the delay before
-     * a failed revocation is retried.
+     * Maximum time for which the renewal of an expired lease waits for the revocation. Also the minimum delay
+     * before a failed revocation is retried.
      */
     readonly timeoutMs: number;
     readonly requestSizeBytesMax: number;
@@ -180,8 +179,8 @@ export class LeaseManager {
   }
 
   /**
-   * Ends the leader's lease duties. Waiting renewals fail with `leaderChanged`, so that they are retried on
-   * the next leader.
+   * Ends the leader's lease duties. Renewals that wait for a Raft proposal or a revocation fail with
+   * `leaderChanged`, so that they can be retried on the next leader.
    */
   demote(): void {
     this.stop();
@@ -199,7 +198,8 @@ export class LeaseManager {
   }
 
   /**
-   * Grants a lease. Works on any member.
+   * Grants a lease. Works on any member. If `id` is 0, an id is generated. A TTL below the minimum is raised
+   * to the minimum.
    * @throws RequestError `leaseTtlTooLarge`, `leaseExists`, or any error of `ServerNode.propose`.
    */
   async grant(
@@ -279,8 +279,8 @@ export class LeaseManager {
   }
 
   /**
-   * Returns the remaining time of a lease on the current leader. The result reflects every write that was
-   * acknowledged before the call.
+   * Returns the remaining time of a lease, or a TTL of -1 if the lease does not exist. Works only on the
+   * leader. The result reflects every write that was acknowledged before the call.
    * @throws RequestError `notPrimaryLessor`, `leaderChanged`, `noLeader`, `stopped` or `timeout`.
    */
   async timeToLive(id: bigint, withKeys: boolean): Promise<LeaseTimeToLiveResponse> {
@@ -299,6 +299,7 @@ export class LeaseManager {
   /**
    * Returns all lease ids, ordered by remaining time, shortest first. Only one such list is built at a time.
    * Calls made in the meantime wait, and all receive the next list.
+   * @throws RequestError `leaderChanged` if a snapshot replaces the leases while the list is built.
    */
   leases(): Promise<bigint[]> {
     if (this.#nextListing === undefined) {
@@ -316,8 +317,9 @@ export class LeaseManager {
   }
 
   /**
-   * Moves lease time forward, for tests. Resolves once the leases that have expired as a result are revoked
-   * and the new time is replicated.
+   * Advances the clock by which leases expire, for tests. Waits for the resulting Raft proposals, which
+   * revoke the expired leases and replicate the new time. A failed proposal does not by itself make this call
+   * fail.
    * @throws RequestError if this member is not the leader throughout. The time may have moved nevertheless.
    */
   async skipTime(durationMs: number): Promise<void> {
@@ -371,8 +373,8 @@ export class LeaseManager {
   }
 
   /**
-   * Returns a positive lease id that is not in use. The counter starts from the wall clock, so it normally
-   * continues with higher values after a restart.
+   * Returns a positive id that no lease known to this member has. The counter starts from the wall clock, so
+   * it normally continues with higher values after a restart.
    */
   #nextId(): bigint {
     for (;;) {

@@ -37,7 +37,7 @@ export interface LeaderRpcHandlers {
    * leader assigns the proposal's id.
    */
   memberChange(change: ConfChange): Promise<Member[]>;
-  /** Transfers leadership to another voting member, if one is connected. */
+  /** Tries to transfer leadership to another voting member, if one is connected. */
   leaderResign(): Promise<void>;
 }
 

@@ -26,8 +26,9 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Yields the chunks of an incoming snapshot, and throws once the snapshot is cancelled or no longer needed.
-   * For example, a new leader may have caught this member up from its log in the meantime.
+   * Yields the chunks of an incoming snapshot. Throws if the download is cancelled, or if a chunk arrives
+   * when the snapshot is no longer needed. For example, a new leader may have caught this member up from its
+   * log in the meantime.
    */
   async *chunks(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
     const iterator = chunks[Symbol.asyncIterator]();
@@ -60,7 +61,7 @@ export class IncomingSnapshot {
 
   /**
    * Signals that this member is no longer writing the downloaded snapshot to disk, because the download has
-   * completed or was aborted.
+   * completed, has failed or was aborted.
    */
   end(): void {
     this.#ended.resolve();

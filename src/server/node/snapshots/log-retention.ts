@@ -21,7 +21,9 @@ export interface LogRetentionOptions {
    * followers that are catching up from a snapshot, one follower at a time.
    */
   readonly bytesMax: number;
-  /** Returns the last index that the peer has, or undefined if this member is not its leader. */
+  /**
+   * Returns the last log index that the peer is known to have, or undefined if this member is not its leader.
+   */
   readonly matchIndexOf: (peer: bigint) => number | undefined;
 }
 
@@ -52,8 +54,9 @@ export class LogRetention {
 
   /**
    * Returns the index up to which the leader may discard old log entries. The result is `index`, or lower if
-   * a follower that is catching up from a snapshot still needs the entries. Such a follower is ignored once
-   * it exceeds a time limit or the log exceeds a memory limit.
+   * a follower that is catching up from a snapshot still needs the entries. Entries are retained for each
+   * follower for a limited time. If the log exceeds its memory limit, each call also stops retaining entries
+   * for the follower whose transfer began first.
    */
   droppable(index: number): number {
     const { clock, log, bytesMax, matchIndexOf } = this.#options;

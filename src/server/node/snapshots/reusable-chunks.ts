@@ -7,7 +7,7 @@ import type { MaybeAsyncIterable } from "../../../lib/async/maybe-promise.ts";
 
 /**
  * Copies the already encoded key-value data from the previous snapshot file into the next snapshot, which is
- * cheaper than encoding it again. An instance can be used only once.
+ * cheaper than encoding it again. Create one instance for each new snapshot.
  */
 export class ReusableChunks {
   /** The error from reading the previous snapshot, if any. */

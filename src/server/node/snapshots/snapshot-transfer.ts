@@ -19,8 +19,8 @@ import { validateChunks } from "./validate-chunks.ts";
  * paper, section 7).
  *
  * The leader sends its current applied state. The follower saves it to a durable file and then notifies Raft.
- * If Raft accepts the snapshot, the file is loaded. Otherwise the file is deleted when the next snapshot is
- * made.
+ * If Raft accepts the snapshot, the file is loaded. Otherwise the file stays until it is cleaned up with
+ * other old snapshots.
  */
 export class SnapshotTransfer {
   readonly #log: Logger;
@@ -66,7 +66,7 @@ export class SnapshotTransfer {
      * member keeps its data in memory.
      */
     readonly sync: () => Promise<void>;
-    /** Throws if an incoming snapshot of this size does not fit in memory. */
+    /** Throws if this many bytes of an incoming snapshot's data do not fit in memory. */
     readonly checkSize?: (sizeBytes: number) => void;
   }) {
     this.#log = options.log;
@@ -86,8 +86,8 @@ export class SnapshotTransfer {
   }
 
   /**
-   * Sends a snapshot of the state machine's current state to a follower. This snapshot may be newer than the
-   * one that Raft asked to send.
+   * Starts to send a snapshot of the state machine's current state to a follower. This snapshot may be newer
+   * than the one that Raft asked to send.
    */
   send(message: Message): void {
     const { metadata, state } = this.#open();
@@ -98,7 +98,8 @@ export class SnapshotTransfer {
 
   /**
    * Saves a snapshot that arrives from the leader to a file, unless this member does not need it. Then passes
-   * the leader's snapshot message to Raft.
+   * the leader's snapshot message to Raft. Rejects without passing it on if, for example, the message is
+   * invalid or a needed snapshot cannot be saved.
    */
   async receive(message: Message, chunks: AsyncIterable<Uint8Array>, contentBytes = 0): Promise<void> {
     const metadata = message.snapshot?.metadata;
@@ -133,7 +134,7 @@ export class SnapshotTransfer {
 
   /**
    * Starts to receive a snapshot. Only one is received at a time. A snapshot from a later term cancels the
-   * current one, whose sender may have gone silent.
+   * current one, whose sender may have gone silent. Any other concurrent snapshot is rejected with an error.
    */
   async #beginReceiving(term: number, isNeeded: () => boolean): Promise<IncomingSnapshot> {
     while (this.#incoming !== undefined) {
@@ -147,7 +148,7 @@ export class SnapshotTransfer {
   /**
    * Installs a snapshot from the leader after Raft has accepted it. First records the snapshot durably in the
    * write-ahead log, then replaces the state machine's contents atomically. This member takes no snapshot of
-   * its own meanwhile. Older log segments and snapshot files are discarded afterwards.
+   * its own meanwhile. The removal of older log segments and snapshot files is started but not awaited.
    */
   async install(metadata: SnapshotMetadata): Promise<void> {
     await this.#snapshotter.pauseFor(async () => {

@@ -71,14 +71,14 @@ interface SavedState {
  */
 const ENTRY_OVERHEAD_BYTES = 512;
 /**
- * The next snapshot is normally taken once the log has grown by this multiple of the last snapshot's size. A
+ * The next snapshot normally waits until the log has grown by this multiple of the last snapshot's size. A
  * higher value slows down restarts, because more log is replayed. A lower value slows down writes, because
  * snapshots are written more often.
  */
 const LOG_PER_SNAPSHOT = 2;
 /**
- * Pause after each chunk of a local snapshot, as a multiple of the time that the chunk took to encode and
- * write.
+ * Usual pause after writing each chunk of this member's own snapshot, as a multiple of the time that the
+ * chunk took to encode and write.
  */
 const CHUNK_PAUSE_FACTOR = 3;
 /**
@@ -97,13 +97,13 @@ const RETRY_DELAY_FACTOR = 20;
  * Saves snapshots of this member's state machine, so that the Raft log can be truncated (Raft paper, section
  * 7).
  *
- * The larger the state, the more the log must grow before the next snapshot. If the disk is full, the
- * snapshot is postponed.
+ * The larger the last snapshot file, the more the log must grow before the next snapshot, up to a limit. If
+ * the disk is full, the snapshot is postponed.
  *
  * For crash safety, the steps run in this order:
  * 1. Make the snapshot file durable.
  * 2. Record the snapshot durably in the write-ahead log.
- * 3. Remove old log segments and snapshot files.
+ * 3. Try to remove old log segments and snapshot files.
  */
 export class Snapshotter {
   readonly #clock: Clock;
@@ -157,8 +157,8 @@ export class Snapshotter {
      */
     readonly appliedLogBytesMax: number;
     /**
-     * Once the log has grown by this many bytes since the last snapshot, the next one is due regardless of
-     * the state's size. This bounds how much log a restart must read into memory.
+     * Once the log has grown by this many bytes since the last snapshot, a large state no longer delays the
+     * next snapshot. This limits how much log a restart must read into memory.
      */
     readonly logBytesMax?: number | undefined;
     /**
@@ -167,8 +167,8 @@ export class Snapshotter {
      */
     readonly open: (earlier?: StateExtent) => OpenState;
     /**
-     * Called once a snapshot and its WAL record are durable and older files are removed. The duration
-     * excludes the removal.
+     * Called after a snapshot has been saved durably and recorded in the write-ahead log. `durationMs` is the
+     * time that those two steps took.
      */
     readonly onSaved: (durationMs: number) => void;
     readonly onFailure: (error: Error) => void;
@@ -199,7 +199,8 @@ export class Snapshotter {
   }
 
   /**
-   * Takes a snapshot if startup has replayed many entries, so that the next start need not replay them again.
+   * Starts a snapshot in the background if startup has replayed many entries, so that the next start need not
+   * replay them again.
    */
   started(): void {
     this.#startIfDue();
@@ -228,8 +229,8 @@ export class Snapshotter {
   }
 
   /**
-   * Removes the snapshot files older than `index` in the background. If the snapshotter has stopped, the next
-   * start removes them.
+   * Tries to remove the snapshot files older than log index `index`, in the background. Does nothing after
+   * `stop` has been called.
    */
   removeBefore(index: number): void {
     if (!this.#isStopped) this.#run(() => this.#removeBefore(index));
@@ -251,8 +252,8 @@ export class Snapshotter {
   }
 
   /**
-   * Runs the callback `work`, which installs a snapshot received from the leader. This member takes no
-   * snapshots of its own in the meantime.
+   * Runs the callback `work`, which installs a snapshot received from the leader. If this member is writing a
+   * snapshot of its own, that one finishes first. No new one starts until `work` has ended.
    */
   async pauseFor(work: () => Promise<void>): Promise<void> {
     this.#isPaused = true;
@@ -321,8 +322,8 @@ export class Snapshotter {
   }
 
   /**
-   * Writes a snapshot file. It copies the key-value records from the previous snapshot file instead of
-   * encoding them again, provided that the file is readable and the key history has not been compacted since.
+   * Writes a snapshot. If possible, it copies the key-value records from the previous snapshot file (`last`)
+   * instead of encoding them again. If that file cannot be read, it starts over and encodes everything.
    */
   async #write(last: SavedState | undefined): Promise<SnapshotMetadata> {
     const { metadata, state } = this.#open(last?.extent);
@@ -351,8 +352,8 @@ export class Snapshotter {
   }
 
   /**
-   * Yields a snapshot's chunks with a pause after each, so that writing it does not delay requests. There is
-   * no pause if the member is stopping, another snapshot must be installed, or the log has grown too large.
+   * Yields a snapshot's chunks with a pause after each, to leave time for client requests. There is no pause
+   * if the member is stopping, another snapshot must be installed, or the log has grown too large.
    */
   async *#throttled(chunks: MaybeAsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     let fromMs = this.#clock.nowMs();

@@ -10,8 +10,8 @@ import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta 
 /**
  * Validates the chunks of an incoming snapshot and passes them through unchanged.
  *
- * Anything that would make `beginRestore()` fail must be caught here. By the time the restore runs, the WAL
- * already records the snapshot, so the member can no longer fall back to its previous state.
+ * Invalid data must be detected here. By the time the snapshot is loaded into the state machine, the
+ * write-ahead log already records the snapshot, so the member can no longer fall back to its previous state.
  * @throws DecodeError if the snapshot is invalid, for example if its metadata is missing, its cluster version
  *   is unsupported, its records are out of order, or a key refers to a lease that it does not contain.
  */

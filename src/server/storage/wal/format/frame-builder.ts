@@ -62,7 +62,7 @@ export class FrameBuilder {
 
   /**
    * Finishes a write-ahead log frame that will be written at file offset `position`. Returns the frame's
-   * bytes and the running checksum, which the next frame continues.
+   * bytes and the running checksum, which the next data frame continues.
    */
   seal(sequence: number, position: number, chain: number, seed: number): { bytes: Buffer; chain: number } {
     const size = dataFrameBytes(this.bodyBytes);

@@ -6,17 +6,23 @@
 import { crc32 } from "../../../../lib/hash/crc32.ts";
 import { sectorBytes, writeUint64 } from "./layout.ts";
 
+// Byte layout of a frame (see also "Segment format" in ../../DESIGN.md). Numbers are little-endian. Frames
+// start at multiples of 32 bytes, so the 32-byte header never crosses a disk sector boundary.
+//
+// - Offset 0: the fields of FrameHeader (bodyBytes u32, type u32, sequence u64, mask u32), then a zero u32.
+// - Offset 24: CRC-32 of bytes 0 to 23, seeded with `segmentSeed` (segment.ts), then HEADER_MAGIC u32.
+//
+// Only a data frame continues after the header:
+//
+// - Offset 32: the body, padded with zeros so that the frame's size is a multiple of 32.
+// - Last 8 bytes (the trailer): the CRC-32 that `chainOf` computes, then END_MAGIC u32.
+
 /**
- * The types of frame. A frame is the unit that one write adds to the write-ahead log (see "Segment format" in
- * ../../DESIGN.md). Frames start at multiples of 32 bytes, so a header never crosses a disk sector boundary.
+ * The types of frame in the write-ahead log. A frame is a checksummed block of bytes in a log file.
  *
- * - Offset 0: body size u32, type u32, sequence u64, mask u32, zero u32.
- * - Offset 24: checksum u32 of bytes 0 to 23, seeded with the segment's seed; header magic u32.
- * - Offset 32: the body, padded with zeros so that the frame's size is a multiple of 32.
- * - Last 8 bytes: chained checksum u32, end magic u32.
- *
- * Only data frames have a body and a trailer. A sync marker states that all earlier frames are durable. An
- * end marker also states that the log continues in another segment.
+ * - `data` holds log records, such as Raft entries.
+ * - `marker` holds no records, and states that all earlier frames are durable.
+ * - `end` is like `marker`, and also states that the log continues in the next file.
  */
 export const frameType = { data: 1, marker: 2, end: 3 } as const;
 export type FrameType = (typeof frameType)[keyof typeof frameType];
@@ -46,8 +52,8 @@ export interface FrameHeader {
 }
 
 /**
- * Returns the size on disk of a write-ahead log frame with a body of `bodyBytes` bytes, including its header,
- * padding and trailer.
+ * Returns the size on disk of a write-ahead log data frame with a body of `bodyBytes` bytes, including its
+ * header, padding and trailer.
  */
 export function dataFrameBytes(bodyBytes: number): number {
   const bytes = frameHeaderBytes + bodyBytes + frameTrailerBytes;
@@ -94,7 +100,7 @@ export function decodeFrameHeader(source: Buffer, at: number, seed: number): Fra
  * already hold the body, padded with zeros. The body is XOR-masked if it could be mistaken for unwritten
  * sectors.
  * @param position - The file offset at which the frame will be stored.
- * @returns The frame's checksum, which seeds the checksum of the next frame.
+ * @returns The frame's checksum, which seeds the checksum of the next data frame.
  */
 export function sealFrame(
   frame: Buffer,
@@ -116,7 +122,7 @@ export function sealFrame(
 
 /**
  * Returns the CRC-32 of the write-ahead log frame at offsets [start, end), excluding its trailer. The CRC is
- * seeded with `chain`, the previous frame's checksum.
+ * seeded with `chain`, the previous data frame's checksum.
  */
 export function chainOf(source: Buffer, start: number, end: number, chain: number): number {
   return crc32(source, chain, start, end - frameTrailerBytes);
@@ -144,8 +150,8 @@ export function applyMask(frame: Buffer, start: number, end: number, mask: numbe
  * Chooses a value to XOR the body of a write-ahead log frame with, or 0 if none is needed.
  *
  * Crash recovery treats an all-zero disk sector inside a frame as a sign of a torn write. The XOR value
- * ensures that each such sector has at least two bits set. A complete frame then never looks torn, even if
- * one bit flips.
+ * ensures that each sector between the frame's first and last has at least two bits set. A complete frame
+ * then never looks torn, even if one bit flips.
  */
 function chooseMask(frame: Buffer, position: number): number {
   const first = sectorBytes - (position % sectorBytes);

@@ -7,15 +7,17 @@ import { DecodeError } from "../../../../lib/errors.ts";
 import type { ConfState, Entry, EntryType, HardState, SnapshotMetadata } from "../../../raft/index.ts";
 import { readUint64, writeUint64 } from "./layout.ts";
 
+// Byte layout of the records in a frame's body. Records follow each other without padding, and numbers are
+// little-endian. Each record starts with its kind as a u32.
+//
+// - Hard state (1): term u64, vote u64, commit u64.
+// - Entries (2): count u32, first index u64, term u64; then for each entry (size << 2 | type) u32 and the data.
+// - Snapshot (3): autoLeave u32, index u64, term u64; then the four lists of member ids in ID_LISTS, each as a
+//   count u32 and ids u64.
+
 /**
- * The kinds of record in the body of a write-ahead log frame. Records follow each other without padding, and
- * numbers are little-endian.
- *
- * - Hard state: kind u32 = 1, term u64, vote u64, commit u64.
- * - Run of entries: kind u32 = 2, count u32, first index u64, term u64; then for each entry (size << 2 |
- *   type) u32 and the data.
- * - Snapshot record: kind u32 = 3, autoLeave u32, index u64, term u64; then four lists of member ids, each a
- *   count u32 and ids u64.
+ * The kinds of record in the write-ahead log: Raft's hard state (term, vote and commit index), consecutive
+ * Raft entries of one term, and a reference to a snapshot.
  */
 const recordKind = { hardState: 1, entries: 2, snapshotRecord: 3 } as const;
 

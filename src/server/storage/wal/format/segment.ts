@@ -31,8 +31,8 @@ export interface SegmentHeader {
   /** Size of the write-ahead log segment file, in bytes. The size is fixed when the file is created. */
   readonly sizeBytes: number;
   /**
-   * A random salt for the checksums, chosen once per write-ahead log. It keeps a client from storing data
-   * that recovery could mistake for a valid part of the log.
+   * A random salt for the checksums, chosen once per write-ahead log. It makes it hard for a client to store
+   * data that recovery could mistake for a valid part of the log.
    */
   readonly salt: number;
   /**
@@ -59,8 +59,8 @@ export interface SegmentName {
 }
 
 /**
- * Returns the checksum seed for the frame headers of one log segment. Each segment has its own seed, so a
- * frame from another segment or log fails its checksum.
+ * Returns the checksum seed for the frame headers of one log segment. The seed is the checksum of the
+ * segment's header, so a frame from another segment or log almost certainly fails its checksum.
  */
 export function segmentSeed(header: Buffer): number {
   return header.readUInt32LE(CHECKSUM_AT);
@@ -100,7 +100,10 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
   return bytes;
 }
 
-/** Decodes a segment header. Throws StorageFailure, naming `path`, if it is corrupt or has a newer format. */
+/**
+ * Decodes a segment header. Throws StorageFailure, naming `path`, if the header is truncated, has a wrong
+ * magic number or checksum, or has a newer format.
+ */
 export function decodeSegmentHeader(bytes: Buffer, path: string): SegmentHeader {
   if (bytes.length < segmentHeaderBytes) {
     throw corruptSegment(

@@ -43,7 +43,7 @@ describe("An incoming connection from another member", () => {
     await until(() => member.handler.messages.length === 1, "the message");
   });
 
-  it("is closed if the peer violates the protocol, and the violation is counted and logged", async () => {
+  it("is closed if the peer violates the protocol, and violations are counted and logged at a limited rate", async () => {
     const member = await listener();
     const hugeHeader = Buffer.alloc(8);
     hugeHeader.writeUInt32LE(0x7fff_ffff);

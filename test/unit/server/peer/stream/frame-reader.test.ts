@@ -63,7 +63,7 @@ describe("FrameReader", () => {
     );
   });
 
-  it("rejects a frame larger than frameBytesMax as soon as its header arrives", () => {
+  it("rejects a frame whose payload exceeds the size limit as soon as the frame's header arrives", () => {
     const hugeLength = Buffer.alloc(4);
     hugeLength.writeUInt32LE(0xffff_ffff);
     assert.throws(

@@ -10,13 +10,13 @@ const bounds = { messagesPerFrameMax: 10, entriesPerFrameMax: 10 };
 const payloadOf = (frame: Buffer): Buffer => frame.subarray(FRAME_HEADER_BYTES);
 
 describe("Peer frame encoding", () => {
-  it("begins with the payload's length and checksum", () => {
+  it("starts each frame with the payload's length and checksum", () => {
     const frame = encodeFrame({ messages: [message(messageType.heartbeat, 1n, 2n)], ping: 3, pong: 0 });
     assert.equal(frame.readUInt32LE(0), frame.length - FRAME_HEADER_BYTES);
     assert.equal(frame.readUInt32LE(4), crc32(payloadOf(frame)));
   });
 
-  it("round-trips the messages in order, the ping and the pong", () => {
+  it("round-trips a frame's ping number, pong number and Raft messages, keeping the messages in order", () => {
     const messages = [1, 2, 3].map((commit) => message(messageType.heartbeat, 1n, 2n, { commit }));
     const frame = encodeFrame({ messages, ping: 2 ** 40, pong: 7 });
     assert.deepEqual(decodeFrame(payloadOf(frame), bounds), { messages, ping: 2 ** 40, pong: 7 });

@@ -128,7 +128,7 @@ function wireOf(each: Message): WireObject {
 }
 
 describe("Peer message codec", () => {
-  it("round-trips any message", () => {
+  it("round-trips random Raft messages of the types that can be sent to another member", () => {
     fc.assert(
       fc.property(messages, (each) => {
         assert.deepEqual(decode(encode(each)), each);
@@ -147,7 +147,7 @@ describe("Peer message codec", () => {
     );
   });
 
-  it("supports the 14 peer message types and rejects the 10 local types", () => {
+  it("allows the 14 Raft message types that are sent between members, and rejects the 10 that stay within a member", () => {
     assert.equal(peerTypes.length, 14);
     assert.equal(localTypes.length, 10);
     for (const type of localTypes) {
@@ -158,7 +158,7 @@ describe("Peer message codec", () => {
     assert.throws(() => decode(Buffer.alloc(0)), DecodeError);
   });
 
-  it("does not encode the hardState and responses fields", () => {
+  it("omits a Raft message's hardState and responses fields, which are used only within a member", () => {
     const inner = message(messageType.heartbeat, 1n, 2n);
     const encoded = encode({ ...inner, hardState: { term: 1, vote: 2n, commit: 3 }, responses: [inner] });
     assert.deepEqual(decode(encoded), inner);
@@ -240,7 +240,7 @@ describe("Peer message codec", () => {
     );
   });
 
-  it("estimates a message's size closely enough to bound a queue", () => {
+  it("estimates the encoded size of a message without a snapshot closely enough to limit a send queue", () => {
     fc.assert(
       fc.property(messages, (each) => {
         if (each.snapshot !== undefined) return;
@@ -250,7 +250,7 @@ describe("Peer message codec", () => {
     );
   });
 
-  it("classifies every Raft message type as either a peer type or a local type", () => {
+  it("identifies each Raft message type by a distinct number", () => {
     const types: MessageType[] = [...peerTypes, ...localTypes];
     assert.equal(new Set(types).size, Object.keys(messageType).length);
   });

@@ -59,7 +59,7 @@ describe("The link to another member", () => {
     assert.equal(a.network.connectedSinceMs(2n), sinceMs);
   });
 
-  it("delivers a heartbeat ahead of megabytes of queued appends", async () => {
+  it("delivers a heartbeat without waiting for all of the large append messages that were queued before it", async () => {
     const [a, b] = await fixture.cluster(2);
     for (let i = 1; i <= 25; i++) a!.network.send([megabyte(i)]);
     a!.network.send([heartbeat()]);
@@ -139,7 +139,7 @@ describe("The link to another member", () => {
     await until(() => isConnected(a, 2n), "both streams");
   });
 
-  it("sends queued messages before the network closes", async () => {
+  it("sends its queued messages to a responsive peer before the network closes", async () => {
     const [a, b] = await fixture.cluster(2, { limits: { closeGraceMs: 2_000 } });
     for (let i = 1; i <= 5; i++) a!.network.send([megabyte(i)]);
     a!.network.send([message(messageType.timeoutNow, 1n, 2n)]);

@@ -108,7 +108,7 @@ describe("A member connecting to a peer", () => {
     assert.ok(timesMs[7]! - timesMs[4]! >= 3 * 39, timesMs.join());
   });
 
-  it("stops when told that it was removed from the cluster, but only if the response identifies that peer", async () => {
+  it("stops on a response that says it was removed from the cluster, but only if the response's headers identify the dialled peer", async () => {
     let sender = "";
     const url = await peer((socket) =>
       socket.end(`HTTP/1.1 410 Gone\r\n${sender}Content-Length: 5\r\n\r\ngone\u0007`),
@@ -123,7 +123,7 @@ describe("A member connecting to a peer", () => {
     await until(() => member.handler.stops[0]?.kind === "removed", "stopped");
   });
 
-  it("rejects an upgrade by a server that is not the dialled member", async () => {
+  it("rejects the connection if a member other than the dialled one accepts it", async () => {
     const member = await open([await peer((socket) => socket.write(streamAcceptance(3n, 1n)), true)]);
     await until(() => logged(member, "cannot connect").length > 0, "rejected");
     assert.ok(!isConnected(member, 2n));
