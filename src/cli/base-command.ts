@@ -13,7 +13,6 @@ import {
   type ConnectionFlagValues,
   connectionFlags,
   defaultFormat,
-  flagsFromEnvironment,
   type OutputFlagValues,
   outputFlags,
   toConnectOptions,
@@ -161,16 +160,8 @@ export abstract class ConnectedCommand extends BaseCommand {
 
   #connected: Connected | undefined;
 
-  protected override parse<
-    F extends Interfaces.OutputFlags<Interfaces.FlagInput>,
-    B extends Interfaces.OutputFlags<Interfaces.FlagInput>,
-    A extends Interfaces.OutputArgs<Interfaces.ArgInput>,
-  >(options: Interfaces.Input<F, B, A>, argv = this.argv): Promise<Interfaces.ParserOutput<F, B, A>> {
-    return super.parse(options, [...flagsFromEnvironment(process.env), ...argv]);
-  }
-
   /**
-   * Creates a client from the connection flags and the environment. The client is closed when the command
+   * Creates a client from the connection flags, the environment and the context. The client is closed when the command
    * finishes.
    * @throws UsageError if the connection flags are invalid.
    */

@@ -8,7 +8,15 @@ import type { ConnectOptions, TlsOptions } from "../client/index.ts";
 import { TIMER_MS_MAX } from "../lib/clock.ts";
 import { UsageError } from "../lib/errors.ts";
 import { type Environment, environmentSetting, parseBoolean, parseDuration } from "../lib/settings.ts";
-import { readCaFile, readPair } from "./input/pem-files.ts";
+import { isContextName } from "./contexts/context.ts";
+import {
+  loadContexts,
+  type Selection,
+  type SelectionFlags,
+  selectContext,
+  withoutClusterVariables,
+} from "./contexts/selection.ts";
+import { clientPemFlags, readCaFile, readPair } from "./input/pem-files.ts";
 import { type OutputFormat, outputFormats } from "./output/output.ts";
 
 const helpGroup = "GLOBAL";
@@ -35,6 +43,19 @@ export const outputFlags = {
 
 /** Flags that tell a CLI command which cluster to connect to, and with what timeout and credentials. */
 export const connectionFlags = {
+  context: Flags.string({
+    char: "C",
+    description: "Use the settings of this context instead of the current one. Env: METASTORE_CONTEXT.",
+    helpValue: "<context>",
+    helpGroup,
+  }),
+  config: Flags.string({
+    description:
+      "File that stores the contexts. Default: $XDG_CONFIG_HOME/metastore/config.yaml or ~/.config/metastore/config.yaml. Env: METASTORE_CONFIG.",
+    helpValue: "<file>",
+    helpGroup,
+  }),
+  "force-write": Flags.boolean({ description: "Allow changes even if the context is read-only.", helpGroup }),
   endpoints: Flags.string({
     multiple: true,
     multipleNonGreedy: true,
@@ -67,6 +88,7 @@ export const connectionFlags = {
     helpGroup,
   }),
   "insecure-skip-tls-verify": Flags.boolean({
+    allowNo: true,
     description:
       "Do not verify the server's certificate (for testing only). Env: METASTORE_INSECURE_SKIP_TLS_VERIFY, ETCDCTL_INSECURE_SKIP_TLS_VERIFY.",
     helpGroup,
@@ -91,87 +113,143 @@ export interface OutputFlagValues {
   readonly quiet: boolean;
 }
 
-export interface ConnectionFlagValues {
-  readonly endpoints?: readonly string[] | undefined;
+export interface ConnectionFlagValues extends SelectionFlags {
+  readonly "force-write"?: boolean | undefined;
   readonly timeout?: string | undefined;
   readonly cacert?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  readonly "insecure-skip-tls-verify": boolean;
+  readonly "insecure-skip-tls-verify"?: boolean | undefined;
   readonly user?: string | undefined;
   readonly "password-file"?: string | undefined;
 }
 
-/**
- * Returns the boolean flags that environment variables turn on. Put them before the user's arguments, so that
- * an explicit flag wins.
- * @throws UsageError if a variable is not a boolean.
- */
-export function flagsFromEnvironment(environment: Environment): string[] {
-  const value = environmentSetting(environment, "INSECURE_SKIP_TLS_VERIFY");
-  const isOn = value === undefined ? false : parseBoolean(value);
-  if (isOn !== undefined) return isOn ? ["--insecure-skip-tls-verify"] : [];
-  throw new UsageError(
-    `invalid INSECURE_SKIP_TLS_VERIFY environment variable: ${JSON.stringify(value)}`,
-    "set METASTORE_INSECURE_SKIP_TLS_VERIFY or ETCDCTL_INSECURE_SKIP_TLS_VERIFY to true or false",
-  );
-}
+type ReadInput = (path: string) => Promise<Buffer>;
+type CliConnectOptions = ConnectOptions & { readonly timeoutMs: number };
 
 /**
- * Builds the options for `connect()` from the flags and the environment.
+ * Builds the options for `connect()`. Each setting comes from a flag, or else from a variable, or else from the
+ * context. A missing password is requested from the user if there is a terminal.
+ *
+ * @param unattended - If given, the user is never prompted, and the signal stops the password command.
  * @throws UsageError if a value is invalid or a file cannot be read.
  */
 export async function toConnectOptions(
   flags: ConnectionFlagValues,
-  environment: Environment,
-  readInput: (path: string) => Promise<Buffer>,
-): Promise<ConnectOptions & { readonly timeoutMs: number }> {
-  const timeout = flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT") ?? "5s";
+  variables: Environment,
+  readInput: ReadInput,
+  unattended?: AbortSignal,
+): Promise<CliConnectOptions> {
+  const selection = await selectContext(flags, variables);
+  const { environment, context } = selection;
+  const timeout =
+    flags.timeout ?? environmentSetting(environment, "TIMEOUT", "COMMAND_TIMEOUT") ?? context.timeout ?? "5s";
   // Clamp the timeout to the longest delay that Node's timers support, so that callers can use it directly.
   const timeoutMs = Math.min(parseDuration(timeout), TIMER_MS_MAX);
   if (timeoutMs === 0)
     throw new UsageError("--timeout must be greater than zero", "use a duration such as 5s");
-  const tls = await toTlsOptions(flags, environment);
-  const user = await toUser(flags, environment, readInput);
+  const tls = await toTlsOptions(flags, selection);
+  const user = await toUser(flags, selection, readInput, unattended);
+  const endpoints =
+    flags.endpoints?.join(",") ??
+    environmentSetting(environment, "ENDPOINTS") ??
+    context.endpoints?.join(",");
   return {
-    endpoints: flags.endpoints?.join(",") ?? environmentSetting(environment, "ENDPOINTS") ?? "127.0.0.1:2379",
+    endpoints: endpoints ?? "127.0.0.1:2379",
     timeoutMs,
     connectTimeoutMs: Math.min(timeoutMs, 2_000),
     // A user or script is waiting, so fail quickly if no server responds.
     retryRoundsMax: 1,
     ...(tls === undefined ? {} : { tls }),
     ...(user === undefined ? {} : { user }),
+    ...(context.namespace === undefined ? {} : { namespace: context.namespace }),
+    ...(context.readOnly && !flags["force-write"] ? { readOnly: true } : {}),
   };
 }
 
-async function toTlsOptions(
+/**
+ * Builds the options for `connect()` from the name of a context or a comma-separated list of endpoints, for
+ * commands that connect to two clusters. The TLS and user flags and their variables apply only to a list of
+ * endpoints, and a context uses only its own credentials. The current context never applies.
+ *
+ * @throws UsageError if `cluster` is a single word that names no context. A host needs a port or a dot.
+ */
+export async function toConnectOptionsFor(
+  cluster: string,
   flags: ConnectionFlagValues,
   environment: Environment,
+  readInput: ReadInput,
+): Promise<CliConnectOptions> {
+  const { config, timeout, "force-write": isForced } = flags;
+  const own = { config, timeout, "force-write": isForced };
+  const isContext =
+    isContextName(cluster) &&
+    (!cluster.includes(".") || (await loadContexts(config, environment)).contexts.has(cluster));
+  return isContext
+    ? toConnectOptions({ ...own, context: cluster }, withoutClusterVariables(environment), readInput)
+    : toConnectOptions({ ...flags, context: null, endpoints: [cluster] }, environment, readInput);
+}
+
+/**
+ * Reads the TLS files that the flags, the variables or the context name.
+ * @throws UsageError if a file is unusable, or if a certificate is given without its key.
+ */
+export async function toTlsOptions(
+  flags: ConnectionFlagValues,
+  { environment, context }: Selection,
 ): Promise<TlsOptions | undefined> {
-  const ca = flags.cacert ?? environmentSetting(environment, "CACERT");
-  const cert = flags.cert ?? environmentSetting(environment, "CERT");
-  const key = flags.key ?? environmentSetting(environment, "KEY");
-  const insecureSkipVerify = flags["insecure-skip-tls-verify"];
-  if ((cert === undefined) !== (key === undefined)) {
+  const givenCa = flags.cacert ?? environmentSetting(environment, "CACERT");
+  const givenCert = flags.cert ?? environmentSetting(environment, "CERT");
+  const givenKey = flags.key ?? environmentSetting(environment, "KEY");
+  if ((givenCert === undefined) !== (givenKey === undefined)) {
     throw new UsageError(
       "--cert and --key must be used together",
       "specify both --cert and --key, or neither",
     );
   }
-  if (ca === undefined && cert === undefined && !insecureSkipVerify) return undefined;
+  const insecureSkipVerify =
+    flags["insecure-skip-tls-verify"] ??
+    skipVerifyVariable(environment) ??
+    context.tls?.insecureSkipVerify ??
+    false;
+  const {
+    ca = context.tls?.ca,
+    cert = context.tls?.cert,
+    key = context.tls?.key,
+  } = { ca: givenCa, cert: givenCert, key: givenKey };
+  if (ca === undefined && cert === undefined && !insecureSkipVerify && context.tls === undefined)
+    return undefined;
+  const namesOf = (given: string | undefined) => (given === undefined ? contextPemFields : clientPemFlags);
   return {
     insecureSkipVerify,
-    ...(ca === undefined ? {} : { ca: await readCaFile(ca) }),
-    ...(cert === undefined || key === undefined ? {} : await readPair(cert, key)),
+    ...(ca === undefined ? {} : { ca: await readCaFile(ca, namesOf(givenCa)) }),
+    ...(cert === undefined || key === undefined ? {} : await readPair(cert, key, namesOf(givenCert))),
   };
+}
+
+const contextPemFields = { ca: "tls.ca", cert: "tls.cert", key: "tls.key" };
+
+/**
+ * Returns the value of the INSECURE_SKIP_TLS_VERIFY variable, or undefined if it is not set.
+ * @throws UsageError if the value is not a boolean.
+ */
+export function skipVerifyVariable(environment: Environment): boolean | undefined {
+  const value = environmentSetting(environment, "INSECURE_SKIP_TLS_VERIFY");
+  const isOn = value === undefined ? undefined : parseBoolean(value);
+  if (value === undefined || isOn !== undefined) return isOn;
+  throw new UsageError(
+    `invalid INSECURE_SKIP_TLS_VERIFY environment variable: ${JSON.stringify(value)}`,
+    "set METASTORE_INSECURE_SKIP_TLS_VERIFY or ETCDCTL_INSECURE_SKIP_TLS_VERIFY to true or false",
+  );
 }
 
 async function toUser(
   flags: ConnectionFlagValues,
-  environment: Environment,
-  readInput: (path: string) => Promise<Buffer>,
+  { environment, context }: Selection,
+  readInput: ReadInput,
+  unattended: AbortSignal | undefined,
 ): Promise<{ name: string; password: string } | undefined> {
-  const user = flags.user ?? environmentSetting(environment, "USER");
+  const user = flags.user ?? environmentSetting(environment, "USER") ?? context.user;
   const file = flags["password-file"];
   if (user === undefined) {
     if (file === undefined) return undefined;
@@ -187,14 +265,17 @@ async function toUser(
     }
     return { name, password: (await readInput(file)).toString("utf8").replace(/\r?\n$/, "") };
   }
-  const password = inName ?? environmentSetting(environment, "PASSWORD");
-  if (password === undefined) {
-    throw new UsageError(
-      `no password for user ${JSON.stringify(user)}`,
-      "use --password-file or set METASTORE_PASSWORD",
-    );
-  }
-  return { name, password };
+  const given = inName ?? environmentSetting(environment, "PASSWORD");
+  if (given !== undefined) return { name, password: given };
+  const { promptForPassword, runPasswordCommand } = await import("./contexts/password.ts");
+  if (name === context.user && context.passwordCommand !== undefined)
+    return { name, password: await runPasswordCommand(context.passwordCommand, unattended) };
+  const typed = unattended === undefined ? await promptForPassword(name) : undefined;
+  if (typed !== undefined) return { name, password: typed };
+  throw new UsageError(
+    `no password for user ${JSON.stringify(user)}`,
+    "use --password-file or set METASTORE_PASSWORD",
+  );
 }
 
 /**

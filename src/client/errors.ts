@@ -3,7 +3,7 @@
  * whether it can be retried.
  */
 
-import { type ErrorName, errorTable, type GrpcCode, grpcCode } from "../lib/errors.ts";
+import { type ErrorName, errorTable, type GrpcCode, grpcCode, readOnlyText } from "../lib/errors.ts";
 
 /** The canonical names of the gRPC status codes. */
 const statusNames = {
@@ -166,6 +166,11 @@ export function createError(fields: MetaStoreErrorFields): MetaStoreError {
 export function inContext(error: unknown, operation: string, key: () => string): unknown {
   const isLowLevel = error instanceof MetaStoreError && error.operation === undefined;
   return isLowLevel && !(error instanceof CompactedError) ? error.with({ operation, key: key() }) : error;
+}
+
+/** Returns the error for a write that a client with the `readOnly` option rejects. */
+export function readOnlyError(): MetaStoreError {
+  return new MetaStoreError({ grpc: grpcCode.permissionDenied, message: readOnlyText, endpoint: "" });
 }
 
 export const closedText = "the client is closed";

@@ -106,6 +106,14 @@ export interface ConnectOptions {
    * `leases`, `auth`, `cluster` and `maintenance`.
    */
   readonly namespace?: Bytes;
+  /**
+   * Rejects every call that would change the cluster, before it is sent, with the code `"PERMISSION_DENIED"`.
+   * That includes lease renewals, locks, administrative changes, and transactions with a write in any branch.
+   * This option prevents mistakes. To restrict what a user can do, use roles.
+   *
+   * @defaultValue `false`
+   */
+  readonly readOnly?: boolean;
   /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
   readonly onEvent?: (event: ConnectionEvent) => void;
 }
@@ -135,6 +143,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   connectTimeoutMs: kinds.above0,
   retryRoundsMax: kinds.above0,
   namespace: kinds.bytes,
+  readOnly: kinds.flag,
   onEvent: kinds.callback,
 };
 const tlsOptionKinds: OptionKinds<TlsOptions> = {
@@ -151,6 +160,7 @@ export interface ResolvedOptions {
   readonly retryRoundsMax: number;
   readonly tls: TlsOptions | undefined;
   readonly user: User | undefined;
+  readonly readOnly?: boolean;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
 }
 
@@ -174,6 +184,7 @@ export function resolveOptions(options: ConnectOptions): ResolvedOptions {
     retryRoundsMax: options.retryRoundsMax ?? Number.POSITIVE_INFINITY,
     tls: options.tls,
     user: options.user,
+    readOnly: options.readOnly === true,
     onEvent: options.onEvent,
   };
 }

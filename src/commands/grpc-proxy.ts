@@ -84,7 +84,10 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     if (ignored.length > 0) out.notice(`ignoring flags that have no effect: --${ignored.join(", --")}`);
     const tls = await tlsOf(flags);
     const syncMs = parseDuration(flags["endpoints-auto-sync-interval"]);
-    const { library, options } = await this.connect(flags);
+    // The proxy forwards requests unchanged, so it could enforce neither a namespace nor a read-only context.
+    if (flags.context !== undefined)
+      throw new UsageError("this proxy does not support --context", "name the members with --endpoints");
+    const { library, options } = await this.connect({ ...flags, context: null });
     assertNoCommonName(options);
     const stopped = stopRequested();
     const endpoints = library.parseEndpoints(options.endpoints ?? "127.0.0.1:2379");

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import "./harness/user-config.ts";
 
 // Property tests use a fixed seed so that a run is repeatable. `npm run test:extended` sets a new one each time.
 fc.configureGlobal({ seed: Number(process.env["METASTORE_SEED"] ?? 1) });

@@ -149,9 +149,10 @@ async function connectTo(service: DiscoveryService): Promise<MetaStoreClient> {
 
 async function tlsOf(tls: NonNullable<DiscoveryService["tls"]>) {
   const { caFile, certFile, keyFile, insecureSkipVerify } = tls;
+  const flags = { ca: "--discovery-cacert", cert: "--discovery-cert", key: "--discovery-key" };
   return {
-    ...(caFile === undefined ? {} : { ca: await readCaFile(caFile) }),
-    ...(certFile === undefined || keyFile === undefined ? {} : await readPair(certFile, keyFile)),
+    ...(caFile === undefined ? {} : { ca: await readCaFile(caFile, flags) }),
+    ...(certFile === undefined || keyFile === undefined ? {} : await readPair(certFile, keyFile, flags)),
     insecureSkipVerify,
   };
 }

@@ -11,6 +11,7 @@ type FlagKinds = Readonly<
     string,
     {
       readonly type: string;
+      readonly allowNo?: boolean | undefined;
       readonly char?: string | undefined;
       readonly aliases?: readonly string[] | undefined;
     }
@@ -18,7 +19,8 @@ type FlagKinds = Readonly<
 >;
 
 /**
- * Rewrites `--flag=true` to `--flag` and removes `--flag=false`. oclif would treat the value as a positional
+ * Rewrites `--flag=true` to `--flag` and removes `--flag=false`, or rewrites it to `--no-flag` if that exists.
+ * oclif would treat the value as a positional
  * argument, so `del --prefix=true` would delete a key named "true".
  * @throws UsageError if the value is not a boolean.
  */
@@ -30,6 +32,7 @@ export function normalizeBooleanFlags(argv: readonly string[], flags: FlagKinds)
     const [, flag = "", value] = /^(-[^=]+)=(.*)$/s.exec(word) ?? [];
     if (!names.has(flag)) words.push(word);
     else if (parseBooleanFlag(flag, value!)) words.push(flag);
+    else if (flags[names.get(flag)!]!.allowNo) words.push(`--no-${names.get(flag)}`);
     // The last occurrence wins, so "false" also removes earlier occurrences of the flag.
     else words = words.filter((each) => names.get(each) !== names.get(flag));
   }

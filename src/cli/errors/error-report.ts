@@ -4,6 +4,7 @@
  */
 
 import type { MetaStoreError } from "../../client/index.ts";
+import { readOnlyText } from "../../lib/errors.ts";
 import { escapeControls, escapeJsonControls } from "../output/escape.ts";
 import { withProgramName } from "../program-name.ts";
 import { CommandError, type ExitCode, exitCode } from "./exit-codes.ts";
@@ -173,6 +174,14 @@ const authErrorTexts = new Set([
 ]);
 
 function codeReport(error: MetaStoreError, at: string): CallText {
+  if (error.code === "PERMISSION_DENIED" && error.message.endsWith(readOnlyText)) {
+    return {
+      exitCode: exitCode.forbidden,
+      message: "the context is read-only, so the change was not sent",
+      why: undefined,
+      hint: "add --force-write to make the change anyway, or choose another context with --context",
+    };
+  }
   if (
     error.code === "UNAUTHENTICATED" ||
     error.code === "PERMISSION_DENIED" ||

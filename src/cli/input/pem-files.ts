@@ -4,14 +4,23 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { UsageError } from "../../lib/errors.ts";
 
+/** The names that error messages use for the sources of the three files. */
+export interface PemFlags {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+export const clientPemFlags: PemFlags = { ca: "--cacert", cert: "--cert", key: "--key" };
+
 /**
  * Reads a file of CA certificates, such as the one given with `--cacert`.
  * @throws UsageError if the file cannot be read or contains no certificate. OpenSSL would silently ignore
  *   such a file.
  */
-export async function readCaFile(path: string): Promise<Buffer> {
-  const pem = await readPem(path);
-  certificateIn(pem, "--cacert", path);
+export async function readCaFile(path: string, flags: PemFlags): Promise<Buffer> {
+  const pem = await readPem(path, flags.ca);
+  certificateIn(pem, flags.ca, path);
   return pem;
 }
 
@@ -19,30 +28,34 @@ export async function readCaFile(path: string): Promise<Buffer> {
  * Reads a certificate and its private key, such as those given with `--cert` and `--key`.
  * @throws UsageError if a file cannot be read or parsed, or if the key does not match the certificate.
  */
-export async function readPair(certPath: string, keyPath: string): Promise<{ cert: Buffer; key: Buffer }> {
-  const cert = await readPem(certPath);
-  const key = await readPem(keyPath);
-  if (!certificateIn(cert, "--cert", certPath).checkPrivateKey(privateKeyIn(key, keyPath))) {
+export async function readPair(
+  certPath: string,
+  keyPath: string,
+  flags: PemFlags,
+): Promise<{ cert: Buffer; key: Buffer }> {
+  const cert = await readPem(certPath, flags.cert);
+  const key = await readPem(keyPath, flags.key);
+  if (!certificateIn(cert, flags.cert, certPath).checkPrivateKey(privateKeyIn(key, flags.key, keyPath))) {
     throw new UsageError(
       `the key ${keyPath} does not match the certificate ${certPath}`,
-      "pass the private key of the --cert certificate to --key",
+      `pass the private key of the ${flags.cert} certificate to ${flags.key}`,
     );
   }
   return { cert, key };
 }
 
-async function readPem(path: string): Promise<Buffer> {
+async function readPem(path: string, flag: string): Promise<Buffer> {
   try {
     return await readFile(path);
   } catch (error) {
     throw new UsageError(
       `cannot read ${path}: ${(error as Error).message}`,
-      "check the path of the PEM file",
+      `check the path of the PEM file in ${flag}`,
     );
   }
 }
 
-function certificateIn(pem: Buffer, flag: "--cacert" | "--cert", path: string): X509Certificate {
+function certificateIn(pem: Buffer, flag: string, path: string): X509Certificate {
   try {
     return new X509Certificate(pem);
   } catch {
@@ -53,12 +66,12 @@ function certificateIn(pem: Buffer, flag: "--cacert" | "--cert", path: string): 
   }
 }
 
-function privateKeyIn(pem: Buffer, path: string): KeyObject {
+function privateKeyIn(pem: Buffer, flag: string, path: string): KeyObject {
   try {
     return createPrivateKey(pem);
   } catch {
     throw new UsageError(
-      `--key: ${path} contains no usable private key`,
+      `${flag}: ${path} contains no usable private key`,
       "specify a PEM file with a key that has no passphrase",
     );
   }

@@ -5,7 +5,7 @@ import type { SecureVersion } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { ConnectOptions, TlsOptions } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
-import { type ConnectionFlagValues, toConnectOptions } from "../flags.ts";
+import { type ConnectionFlagValues, toTlsOptions } from "../flags.ts";
 import { readCaFile, readPair } from "../input/pem-files.ts";
 import type { GrpcProxy } from "./grpc-proxy.ts";
 import type { ProxyTls } from "./proxy-listener.ts";
@@ -18,7 +18,7 @@ export const tlsVersions: Readonly<Record<string, SecureVersion>> = {
 };
 
 const RELOAD_INTERVAL_MS = 5_000;
-const noInput = (): Promise<Buffer> => Promise.resolve(Buffer.alloc(0));
+const pemFlags = { ca: "--trusted-ca-file", cert: "--cert-file", key: "--key-file" };
 
 export interface ListenerFlags {
   readonly "cert-file"?: string | undefined;
@@ -38,8 +38,8 @@ export async function tlsOf(flags: ListenerFlags): Promise<ProxyTls | undefined>
     );
   }
   return {
-    ...(await readPair(cert, key)),
-    ca: ca === undefined ? undefined : await readCaFile(ca),
+    ...(await readPair(cert, key, pemFlags)),
+    ca: ca === undefined ? undefined : await readCaFile(ca, pemFlags),
     minVersion: tlsVersions[flags["tls-min-version"]]!,
     maxVersion: tlsVersions[flags["tls-max-version"]]!,
   };
@@ -69,7 +69,7 @@ export function startCertificateReload(
   let last = first;
   const reload = async (): Promise<void> => {
     const listening = await tlsOf(flags);
-    const { tls: dialling } = await toConnectOptions(flags, process.env, noInput);
+    const dialling = await toTlsOptions(flags, { environment: process.env, context: {} });
     if (isDeepStrictEqual([listening, dialling], last)) return;
     if (dialling !== undefined) assertNoCommonName({ tls: dialling });
     last = [listening, dialling];

@@ -2,7 +2,7 @@
 
 import { toBytes } from "../../lib/bytes.ts";
 import { grpcCode } from "../../lib/errors.ts";
-import { closedText, MetaStoreError } from "../errors.ts";
+import { closedText, MetaStoreError, readOnlyError } from "../errors.ts";
 import { type Header, jsonable, toHeader } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds, type ResolvedOptions, timeoutMsOf } from "../options.ts";
 import type { EndpointPool } from "../transport/endpoint-pool.ts";
@@ -189,6 +189,7 @@ export class LeaseClient {
    */
   keepAlive(id: bigint): LeaseKeepAlive {
     checkArgument("leases.keepAlive", "the id", id, kinds.id);
+    if (this.#options.readOnly) throw readOnlyError();
     return this.#keepAliveStream.keep(id);
   }
 
@@ -203,6 +204,7 @@ export class LeaseClient {
    */
   async keepAliveOnce(id: bigint, options: Pick<CallOptions, "timeoutMs"> = {}): Promise<number> {
     checkArgument("leases.keepAliveOnce", "the id", id, kinds.id);
+    if (this.#options.readOnly) throw readOnlyError();
     checkOptions("leases.keepAliveOnce", options, { timeoutMs: kinds.above0 });
     const timeoutMs = timeoutMsOf(options, this.#options);
     // Only the call's timeout applies, not the lease's expiry time.

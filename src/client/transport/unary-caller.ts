@@ -8,6 +8,7 @@ import {
   isMemberUnavailable,
   type MetaStoreError,
   outcomeOfWrite,
+  readOnlyError,
 } from "../errors.ts";
 import { type CallOptions, type ResolvedOptions, timeoutMsOf } from "../options.ts";
 import { abortedFailure, unlessAborted } from "./abort.ts";
@@ -93,6 +94,7 @@ export class UnaryCaller {
     options: CallOptions & CallTarget = {},
     isRead: boolean = method.isRead,
   ): Promise<Response> {
+    if (this.#options.readOnly && !isRead) throw readOnlyError();
     if (!this.#isAllowedWhileClosing) this.#inFlight.assertOpen();
     this.#inFlight.begin();
     try {

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePorts } from "../../support/harness/index.ts";
+import { freePorts, noUserConfig } from "../../support/harness/index.ts";
 import { buildCli } from "./cli-build.ts";
 
 export interface Finished {
@@ -25,7 +25,7 @@ function environment(extra: Record<string, string>): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(METASTORE|ETCD|ETCDCTL|OCLIF|NODE_OPTIONS|NODE_V8|NO_COLOR|FORCE_COLOR)/.test(name),
   );
-  return { ...Object.fromEntries(inherited), ...extra };
+  return { ...Object.fromEntries(inherited), ...noUserConfig, ...extra };
 }
 
 /** Runs one command of the built CLI and waits for it to exit. */

@@ -18,4 +18,5 @@ export {
 } from "./raw-client.ts";
 export { buildRevision, hasRevision, type Revision } from "./revision.ts";
 export { type ProcessUsage, type ServerKind, type ServerOptions, ServerProcess } from "./server-process.ts";
+export { noUserConfig } from "./user-config.ts";
 export { Message, type WireKeyValue } from "./wire.ts";

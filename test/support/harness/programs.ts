@@ -4,6 +4,8 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
+// Every test program that locates the CLI loads this module, also outside Mocha.
+import "./user-config.ts";
 
 /** Absolute path of the repository's root directory. */
 export const repositoryRoot = fileURLToPath(new URL("../../..", import.meta.url));

@@ -4,7 +4,7 @@ import { normalizeBooleanFlags } from "../../../src/cli/dispatch/boolean-flags.t
 import { suggest } from "../../../src/cli/dispatch/suggestion.ts";
 import { formatErrorReport, toErrorJson, toErrorReport } from "../../../src/cli/errors/error-report.ts";
 import { CommandError, exitCode } from "../../../src/cli/errors/exit-codes.ts";
-import { defaultFormat, flagsFromEnvironment, formatOf, toConnectOptions } from "../../../src/cli/flags.ts";
+import { defaultFormat, formatOf, toConnectOptions } from "../../../src/cli/flags.ts";
 import { parseWholeNumber, targetFlags, toTarget } from "../../../src/cli/input/key-range-flags.ts";
 import { parseLeaseId } from "../../../src/cli/input/lease-id.ts";
 import { linesOf, readAll, readInput } from "../../../src/cli/input/stdin.ts";
@@ -15,7 +15,7 @@ import { AssertionError } from "../../../src/lib/assert.ts";
 import { grpcCode, StorageFailure, UsageError } from "../../../src/lib/errors.ts";
 import { formatDuration, parseDuration } from "../../../src/lib/settings.ts";
 
-const noFlags = { "insecure-skip-tls-verify": false };
+const noFlags = {};
 const noInput = async (): Promise<Buffer> => Buffer.alloc(0);
 
 describe("The CLI's handling of its command line and environment", () => {
@@ -31,20 +31,19 @@ describe("The CLI's handling of its command line and environment", () => {
     const etcdctl = { METASTORE_ENDPOINTS: "", ETCDCTL_ENDPOINTS: "c:1" };
     assert.equal((await toConnectOptions(noFlags, etcdctl, noInput)).endpoints, "c:1");
     assert.equal((await toConnectOptions(noFlags, {}, noInput)).endpoints, "127.0.0.1:2379");
-    assert.deepEqual(flagsFromEnvironment({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" }), [
-      "--insecure-skip-tls-verify",
-    ]);
-    const off = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "false", ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" };
+    const skips = async (variables: Record<string, string>, flags = {}) =>
+      (await toConnectOptions(flags, variables, noInput)).tls?.insecureSkipVerify;
+    const on = { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" };
+    assert.equal(await skips(on), true);
+    assert.equal(await skips(on, { "insecure-skip-tls-verify": false }), undefined);
+    const off = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "false", ...on };
     for (const none of [{}, off, { METASTORE_INSECURE_SKIP_TLS_VERIFY: "" }])
-      assert.deepEqual(flagsFromEnvironment(none), []);
+      assert.equal(await skips(none), undefined);
     const invalid = { METASTORE_INSECURE_SKIP_TLS_VERIFY: "yes" };
-    assert.throws(
-      () => flagsFromEnvironment(invalid),
-      /invalid INSECURE_SKIP_TLS_VERIFY environment variable: "yes"/,
-    );
+    await assert.rejects(skips(invalid), /invalid INSECURE_SKIP_TLS_VERIFY environment variable: "yes"/);
   });
 
-  it("reads the password from --user, a file or the environment, and never prompts", async () => {
+  it("reads the password from --user, a file or the environment, and fails without one", async () => {
     const readPassword = async (): Promise<Buffer> => Buffer.from("secret\n");
     const user = async (flags: object, environment: Record<string, string> = {}) =>
       (await toConnectOptions({ ...noFlags, ...flags }, environment, readPassword)).user;

@@ -5,7 +5,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { findProgram } from "../../support/harness/index.ts";
+import { findProgram, noUserConfig } from "../../support/harness/index.ts";
 
 /**
  * A Python script that creates a terminal of the given size, runs a command in it, and relays data between
@@ -104,7 +104,7 @@ export class PseudoTerminal {
     );
     return new PseudoTerminal(
       spawn("python3", ["-c", script, String(rows), String(columns), ...command], {
-        env: { ...Object.fromEntries(inherited), TERM: "xterm-256color", ...env },
+        env: { ...Object.fromEntries(inherited), ...noUserConfig, TERM: "xterm-256color", ...env },
         stdio: ["pipe", "pipe", "pipe"],
       }),
     );

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { readCaFile, readPair } from "../../../../src/cli/input/pem-files.ts";
+import { clientPemFlags, readCaFile, readPair } from "../../../../src/cli/input/pem-files.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
 const pem = (name: string): string =>
@@ -20,12 +20,21 @@ describe("readCaFile and readPair", () => {
     const usageError = (message: RegExp) => (error: unknown) =>
       error instanceof UsageError && message.test(error.message);
     await assert.rejects(
-      readCaFile(key),
+      readCaFile(key, clientPemFlags),
       usageError(/^--cacert: .*localhost.key.pem contains no certificate$/),
     );
-    await assert.rejects(readPair(key, key), usageError(/^--cert: .* contains no certificate$/));
-    await assert.rejects(readPair(cert, cert), usageError(/^--key: .* contains no usable private key/));
-    await assert.rejects(readPair(cert, join(folder, "none")), usageError(/^cannot read .*none/));
+    await assert.rejects(
+      readPair(key, key, clientPemFlags),
+      usageError(/^--cert: .* contains no certificate$/),
+    );
+    await assert.rejects(
+      readPair(cert, cert, clientPemFlags),
+      usageError(/^--key: .* contains no usable private key/),
+    );
+    await assert.rejects(
+      readPair(cert, join(folder, "none"), clientPemFlags),
+      usageError(/^cannot read .*none/),
+    );
   });
 
   it("reject a key that does not match the certificate", async () => {
@@ -33,9 +42,9 @@ describe("readCaFile and readPair", () => {
     const { privateKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
     writeFileSync(other, privateKey.export({ type: "pkcs8", format: "pem" }));
     await assert.rejects(
-      readPair(cert, other),
+      readPair(cert, other, clientPemFlags),
       /other.pem does not match the certificate .*localhost.cert.pem/,
     );
-    assert.ok((await readPair(cert, key)).key.length > 0);
+    assert.ok((await readPair(cert, key, clientPemFlags)).key.length > 0);
   });
 });

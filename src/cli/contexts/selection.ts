@@ -1,0 +1,87 @@
+/**
+ * Decides which context applies to a command, and which of its settings. The YAML parser is loaded only if
+ * the config file exists and is needed.
+ */
+
+import { existsSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import { UsageError } from "../../lib/errors.ts";
+import { type Environment, environmentSetting } from "../../lib/settings.ts";
+import { configPathOf } from "./config-path.ts";
+import { type Context, type Contexts, contextNamed } from "./context.ts";
+
+/** The flags that determine the context. */
+export interface SelectionFlags {
+  /** The name of a context. With null, no context applies. */
+  readonly context?: string | null | undefined;
+  readonly config?: string | undefined;
+  readonly endpoints?: readonly string[] | undefined;
+}
+
+/** The sources of connection settings that rank below the flags. */
+export interface Selection {
+  /** The variables that apply. They take precedence over the context. */
+  readonly environment: Environment;
+  /** The settings of the context that apply, with absolute paths. Empty if no context applies. */
+  readonly context: Partial<Context>;
+}
+
+/**
+ * Returns the contexts in the config file.
+ * @throws UsageError if the file is unusable, or if `flag` names a file that does not exist.
+ */
+export async function loadContexts(flag: string | undefined, environment: Environment): Promise<Contexts> {
+  const path = configPathOf(flag, environment);
+  if (path !== undefined && existsSync(path)) return (await import("./config-file.ts")).readContexts(path);
+  if (flag === undefined) return { current: undefined, contexts: new Map() };
+  throw new UsageError(
+    `the config file ${JSON.stringify(flag)} does not exist`,
+    "check the path in --config",
+  );
+}
+
+/**
+ * Selects the context. The first of these chooses the servers: `--endpoints`, `--context`, the ENDPOINTS
+ * variable, METASTORE_CONTEXT, and the current context of the config file.
+ * @throws UsageError if the config file is unusable or the context does not exist.
+ */
+export async function selectContext(flags: SelectionFlags, environment: Environment): Promise<Selection> {
+  const none = { environment, context: {} };
+  if (flags.context === null) return none;
+  const hasVariable = environmentSetting(environment, "ENDPOINTS") !== undefined;
+  const hasOtherEndpoints = flags.endpoints !== undefined || (hasVariable && flags.context === undefined);
+  const requested = flags.context ?? (environment["METASTORE_CONTEXT"] || undefined);
+  if (requested === undefined && hasOtherEndpoints) return none;
+  const file = await loadContexts(flags.config, environment);
+  const name = requested ?? file.current;
+  if (name === undefined) return none;
+  const directory = dirname(configPathOf(flags.config, environment) ?? "");
+  const context = withAbsolutePaths(contextNamed(file, name), directory, environment);
+  if (hasOtherEndpoints) return { environment, context: withoutCredentials(context) };
+  // Variables that are set together with an ENDPOINTS variable describe that other cluster.
+  return { environment: hasVariable ? withoutClusterVariables(environment) : environment, context };
+}
+
+/** Returns the settings of a context that are safe to use with servers that the context does not list. */
+function withoutCredentials({ namespace, readOnly, timeout, tls }: Context): Partial<Context> {
+  return { namespace, readOnly, timeout, tls: tls && { ca: tls.ca } };
+}
+
+/** Removes the variables that hold the address, TLS settings and credentials of a cluster. */
+export function withoutClusterVariables(environment: Environment): Environment {
+  const pattern = /^(METASTORE|ETCDCTL)_(ENDPOINTS|CACERT|CERT|KEY|INSECURE_SKIP_TLS_VERIFY|USER|PASSWORD)$/;
+  return Object.fromEntries(Object.entries(environment).filter(([name]) => !pattern.test(name)));
+}
+
+/** Resolves the context's paths against the config file's directory. `~/` is the home directory. */
+function withAbsolutePaths(context: Context, directory: string, environment: Environment): Context {
+  const { tls } = context;
+  if (tls === undefined) return context;
+  const home = environment["HOME"] ?? environment["USERPROFILE"] ?? "~";
+  const absolute = (path: string | undefined) =>
+    path && (path.startsWith("~/") ? resolve(home, path.slice(2)) : resolve(directory, path));
+  return {
+    ...context,
+    tls: { ...tls, ca: absolute(tls.ca), cert: absolute(tls.cert), key: absolute(tls.key) },
+  };
+}
