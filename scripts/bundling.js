@@ -11,6 +11,10 @@ export const commonOptions = {
   logLevel: "warning",
 };
 
+/** The first line of an ES module that calls `require()`. */
+export const defineRequire =
+  'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);';
+
 /**
  * Keeps code out of the bundles that our dependencies load only for features that MetaStore does not use. Loading
  * an excluded module throws, as it would if the package were not installed, so that it cannot misbehave silently.

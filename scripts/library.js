@@ -6,7 +6,7 @@ import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
-import { commonOptions, excludeUnusedModules } from "./bundling.js";
+import { commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
 
 const repository = fileURLToPath(new URL("..", import.meta.url));
 
@@ -32,7 +32,16 @@ const sharedBundles = (serverPath) => ({
   name: "shared-bundles",
   setup(bundle) {
     bundle.onResolve({ filter: /^\.\.\/index\.ts$/ }, () => ({ path: "../index.js", external: true }));
-    bundle.onResolve({ filter: /^\.\.\/server\/index\.ts$/ }, () => ({ path: serverPath, external: true }));
+    // The server is loaded with require() even by the ES module. An import would make Node scan the whole file
+    // for its exports, which takes longer than loading it.
+    bundle.onResolve({ filter: /^\.\.\/server\/index\.ts$/ }, () => ({
+      path: "server",
+      namespace: "required",
+    }));
+    bundle.onLoad({ filter: /.*/, namespace: "required" }, () => ({
+      contents: `module.exports = require("${serverPath}");`,
+    }));
+    bundle.onResolve({ filter: /\/server\.cjs$/ }, ({ path }) => ({ path, external: true }));
   },
 });
 
@@ -62,6 +71,7 @@ async function buildTesting(dist) {
       entryPoints: [join(repository, "src/testing/index.ts")],
       outdir: join(dist, folder),
       format,
+      banner: format === "esm" ? { js: defineRequire } : {},
       plugins: [sharedBundles(serverPath)],
     });
   }

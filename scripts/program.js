@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { commonOptions, excludeUnusedModules } from "./bundling.js";
+import { commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
 
 const source = fileURLToPath(new URL("../src", import.meta.url));
 
@@ -64,9 +64,7 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     define: { "process.env.NODE_ENV": '"production"' },
     plugins: [excludeUnusedModules],
     metafile: true,
-    banner: {
-      js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);',
-    },
+    banner: { js: defineRequire },
   });
   const files = [metafile, screen.metafile].flatMap(({ inputs }) => Object.keys(inputs));
   writeFileSync(join(dist, "licenses.txt"), licensesOf(files));
