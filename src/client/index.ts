@@ -38,6 +38,7 @@ export type {
 } from "./follow/follow.ts";
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
 export { type Codec, type Entry, json, type SchemaResult, type StandardSchema, text } from "./keys/codec.ts";
+export { type OldestRevision, TimeCompactedError } from "./keys/commit-times.ts";
 export { ConflictError, ExistsError, InvalidValueError, NotFoundError } from "./keys/errors.ts";
 export type { Listing, ListOptions, Page } from "./keys/list.ts";
 export type { GetOptions } from "./keys/read.ts";

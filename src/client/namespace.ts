@@ -10,6 +10,7 @@ import { Session } from "./concurrency/session.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
 import { type Codec, checkCodec, text } from "./keys/codec.ts";
+import { commitTimes, type OldestRevision, oldest, revisionAt } from "./keys/commit-times.ts";
 import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
 import { type GetOptions, readKey } from "./keys/read.ts";
 import { View } from "./keys/view.ts";
@@ -162,6 +163,49 @@ export class Namespace {
   list(target: KeyTarget, options: ListOptions = {}): Listing {
     checkTarget("list", target);
     return listKeys(this.#scope, target, options);
+  }
+
+  /**
+   * Returns the latest revision that was committed at or before a time. Every member returns the same revision.
+   *
+   * The cluster records the time of the first write in each second, and the later writes of that second share
+   * it. The result can therefore include writes from the rest of the second that `time` lies in.
+   *
+   * @param time - The time, by the cluster's clock. A time in the future gives the current revision.
+   * @param options - Timeout and cancellation.
+   * @returns The revision.
+   * @throws {@link TimeCompactedError} if the time is before the retained history.
+   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd, or if some member of the
+   *   cluster runs a release that does not record commit times.
+   */
+  revisionAt(time: Date, options: CallOptions = {}): Promise<number> {
+    return this.#scope.run("revisionAt", allKeys, () => revisionAt(this.#scope, "revisionAt", time, options));
+  }
+
+  /**
+   * Returns the times at which revisions were committed, accurate to the second. A later revision never has an
+   * earlier time.
+   *
+   * @param revisions - Any number of revisions, in any order.
+   * @param options - The timeout of each request, and cancellation. A long list takes several requests.
+   * @returns The time of each revision. It is undefined if the revision is compacted, does not exist yet, or was
+   *   committed before the cluster began to record times.
+   * @throws {@link MetaStoreError} with `code` `"UNIMPLEMENTED"` if the server is etcd, or if some member of the
+   *   cluster runs a release that does not record commit times.
+   */
+  commitTimes(revisions: readonly number[], options: CallOptions = {}): Promise<(Date | undefined)[]> {
+    return commitTimes(this.#scope, revisions, options);
+  }
+
+  /**
+   * Returns the oldest revision that can be read. With etcd, the time is undefined, and the user needs permission
+   * to read the whole namespace.
+   *
+   * @param options - Timeout and cancellation.
+   * @returns The revision and its commit time.
+   */
+  oldest(options: CallOptions = {}): Promise<OldestRevision> {
+    return oldest(this.#scope, options);
   }
 
   /**

@@ -47,6 +47,11 @@ export const kinds = {
   },
   signal: { description: "an AbortSignal", matches: (value) => value instanceof AbortSignal },
   object: { description: "an object", matches: (value) => typeof value === "object" && value !== null },
+  date: {
+    description: "a valid Date",
+    matches: (value): boolean => types.isDate(value) && !Number.isNaN(value.getTime()),
+  },
+  list: { description: "an array", matches: Array.isArray },
   texts: {
     description: "a string or an array of strings",
     matches: (value) => [value].flat().every((text) => typeof text === "string"),

@@ -7,6 +7,7 @@ export * from "./messages.ts";
 export { decoder, encoder } from "./protobuf/codec.ts";
 export { Reader } from "./protobuf/wire-reader.ts";
 export { Writer } from "./protobuf/wire-writer.ts";
+export * from "./services/commit-times-codec.ts";
 export * from "./services/header-codec.ts";
 export * from "./services/health-codec.ts";
 export * from "./services/key-value-codec.ts";

@@ -329,6 +329,8 @@ export const limits = {
    * keepalive instead.
    */
   httpSocketIdleTimeoutMs: 120_000,
+  /** Maximum number of revisions whose commit times one request may ask for. The client splits longer lists. */
+  commitTimesPerRequestMax: 10_000,
 } as const;
 
 assert(

@@ -4,9 +4,10 @@ import { EMPTY, keyAfter } from "../../lib/bytes.ts";
 import { MetaStoreError } from "../errors.ts";
 import { KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { checkAt, revisionAt } from "./commit-times.ts";
 
 /** Options of {@link Namespace.list}. `timeoutMs` applies to each page. */
 export interface ListOptions extends CallOptions {
@@ -16,6 +17,13 @@ export interface ListOptions extends CallOptions {
    * @defaultValue The store's revision when the first page is read
    */
   readonly revision?: number;
+  /**
+   * Reads the keys as they were at this time (see {@link Namespace.revisionAt}). It cannot be combined with
+   * `revision`, and etcd does not support it.
+   *
+   * @defaultValue The present
+   */
+  readonly at?: Date;
   /**
    * Returns the keys with empty values.
    *
@@ -54,6 +62,7 @@ export interface Listing extends AsyncIterable<KeyValue> {
 export const listOptionKinds: OptionKinds<ListOptions> = {
   ...callOptionKinds,
   revision: kinds.whole,
+  at: kinds.date,
   keysOnly: kinds.flag,
   pageSize: kinds.count,
 };
@@ -68,6 +77,7 @@ const pageGrowthMax = 8;
 /** Validates the options and returns a listing. Nothing is read until the listing is iterated. */
 export function listKeys(scope: Scope, target: KeyTarget, options: ListOptions): Listing {
   checkOptions("list", options, listOptionKinds);
+  checkAt("list", options);
   const pages = () => readPages(scope, "list", target, options);
   return {
     pages,
@@ -86,8 +96,12 @@ export async function* readPages(
   scope: Scope,
   operation: string,
   target: KeyTarget,
-  { pageSize = 1_000, revision = 0, ...options }: ListOptions,
+  { pageSize = 1_000, revision = 0, at, ...options }: ListOptions,
 ): AsyncGenerator<Page, void> {
+  if (at !== undefined) {
+    const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+    revision = await scope.run(operation, target, () => revisionAt(scope, operation, at, callOptions()));
+  }
   let { key, rangeEnd } = toInterval(target);
   let limit = Math.min(firstPageSize, pageSize);
   let count: number | undefined;

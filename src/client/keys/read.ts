@@ -3,16 +3,26 @@
 import { type Bytes, checkKey } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { RangeOptions } from "../kv/requests.ts";
-import { type CallOptions, callOptionKinds } from "../options.ts";
+import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { checkAt, revisionAt } from "./commit-times.ts";
 
 /** Options of {@link Namespace.get}. */
-export interface GetOptions extends CallOptions, Pick<RangeOptions, "revision" | "serializable"> {}
+export interface GetOptions extends CallOptions, Pick<RangeOptions, "revision" | "serializable"> {
+  /**
+   * Reads the key as it was at this time (see {@link Namespace.revisionAt}). It cannot be combined with
+   * `revision`, and etcd does not support it.
+   *
+   * @defaultValue The present
+   */
+  readonly at?: Date;
+}
 
 const getOptionKinds: OptionKinds<GetOptions> = {
   ...callOptionKinds,
   revision: kinds.whole,
+  at: kinds.date,
   serializable: kinds.flag,
 };
 
@@ -20,5 +30,14 @@ const getOptionKinds: OptionKinds<GetOptions> = {
 export async function readKey(scope: Scope, key: Bytes, options: GetOptions): Promise<KeyValue | undefined> {
   checkKey("get", key);
   checkOptions("get", options, getOptionKinds);
-  return (await scope.run("get", key, () => scope.kv.range(key, options))).kvs[0];
+  checkAt("get", options);
+  const { at, ...rangeOptions } = options;
+  const read = async () => {
+    if (at === undefined) return scope.kv.range(key, rangeOptions);
+    const callOptions = sharedDeadline(options, scope.parts.timeoutMs);
+    const revision = await revisionAt(scope, "get", at, callOptions());
+    // A serializable read could reach a member that does not have the revision yet.
+    return scope.kv.range(key, { ...callOptions(), revision });
+  };
+  return (await scope.run("get", key, read)).kvs[0];
 }

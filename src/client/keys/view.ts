@@ -9,6 +9,7 @@ import type { Scope } from "../scope.ts";
 import { backoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Codec, decodeEntry, type Entry, encodeValue } from "./codec.ts";
+import { checkAt } from "./commit-times.ts";
 import { ConflictError, NotFoundError } from "./errors.ts";
 import { type ListOptions, listOptionKinds, readPages } from "./list.ts";
 import { type GetOptions, readKey } from "./read.ts";
@@ -173,6 +174,7 @@ export class View<T> {
   list(options: Omit<ListOptions, "keysOnly"> = {}): AsyncIterable<Entry<T>> {
     const { keysOnly: _, ...optionKinds } = listOptionKinds;
     checkOptions("list", options, optionKinds);
+    checkAt("list", options);
     const scope = this.#scope;
     const codec = this.#codec;
     return {

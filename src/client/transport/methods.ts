@@ -93,4 +93,10 @@ export const methods = {
     codec.decodeHeaderOnlyResponse,
   ),
   defragment: unary("Maintenance/Defragment", false, encodeEmpty, codec.decodeHeaderOnlyResponse),
+  commitTimes: {
+    path: "/metastorepb.History/CommitTimes",
+    isRead: true,
+    encode: codec.encodeCommitTimesRequest,
+    decode: codec.decodeCommitTimesResponse,
+  },
 } as const;
