@@ -15,6 +15,7 @@ import type { Compare, RequestOp } from "../kv/messages.ts";
 import { compare, op } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
 import { abortWith, onAbort, pause, unlessAborted } from "../transport/abort.ts";
+import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 
 /** Options of {@link Namespace.atomic}. */
@@ -39,9 +40,6 @@ export interface TransactionPutOptions {
    */
   readonly lease?: bigint;
 }
-
-/** Maximum delay between two attempts, in milliseconds. */
-const retryDelayMsMax = 5_000;
 
 /**
  * The reads and writes of one attempt of {@link Namespace.atomic}.
@@ -214,7 +212,7 @@ export async function runAtomic<T>(
       const startedAtMs = performance.now();
       const outcome = await new Transaction(scope, signal).attempt(body);
       if (outcome !== undefined) return outcome.result;
-      await backOff(retryDelayMs(attempts, performance.now() - startedAtMs), signal, scope.closing);
+      await backOff(conflictBackoffMs(attempts, performance.now() - startedAtMs), signal, scope.closing);
     }
   } catch (error) {
     const isUnknown = error instanceof MetaStoreError && error.outcome === "unknown";
@@ -232,14 +230,6 @@ export async function runAtomic<T>(
     endpoint: "",
     cause: options.signal?.reason,
   });
-}
-
-/**
- * Returns a random delay before the next attempt, in milliseconds. Its limit doubles with each attempt and is
- * proportional to the attempt's duration, because that is the window in which two transactions conflict.
- */
-function retryDelayMs(attempts: number, attemptMs: number): number {
-  return Math.random() * Math.min(retryDelayMsMax, Math.max(attemptMs, 1) * 2 ** attempts);
 }
 
 /** Waits before the next attempt. The wait ends early when the client begins to close, so as not to delay it. */

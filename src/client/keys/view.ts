@@ -6,7 +6,7 @@ import { allKeys, checkKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
-import { backoffMs } from "../transport/backoff.ts";
+import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Codec, decodeEntry, type Entry, encodeValue } from "./codec.ts";
 import { checkAt } from "./commit-times.ts";
@@ -139,14 +139,15 @@ export class View<T> {
     };
     return scope.run("update", key, async () => {
       for (let round = 1; ; round++) {
+        const startedAtMs = performance.now();
         try {
           return await attempt();
         } catch (error) {
           const isOwnConflict = error instanceof ConflictError && error.key === scope.fullKey(key);
-          const delayMs = backoffMs(round) * Math.random();
           // A write that starts just before the deadline would time out with an unknown outcome.
-          if (!isOwnConflict || callOptions().timeoutMs < delayMs + lastAttemptMs) throw error;
-          await sleep(delayMs);
+          const spareMs = callOptions().timeoutMs - lastAttemptMs;
+          if (!isOwnConflict || spareMs <= 0) throw error;
+          await sleep(Math.min(conflictBackoffMs(round, performance.now() - startedAtMs), spareMs / 4));
         }
       }
     });

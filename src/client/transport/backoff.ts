@@ -16,6 +16,18 @@ export function backoffMs(round: number): number {
   return ceilingMs * (0.5 + Math.random() / 2);
 }
 
+/** Maximum delay before a transaction that met a concurrent change is tried again, in milliseconds. */
+const conflictDelayMsMax = 5_000;
+
+/**
+ * Returns a random delay before a transaction that met a concurrent change is tried again, in milliseconds.
+ * The delay's limit doubles with each attempt. It is also proportional to the attempt's duration, because two
+ * transactions conflict only if they overlap in time.
+ */
+export function conflictBackoffMs(attempts: number, attemptMs: number): number {
+  return Math.random() * Math.min(conflictDelayMsMax, Math.max(attemptMs, 1) * 2 ** attempts);
+}
+
 /** Returns a copy of `items` in random order. */
 export function shuffled<T>(items: readonly T[]): T[] {
   const rest = [...items];

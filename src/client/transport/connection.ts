@@ -47,6 +47,8 @@ const channelOptions = {
   // A private subchannel pool ensures that closing the client closes its sockets.
   "grpc.use_local_subchannel_pool": 1,
   "grpc.enable_http_proxy": 0,
+  // The statistics for gRPC's channelz service are not exposed, and collecting them slows down every call.
+  "grpc.enable_channelz": 0,
   "grpc.service_config_disable_resolution": 1,
 };
 
