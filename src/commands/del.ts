@@ -8,10 +8,12 @@ import {
   countText,
   ExplainedError,
   exitCode,
+  shellWord,
   targetFlags,
   toLine,
   toPutRecord,
   toTarget,
+  wholeNumberFlag,
 } from "../cli/index.ts";
 import type { DeleteResult, KeyTarget, KeyValue, MetaStoreError } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
@@ -22,13 +24,16 @@ export default class Del extends ConnectedCommand {
   static override description =
     `Each argument is a separate key, never the end of a range. The keys are deleted in one transaction per ${limits.txnOpsMax} keys. To delete a range, use --prefix, --from-key or --range-end.
 
-Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. An empty key with --prefix or --from-key deletes all keys and requires --yes.`;
+Prints the number of keys deleted. A missing key is not an error unless --must-exist is set. An empty key with --prefix or --from-key deletes all keys and requires --yes.
+
+With --if-rev or --if-value, one key is deleted only if the condition holds. Otherwise the exit code is 6.`;
   static override hiddenAliases = ["delete", "rm"];
   static override examples = [
     "<%= config.bin %> <%= command.id %> /config/color",
     "<%= config.bin %> <%= command.id %> key1 key2 key3",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --dry-run",
     "<%= config.bin %> <%= command.id %> a --range-end c --prev",
+    "<%= config.bin %> <%= command.id %> /jobs/42/owner --if-value worker-1",
   ];
   static override args = {
     keys: Args.string({
@@ -46,6 +51,12 @@ Prints the number of keys deleted. A missing key is not an error unless --must-e
       exclusive: ["prefix", "from-key"],
     }),
     prev: Flags.boolean({ description: "Print the deleted keys and values.", aliases: ["prev-kv"] }),
+    "if-rev": wholeNumberFlag("Delete the key only if it was last modified at this revision.", "<revision>"),
+    "if-value": Flags.string({
+      description: "Delete the key only if it currently has this value.",
+      helpValue: "<text>",
+      exclusive: ["if-rev"],
+    }),
     "must-exist": Flags.boolean({
       description:
         "Exit with code 3 if a key does not exist or the range is empty. Existing keys are still deleted.",
@@ -68,12 +79,17 @@ Prints the number of keys deleted. A missing key is not an error unless --must-e
     if (isRange && keys[0] === "" && flags["range-end"] === undefined && !flags.yes && !flags["dry-run"]) {
       throw new UsageError("this would delete every key in the store", "add --yes to confirm");
     }
+    const isConditional = flags["if-rev"] !== undefined || flags["if-value"] !== undefined;
+    if (isConditional && (isRange || keys.length > 1)) {
+      throw new UsageError("--if-rev and --if-value apply to exactly one key", "for several keys, use txn");
+    }
     const connected = await this.connect(flags);
     const targets = keys.map((key) => toTarget(connected.library, key, flags["range-end"], flags));
     const isReporting = flags.prev || flags["dry-run"];
-    const result = flags["dry-run"]
-      ? await preview(connected, targets)
-      : await remove(connected, targets, flags.prev);
+    let result: DeleteResult;
+    if (isConditional) result = await removeIf(connected, keys[0]!, flags);
+    else if (flags["dry-run"]) result = await preview(connected, targets);
+    else result = await remove(connected, targets, flags.prev);
     if (out.isJson) {
       await out.json({
         revision: result.header.revision,
@@ -100,6 +116,44 @@ function notFound(keys: readonly string[], isRange: boolean, missing: number): C
   if (isRange) message = `no keys in the range starting at ${key}`;
   else if (keys.length > 1) message = `${missing} of ${keys.length} keys did not exist`;
   return new CommandError("NOT_FOUND", exitCode.notFound, message);
+}
+
+/** Deletes one key if the condition in the flags holds. A dry run checks the condition and reads the key. */
+async function removeIf(
+  { client, library: { compare, op } }: Connected,
+  key: string,
+  flags: {
+    readonly "if-rev"?: number | undefined;
+    readonly "if-value"?: string | undefined;
+    readonly "dry-run": boolean;
+    readonly prev: boolean;
+  },
+): Promise<DeleteResult> {
+  const value = flags["if-value"];
+  const { header, succeeded, responses } = await client
+    .txn()
+    .if(
+      value === undefined
+        ? compare.modRevision(key).equals(flags["if-rev"]!)
+        : compare.value(key).equals(value),
+    )
+    .do(flags["dry-run"] ? op.range(key) : op.delete(key, { previous: flags.prev }))
+    .else(op.range(key, { keysOnly: true }))
+    .commit();
+  const [response] = responses;
+  if (response?.kind === "delete") return { ...response, header };
+  const found = response?.kind === "range" ? response.kvs : [];
+  if (succeeded) return { header, deleted: found.length, previous: found };
+  let state = `was last modified at revision ${found[0]?.modRevision}`;
+  if (found.length === 0) state = "does not exist";
+  else if (value !== undefined) state = "has a different value";
+  const message = `nothing was deleted: key ${JSON.stringify(key)} ${state}`;
+  throw new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    message,
+    `metastore get ${shellWord(key)}`,
+  );
 }
 
 async function remove(

@@ -17,6 +17,11 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^still available/m,
   ],
   "docs/guides/scripting.md": [/^blue$/m, /"code":"NOT_FOUND"/, /^using the default$/m, /^already claimed$/m],
+  "docs/guides/bulk-editing.md": [
+    /^└── db\/$/m,
+    /^\+db2.internal$/m,
+    /^0 created, 0 updated, 1 deleted, 2 unchanged$/m,
+  ],
   "docs/guides/http-api.md": [/^ETag: "2"/m, /^HTTP\/1.1 412/m, /"more":true/, /"value":"YmFy"/],
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };

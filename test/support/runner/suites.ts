@@ -90,6 +90,10 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
       ...mocha(...matching(/^test\/contract\/client\/(follow-restore|atomic)\.test/)),
     ],
   },
+  {
+    name: "Bulk commands with a million keys",
+    command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/bulk/scale.test.ts")],
+  },
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {

@@ -1,0 +1,161 @@
+/** Opens a key's value in the user's editor and saves it by compare-and-swap. */
+
+import { isUtf8 } from "node:buffer";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, readFile, rm, truncate, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { KeyValue, MetaStoreError } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import type { Connected } from "../base-command.ts";
+import { shellWord } from "../cluster/join-instructions.ts";
+import { callReport } from "../errors/error-report.ts";
+import { CommandError, type ExitCode, exitCode, exitSignals } from "../errors/exit-codes.ts";
+import { ExplainedError } from "../errors/explained-error.ts";
+
+export interface EditOptions {
+  /** A shell command, to which the file name is appended. */
+  readonly editor: string;
+  /** Keeps a final newline that the original value did not have. */
+  readonly keepsNewline: boolean;
+}
+
+/**
+ * Edits a key, and returns the revision of the write, or undefined if the text was not changed. The temporary
+ * file is removed only if it holds nothing new, and every error after a change names the file.
+ */
+export async function editKey(
+  connected: Connected,
+  key: string,
+  options: EditOptions,
+): Promise<number | undefined> {
+  const current = await connected.client.get(key);
+  const original = current?.value ?? Buffer.alloc(0);
+  if (!isUtf8(original) || original.includes(0)) {
+    throw new UsageError(
+      `the value of ${JSON.stringify(key)} is binary, and a text editor could corrupt it`,
+      `metastore get ${shellWord(key)} --raw > FILE, change the file, and store it with put --file`,
+    );
+  }
+  // Only the owner can enter this directory, which also protects the editor's swap and backup files.
+  const folder = await mkdtemp(join(tmpdir(), "metastore-edit-"));
+  // The file is named after the key, so that the editor can choose its syntax from the extension.
+  const file = join(folder, /\w[\w.-]{0,99}$/.exec(key)?.[0] ?? "value");
+  await writeFile(file, original, { mode: 0o600 });
+  const signals = new EditSignals();
+  try {
+    const failure = await signals.runEditor(options.editor, file);
+    const edited = await readEdited(file, options.keepsNewline || original.at(-1) === 0x0a);
+    const isChanged = !edited.equals(original);
+    if (failure !== undefined) {
+      if (!isChanged) await rm(folder, { recursive: true, force: true });
+      const message = `nothing was stored: ${failure}${isChanged ? `; ${keptText(file)}` : ""}`;
+      const hint = isChanged ? storeCommand(key, file, current) : "set VISUAL or EDITOR to your editor";
+      throw new CommandError("EDITOR", signals.exitCode ?? exitCode.runtime, message, hint);
+    }
+    const revision = isChanged ? await save(connected, { key, current, edited, file }, signals) : undefined;
+    // A failure to clean up must not turn a successful write into an error.
+    await rm(folder, { recursive: true, force: true }).catch(() => undefined);
+    return revision;
+  } finally {
+    signals.close();
+  }
+}
+
+/** Reads the edited file. Unless `keepsNewline` is set, removes one final newline, from the file too. */
+async function readEdited(file: string, keepsNewline: boolean): Promise<Buffer> {
+  const text = await readFile(file);
+  if (keepsNewline || text.at(-1) !== 0x0a) return text;
+  await truncate(file, text.length - 1);
+  return text.subarray(0, -1);
+}
+
+interface Edit {
+  readonly key: string;
+  /** The key as it was when the editor opened. */
+  readonly current: KeyValue | undefined;
+  readonly edited: Buffer;
+  readonly file: string;
+}
+
+async function save({ client, library }: Connected, edit: Edit, signals: EditSignals): Promise<number> {
+  const { key, current, edited, file } = edit;
+  const { signal } = signals.stop;
+  const commit = async () => {
+    // The connection may have broken while the editor was open. The client retries a read, but not a write.
+    await client.get(key, { signal });
+    return client
+      .txn({ signal })
+      .if(library.compare.modRevision(key).equals(current?.modRevision ?? 0))
+      .do(library.op.put(key, edited, { ignoreLease: current !== undefined }))
+      .else(library.op.range(key))
+      .commit();
+  };
+  const { succeeded, header, responses } = await commit().catch((error: MetaStoreError) => {
+    throw new ExplainedError(error, {
+      why: [callReport(error).why, keptText(file)].filter(Boolean).join("; "),
+      hint: storeCommand(key, file, current),
+      ...(signals.exitCode === undefined ? {} : { exitCode: signals.exitCode, message: "interrupted" }),
+    });
+  });
+  if (succeeded) return header.revision;
+  const latest = responses[0]?.kind === "range" ? responses[0].kvs[0] : undefined;
+  const change = latest === undefined ? "deleted" : `changed at revision ${latest.modRevision}`;
+  const merge =
+    latest === undefined ? "to create the key again" : "merge the other change into the file, then";
+  throw new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    `nothing was stored: key ${JSON.stringify(key)} was ${change} while you were editing; ${keptText(file)}`,
+    `${merge}: ${storeCommand(key, file, latest)}`,
+  );
+}
+
+function keptText(file: string): string {
+  return `your text is in ${file}`;
+}
+
+/** Returns the command that stores the file if the key is still as in `expected`. */
+function storeCommand(key: string, file: string, expected: KeyValue | undefined): string {
+  const condition =
+    expected === undefined ? "--if-absent" : `--if-rev ${expected.modRevision} --ignore-lease`;
+  return `metastore put ${shellWord(key)} --file ${shellWord(file)} ${condition}`;
+}
+
+/** Runs the editor and handles signals, so that the command always gets to report where the text is. */
+class EditSignals {
+  readonly stop = new AbortController();
+  /** The exit code for the signal that stopped the edit, if any. */
+  exitCode: ExitCode | undefined;
+  #editor: ChildProcess | undefined;
+
+  constructor() {
+    for (const [signal] of exitSignals) process.on(signal, this.#onSignal);
+  }
+
+  readonly #onSignal = (signal: NodeJS.Signals): void => {
+    // The terminal sends Ctrl-C to the editor too, which decides what it means.
+    if (signal === "SIGINT" && this.#editor !== undefined) return;
+    this.exitCode = exitSignals.find(([name]) => name === signal)?.[1];
+    this.#editor?.kill(signal);
+    this.stop.abort();
+  };
+
+  /** Waits for the editor to exit. Returns a description of its failure, or undefined if it succeeded. */
+  async runEditor(editor: string, file: string): Promise<string | undefined> {
+    // With exec, signals reach the editor, and no shell remains that Ctrl-C would terminate.
+    const command =
+      process.platform === "win32" ? `${editor} "${file}"` : `exec ${editor} ${shellWord(file)}`;
+    this.#editor = spawn(command, { shell: true, stdio: "inherit" });
+    const [code, signal] = await once(this.#editor, "exit");
+    this.#editor = undefined;
+    if (this.exitCode !== undefined) return "the edit was interrupted";
+    if (code === 0) return undefined;
+    return `the editor (${editor}) ${code === null ? `was terminated by ${signal}` : `exited with code ${code}`}`;
+  }
+
+  close(): void {
+    for (const [signal] of exitSignals) process.off(signal, this.#onSignal);
+  }
+}

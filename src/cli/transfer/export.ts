@@ -1,0 +1,77 @@
+/** Writes keys in a text format, in such a way that the output of a failed export does not look complete. */
+
+import { randomBytes } from "node:crypto";
+import { rmSync } from "node:fs";
+import { open, realpath, rename, stat } from "node:fs/promises";
+import type { KeyValue } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { escapeControls } from "../output/escape.ts";
+import type { Output } from "../output/output.ts";
+import { loadFormat, type TextFormat } from "./formats/index.ts";
+
+/** The output is written in chunks of about this many characters. */
+const CHUNK_LENGTH = 65_536;
+
+/** The last line of a failed export. Its unclosed quote is a syntax error in every format. */
+const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
+
+/** The keys to export and how to write them. */
+export interface Export {
+  readonly kvs: AsyncIterable<KeyValue>;
+  readonly prefix: Buffer;
+  readonly format: TextFormat;
+}
+
+/** Writes the export to stdout. If it fails, the output ends with a line that no parser accepts. */
+export async function exportToStdout(out: Output, source: Export): Promise<void> {
+  try {
+    for await (const chunk of chunksOf(source))
+      await out.bytes(out.isTerminal ? escapeControls(chunk) : chunk);
+  } catch (error) {
+    await out.bytes(out.isTerminal ? "\n" : FAILURE_LINE);
+    throw error;
+  }
+}
+
+/** Writes the export to a private temporary file, which replaces `path` once it is complete and on disk. */
+export async function exportToFile(path: string, source: Export): Promise<void> {
+  const target = await realpath(path).catch(() => path);
+  if ((await stat(target).catch(() => undefined))?.isFile() === false) {
+    throw new UsageError(`${path} is not a regular file`, "omit --file to write to stdout, or use --dir");
+  }
+  const partial = `${target}.${randomBytes(4).toString("hex")}.partial`;
+  const file = await open(partial, "wx", 0o600);
+  // A signal ends the process without waiting for this function.
+  const remove = (): void => rmSync(partial, { force: true });
+  process.prependOnceListener("exit", remove);
+  try {
+    for await (const chunk of chunksOf(source)) await file.writeFile(chunk);
+    await file.sync();
+    await file.close();
+    await rename(partial, target);
+  } finally {
+    process.off("exit", remove);
+    await file.close();
+    remove();
+  }
+}
+
+/**
+ * Yields the text of the export. Every chunk but the last ends with the first character of the next entry, so the
+ * output of a process that is killed between two writes is a syntax error too.
+ */
+async function* chunksOf({ kvs, prefix, format: name }: Export): AsyncGenerator<string> {
+  const format = await loadFormat(name);
+  let chunk: string | undefined;
+  for await (const kv of kvs) {
+    const text = format.write(kv, prefix);
+    if (chunk === undefined) chunk = format.opening + text;
+    else if (chunk.length < CHUNK_LENGTH) chunk += format.separator + text;
+    else {
+      const [first = ""] = text;
+      yield chunk + format.separator + first;
+      chunk = text.slice(first.length);
+    }
+  }
+  yield chunk === undefined ? format.empty : chunk + format.closing;
+}

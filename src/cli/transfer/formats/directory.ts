@@ -1,0 +1,120 @@
+/**
+ * Stores keys as files, with one directory per level of a key. File names are escaped reversibly, so that no key
+ * can name a path outside the directory. docs/guides/bulk-editing.md lists the escapes.
+ */
+
+import { isUtf8 } from "node:buffer";
+import * as fs from "node:fs";
+import { basename, join, sep } from "node:path";
+import { setImmediate as nextLoopIteration } from "node:timers/promises";
+import type { KeyValue } from "../../../client/index.ts";
+import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
+import { UsageError } from "../../../lib/errors.ts";
+import { assertEntrySize, type EntrySink, inputError, unrepresentable } from "./entry.ts";
+
+/** Names that no escaped level can have, because a literal % is always escaped. */
+const EMPTY_LEVEL = "%empty";
+const OWN_VALUE = "%value";
+const INCOMPLETE = "%incomplete";
+
+/** Number of files to read between two checks for signals. */
+const FILES_PER_BATCH = 256;
+
+/**
+ * Writes the keys, which must be in order, into a new or empty directory. A marker file exists until the last
+ * key is written, so that an import rejects the result of a failed export.
+ */
+export async function writeDirectory(
+  root: string,
+  prefix: Buffer,
+  kvs: AsyncIterable<KeyValue>,
+): Promise<void> {
+  fs.mkdirSync(root, { recursive: true, mode: 0o700 });
+  // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
+  if (fs.readdirSync(root).length > 0) {
+    throw new UsageError(`the directory ${root} is not empty`, "specify a new or empty directory");
+  }
+  const marker = join(root, INCOMPLETE);
+  fs.writeFileSync(marker, "The export into this directory has not finished.\n", { flag: "wx" });
+  let created: readonly string[] = [];
+  for await (const { key, value } of kvs) {
+    const names = key.toString("latin1", prefix.length).split("/").map(toFileName);
+    try {
+      let path = root;
+      let isNew = false;
+      for (const [level, name] of names.slice(0, -1).entries()) {
+        path = join(path, name);
+        isNew ||= name !== created[level];
+        if (isNew) makeDirectory(path, root);
+      }
+      fs.writeFileSync(join(path, names.at(-1)!), value, { flag: "wx", mode: 0o600 });
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === "ENAMETOOLONG") throw unrepresentable(key, "the name is too long for the file system");
+      if (code === "EEXIST") throw unrepresentable(key, "the file system gives another key the same name");
+      throw error;
+    }
+    created = names.slice(0, -1);
+  }
+  fs.unlinkSync(marker);
+}
+
+/** Creates a directory. If a key with the same name was already written, its file moves into the directory. */
+function makeDirectory(path: string, root: string): void {
+  const isFile = fs.lstatSync(path, { throwIfNoEntry: false })?.isFile() === true;
+  // On a file system that ignores case, the file may belong to a different key. Then mkdir fails.
+  const isOwnValue = isFile && basename(fs.realpathSync.native(path)) === basename(path);
+  const parked = join(root, OWN_VALUE);
+  if (isOwnValue) fs.renameSync(path, parked);
+  fs.mkdirSync(path, { mode: 0o700 });
+  if (isOwnValue) fs.renameSync(parked, join(path, OWN_VALUE));
+}
+
+/** Escapes one level of a key, given as Latin-1 text. */
+function toFileName(level: string): string {
+  if (level === "") return EMPTY_LEVEL;
+  const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
+  if (level === "." || level === "..") return level.replace(/\./g, hex);
+  const unsafe = isUtf8(toBytes(level as ByteString)) ? /[^ -~\x80-\xff]|[%\\:]/g : /[^ -~]|[%\\:]/g;
+  return toUtf8(level.replace(unsafe, hex) as ByteString);
+}
+
+function fromFileName(name: string): string {
+  if (name === EMPTY_LEVEL) return "";
+  return name.replace(/%([0-9A-F]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+}
+
+/**
+ * Adds every file under `root` to `sink`.
+ * @throws UsageError for a symbolic link or special file, and for the result of a failed export.
+ */
+export async function readDirectory(root: string, sink: EntrySink): Promise<void> {
+  let count = 0;
+  // Names are read as Latin-1 and paths are passed as bytes, because a file name need not be UTF-8.
+  const visit = async (folder: Buffer, levels: readonly string[]): Promise<void> => {
+    for (const name of fs.readdirSync(folder, "latin1")) {
+      const path = Buffer.concat([folder, Buffer.from(sep + name, "latin1")]);
+      const origin = path.toString();
+      if (name === INCOMPLETE) throw inputError(origin, "the export did not finish", "export the keys again");
+      const own = name === OWN_VALUE ? levels : [...levels, fromFileName(name)];
+      const stats = fs.lstatSync(path);
+      if (stats.isDirectory()) await visit(path, own);
+      else if (stats.isFile()) {
+        assertEntrySize(stats.size, origin);
+        const key = Buffer.concat([sink.prefix, Buffer.from(own.join("/"), "latin1")]);
+        sink.add({ key, value: readWithoutFollowing(path), origin });
+      } else throw inputError(origin, "symbolic links and special files are not imported", "remove the file");
+      if (++count % FILES_PER_BATCH === 0) await nextLoopIteration();
+    }
+  };
+  await visit(Buffer.from(root), []);
+}
+
+function readWithoutFollowing(path: Buffer): Buffer {
+  const descriptor = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW);
+  try {
+    return fs.readFileSync(descriptor);
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}

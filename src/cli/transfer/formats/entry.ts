@@ -1,0 +1,117 @@
+/** What all formats of `export` and `import` share: the entry, the interface of a format, and errors. */
+
+import { isUtf8 } from "node:buffer";
+import type { KeyValue } from "../../../client/index.ts";
+import { UsageError } from "../../../lib/errors.ts";
+import { CommandError, exitCode } from "../../errors/exit-codes.ts";
+import { toLine } from "../../output/escape.ts";
+
+/** Maximum size of one entry in the input, in bytes. It bounds the memory that malformed input can take. */
+export const ENTRY_BYTES_MAX = 32 * 1024 * 1024;
+
+/** A key and its value in the input of an import. */
+export interface Entry {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  /** The lease id in hexadecimal, or "0" for no lease. Undefined if the input does not say. */
+  readonly lease?: string | undefined;
+  /** The line number, or the path of the file, for error messages. */
+  readonly origin: Origin;
+}
+
+export type Origin = number | string;
+
+/** Receives the entries of an input. */
+export interface EntrySink {
+  /** The prefix that formats with relative names put in front of each name. */
+  readonly prefix: Buffer;
+  add(entry: Entry): void;
+  /** Set by a format if the input states that it holds only a part of its range. */
+  isPartial: boolean;
+}
+
+/** A text format. An export is `opening`, the entries joined by `separator`, and `closing`. */
+export interface Format {
+  readonly opening: string;
+  readonly separator: string;
+  readonly closing: string;
+  /** The whole export of a range without keys. */
+  readonly empty: string;
+  /** @throws CommandError if the format cannot represent the key or its value. */
+  write(kv: KeyValue, prefix: Buffer): string;
+  /** @throws UsageError if the input is invalid. */
+  read(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void>;
+}
+
+export function originText(origin: Origin): string {
+  return typeof origin === "number" ? `line ${origin}` : `file ${origin}`;
+}
+
+export function quoted(key: Buffer): string {
+  return `"${toLine(key)}"`;
+}
+
+export function inputError(origin: Origin, problem: string, hint = "correct the input"): UsageError {
+  return new UsageError(`${originText(origin)}: ${problem}`, `${hint}; nothing was written`);
+}
+
+export function unrepresentable(key: Buffer, reason: string): CommandError {
+  const hint = "use --format jsonl, which can represent every key and value";
+  return new CommandError("FORMAT", exitCode.runtime, `cannot export key ${quoted(key)}: ${reason}`, hint);
+}
+
+/** Returns the key as text, for the formats in which it is the name of a field. */
+export function keyText(key: Buffer): string {
+  if (!isUtf8(key)) throw unrepresentable(key, "the key is not valid UTF-8");
+  return key.toString();
+}
+
+/** Decodes input. Invalid UTF-8 is rejected, because replacing it would silently change the data. */
+export function decodeText(bytes: Buffer, line: number): string {
+  if (!isUtf8(bytes)) throw inputError(line, "the text is not valid UTF-8");
+  return bytes.toString();
+}
+
+/** Returns the bytes of a string in the input. `name` says what the string is, for errors. */
+export function textBytes(text: unknown, name: string, line: number): Buffer {
+  if (typeof text !== "string")
+    throw inputError(line, `${name} is ${text === undefined ? "missing" : "not a string"}`);
+  if (!text.isWellFormed()) throw inputError(line, `${name} is not valid Unicode (unpaired surrogate)`);
+  return Buffer.from(text);
+}
+
+/** Decodes base64. Node's decoder skips invalid characters, so the result is checked by encoding it again. */
+export function base64Bytes(text: unknown, name: string, line: number): Buffer {
+  const bytes = Buffer.from(typeof text === "string" ? text : "", "base64");
+  if (bytes.toString("base64") !== text) throw inputError(line, `${name} is not valid base64`);
+  return bytes;
+}
+
+export function assertEntrySize(sizeBytes: number, origin: Origin): void {
+  if (sizeBytes > ENTRY_BYTES_MAX)
+    throw inputError(origin, `the entry is longer than ${ENTRY_BYTES_MAX} bytes`);
+}
+
+/** Calls `onLine` with each line, without its \n, and its number. */
+export async function forEachLine(
+  chunks: AsyncIterable<Buffer>,
+  onLine: (text: string, line: number) => void,
+): Promise<void> {
+  let pending: Buffer[] = [];
+  let pendingBytes = 0;
+  let line = 1;
+  for await (const chunk of chunks) {
+    let start = 0;
+    for (let end = chunk.indexOf(0x0a); end >= 0; end = chunk.indexOf(0x0a, start)) {
+      const last = chunk.subarray(start, end);
+      onLine(decodeText(pendingBytes === 0 ? last : Buffer.concat([...pending, last]), line), line++);
+      pending = [];
+      pendingBytes = 0;
+      start = end + 1;
+    }
+    pending.push(chunk.subarray(start));
+    pendingBytes += chunk.length - start;
+    assertEntrySize(pendingBytes, line);
+  }
+  if (pendingBytes > 0) onLine(decodeText(Buffer.concat(pending), line), line);
+}

@@ -1,0 +1,70 @@
+/** The env format: `NAME='value'` lines that a POSIX shell can source. A name is a key without the prefix. */
+
+import { isUtf8 } from "node:buffer";
+import { assertEntrySize, type Format, forEachLine, inputError, unrepresentable } from "./entry.ts";
+
+/** Matches the start of an assignment, and captures the name. */
+export const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/;
+
+const doubleQuoteEscapes: Record<string, string> = { n: "\n", '"': '"', "\\": "\\", $: "$", "`": "`" };
+
+export const envFile: Format = {
+  ...{ opening: "", separator: "\n", closing: "\n", empty: "" },
+  write({ key, value }, prefix) {
+    const name = key.toString("latin1", prefix.length);
+    if (!/^[A-Za-z_]\w*$/.test(name)) {
+      throw unrepresentable(key, "the part after --prefix is not a valid name for an environment variable");
+    }
+    if (!isUtf8(value) || value.includes(0)) throw unrepresentable(key, "the value is binary");
+    return `${name}='${value.toString().replaceAll("'", "'\\''")}'`;
+  },
+  async read(chunks, sink) {
+    let open: { name: string; line: number; value: QuotedValue } | undefined;
+    await forEachLine(chunks, (text, line) => {
+      let rest = text;
+      if (open === undefined) {
+        if (/^\s*(#|$)/.test(text)) return;
+        const match = assignment.exec(text);
+        if (match === null) throw inputError(line, "expected NAME=VALUE");
+        open = { name: match[1]!, line, value: new QuotedValue() };
+        rest = text.slice(match[0].length);
+        if (!/^['"]/.test(rest)) {
+          open.value.text = rest.replace(/\s#.*/s, "").trim();
+          rest = "";
+        }
+      }
+      const isComplete = open.value.addLine(rest, line);
+      assertEntrySize(open.value.text.length, open.line);
+      if (!isComplete) return;
+      const key = Buffer.concat([sink.prefix, Buffer.from(open.name)]);
+      sink.add({ key, value: Buffer.from(open.value.text), origin: open.line });
+      open = undefined;
+    });
+    if (open !== undefined) throw inputError(open.line, `the value of ${open.name} has no closing quote`);
+  },
+};
+
+/** A value made of quoted parts, which may span lines. Variables and commands in it are not expanded. */
+class QuotedValue {
+  text = "";
+  #quote: string | undefined;
+
+  /** Adds the next line of the value, and returns whether the value is complete. */
+  addLine(source: string, line: number): boolean {
+    for (let index = 0; index < source.length; index++) {
+      const character = source[index]!;
+      const next = source[index + 1] ?? "";
+      if (character === this.#quote) this.#quote = undefined;
+      else if (this.#quote === '"' && character === "\\" && next in doubleQuoteEscapes) {
+        this.text += doubleQuoteEscapes[next];
+        index++;
+      } else if (this.#quote !== undefined) this.text += character;
+      else if (character === "'" || character === '"') this.#quote = character;
+      else if (character === "\\" && next === "'") this.text += source[++index];
+      else if (/^\s+(#|$)/.test(source.slice(index))) break;
+      else throw inputError(line, "unquoted text follows the closing quote");
+    }
+    if (this.#quote !== undefined) this.text += "\n";
+    return this.#quote === undefined;
+  }
+}

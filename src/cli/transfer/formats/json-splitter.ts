@@ -1,0 +1,97 @@
+/**
+ * Splits a JSON object of any size into pieces that `JSON.parse` can take one at a time. It checks only the
+ * punctuation between the pieces; parsing a piece checks the rest.
+ */
+
+import { assertEntrySize, decodeText, inputError } from "./entry.ts";
+
+/** Receives the text of each piece, and the line on which the piece starts. */
+export interface JsonPieces {
+  /** Receives `"name": value` for each field of the object, except for an array named `kvs`. */
+  onField(text: string, line: number): void;
+  /** Receives each element of the array `kvs`. */
+  onElement(text: string, line: number): void;
+}
+
+/** @throws UsageError if the input is not exactly one object. */
+export async function splitJsonObject(chunks: AsyncIterable<Buffer>, pieces: JsonPieces): Promise<void> {
+  const splitter = new Splitter(pieces);
+  for await (const chunk of chunks) splitter.write(chunk.toString("latin1"));
+  splitter.end();
+}
+
+class Splitter {
+  readonly #pieces: JsonPieces;
+  #place: "before" | "object" | "array" | "afterArray" | "after" = "before";
+  /** The bytes of the current piece, as Latin-1 text. */
+  #piece = "";
+  #pieceLine = 1;
+  #line = 1;
+  /** Number of open brackets in the current piece. */
+  #depth = 0;
+  #isInString = false;
+  #isEscaped = false;
+  #isAfterComma = false;
+
+  constructor(pieces: JsonPieces) {
+    this.#pieces = pieces;
+  }
+
+  write(text: string): void {
+    // A token is a run of ordinary characters, or one character that has a meaning for the splitter.
+    for (const [token] of text.matchAll(/[^"\\{}[\],\n]+|./gs)) {
+      if (this.#isInString) {
+        this.#isInString = this.#isEscaped || token !== '"';
+        this.#isEscaped = !this.#isEscaped && token === "\\";
+        this.#piece += token;
+      } else if (this.#piece !== "" || /[^ \t\r\n]/.test(token)) this.#take(token);
+      if (token === "\n") this.#line++;
+    }
+    assertEntrySize(this.#piece.length, this.#pieceLine);
+  }
+
+  end(): void {
+    if (this.#place === "after") return;
+    const hint = "check that the command that produced the input succeeded";
+    throw inputError(this.#line, "the input ends before the JSON object is complete", hint);
+  }
+
+  /** Handles a token outside of strings. */
+  #take(token: string): void {
+    const place = this.#place;
+    if (place === "before" && token === "{") this.#place = "object";
+    else if (place === "before") throw inputError(this.#line, "the input is not a JSON object");
+    else if (place === "after") {
+      throw inputError(
+        this.#line,
+        "text follows the JSON object",
+        "write one record per line, as jq -c does",
+      );
+    } else if (this.#depth === 0 && (token === "," || token === (place === "array" ? "]" : "}"))) {
+      this.#endPiece(token);
+    } else if (place === "afterArray") throw inputError(this.#line, "invalid JSON: expected , or }");
+    else if (place === "object" && token === "[" && /^"kvs"\s*:\s*$/.test(this.#piece)) {
+      this.#place = "array";
+      this.#piece = "";
+      this.#isAfterComma = false;
+    } else {
+      if (this.#piece === "") this.#pieceLine = this.#line;
+      this.#piece += token;
+      if (token === '"') this.#isInString = true;
+      else if (token === "{" || token === "[") this.#depth++;
+      else if (token === "}" || token === "]") this.#depth--;
+    }
+  }
+
+  #endPiece(token: string): void {
+    const text = decodeText(Buffer.from(this.#piece, "latin1"), this.#pieceLine);
+    if (text !== "") this.#pieces[this.#place === "array" ? "onElement" : "onField"](text, this.#pieceLine);
+    else if (this.#place !== "afterArray" && (token === "," || this.#isAfterComma)) {
+      throw inputError(this.#line, `invalid JSON: unexpected ${token}`);
+    }
+    this.#piece = "";
+    this.#isAfterComma = token === ",";
+    if (token !== ",") this.#place = token === "]" ? "afterArray" : "after";
+    else if (this.#place === "afterArray") this.#place = "object";
+  }
+}

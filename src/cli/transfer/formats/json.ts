@@ -1,0 +1,114 @@
+/** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json` and etcdctl. */
+
+import { isUtf8 } from "node:buffer";
+import { escapeJsonControls } from "../../output/escape.ts";
+import { type JsonRecord, toHexId, toPutRecord } from "../../output/json-records.ts";
+import {
+  base64Bytes,
+  type Entry,
+  type EntrySink,
+  type Format,
+  forEachLine,
+  inputError,
+  keyText,
+  textBytes,
+} from "./entry.ts";
+import { splitJsonObject } from "./json-splitter.ts";
+
+/** One record per line, as `get -o jsonl` prints them. */
+export const jsonLines: Format = {
+  ...{ opening: "", separator: "\n", closing: "\n", empty: "" },
+  write: (kv) => toJson(toPutRecord(kv)),
+  read: (chunks, sink) =>
+    forEachLine(chunks, (text, line) => {
+      if (text.trim() !== "") sink.add(fromRecord(parse(text, line), line));
+    }),
+};
+
+/** One object that maps each key to its value. Reading also accepts a range response with a `kvs` array. */
+export const jsonObject: Format = {
+  ...{ opening: "{\n", separator: ",\n", closing: "\n}\n", empty: "{}\n" },
+  write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
+  read: readObject,
+};
+
+/** Returns a value as the JSON and YAML mappings hold it: as text, or as `{valueB64}` if it is not UTF-8. */
+export function toMappedValue(value: Buffer): string | JsonRecord {
+  return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
+}
+
+/** The inverse of {@link toMappedValue}, for the field `name` of a mapping. */
+export function fromMapping(name: unknown, value: unknown, line: number): Entry {
+  const key = textBytes(name, "the key", line);
+  const what = `the value of ${JSON.stringify(name)}`;
+  const isBinary = isObject(value) && Object.keys(value).join() === "valueB64";
+  const bytes = isBinary ? base64Bytes(value["valueB64"], what, line) : textBytes(value, what, line);
+  return { key, value: bytes, origin: line };
+}
+
+async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
+  // The first field decides. A response starts with etcd's header, a numeric revision or the array of keys.
+  let kind: "mapping" | "get" | "etcdctl" | undefined;
+  await splitJsonObject(chunks, {
+    onField(text, line) {
+      const [name, value] = Object.entries(parse(`{${text}}`, line) as JsonRecord)[0]!;
+      if (name === "header" && isObject(value) && !("valueB64" in value)) kind ??= "etcdctl";
+      if (name === "revision" && typeof value === "number") kind ??= "get";
+      kind ??= "mapping";
+      if (kind === "mapping") sink.add(fromMapping(name, value, line));
+      else if (name === "more" && value === true) sink.isPartial = true;
+      else if (!["header", "revision", "count", "more"].includes(name)) {
+        throw inputError(line, `a range response has no field ${JSON.stringify(name)}`);
+      }
+    },
+    onElement(text, line) {
+      kind ??= "get";
+      if (kind === "mapping") throw inputError(line, 'the value of "kvs" is not a string');
+      sink.add(kind === "get" ? fromRecord(parse(text, line), line) : fromEtcdctl(text, line));
+    },
+  });
+}
+
+function fromRecord(record: unknown, line: number): Entry {
+  if (!isObject(record)) throw inputError(line, "the record is not a JSON object");
+  const { type = "put", lease } = record;
+  if (type !== "put") throw inputError(line, `the record's type is ${JSON.stringify(type)}, not "put"`);
+  if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{1,16}$/i.test(lease))) {
+    throw inputError(line, '"lease" is not a string of hexadecimal digits');
+  }
+  const field = (name: string): Buffer => {
+    const encoded = record[`${name}B64`];
+    if (encoded === undefined) return textBytes(record[name], `"${name}"`, line);
+    if (name in record) throw inputError(line, `the record has both "${name}" and "${name}B64"`);
+    return base64Bytes(encoded, `"${name}B64"`, line);
+  };
+  const id = lease === undefined ? undefined : toHexId(BigInt(`0x${lease}`));
+  return { key: field("key"), value: field("value"), lease: id, origin: line };
+}
+
+/** Converts an element of `kvs` in etcd's JSON, which omits empty values and encodes all bytes in base64. */
+function fromEtcdctl(text: string, line: number): Entry {
+  const record = parse(text, line);
+  if (!isObject(record)) throw inputError(line, 'an element of "kvs" is not a JSON object');
+  // The id is taken from the text, because it has more digits than a JavaScript number can hold.
+  const lease = toHexId(BigInt(/"lease"\s*:\s*"?(-?\d+)/.exec(text)?.[1] ?? 0));
+  const key = base64Bytes(record["key"], '"key"', line);
+  return { key, value: base64Bytes(record["value"] ?? "", '"value"', line), lease, origin: line };
+}
+
+function parse(text: string, line: number): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    const hint = "correct the input, or check that the command that produced it succeeded";
+    throw inputError(line, `invalid JSON: ${(error as Error).message}`, hint);
+  }
+}
+
+function isObject(value: unknown): value is JsonRecord {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+function toJson(value: unknown): string {
+  return escapeJsonControls(JSON.stringify(value));
+}

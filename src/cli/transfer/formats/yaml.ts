@@ -1,0 +1,52 @@
+/** The YAML format: one mapping from each key to its value. */
+
+import { isMap, isNode, isScalar, LineCounter, parseDocument } from "yaml";
+import { toYaml } from "../../output/yaml.ts";
+import { assertEntrySize, type EntrySink, type Format, forEachLine, inputError, keyText } from "./entry.ts";
+import { fromMapping, toMappedValue } from "./json.ts";
+
+/** The input is parsed in sections of about this many characters, because the parser holds all of its input. */
+const SECTION_LENGTH = 65_536;
+
+/** Matches a line that starts a new key of the top-level mapping. */
+const startsKey = /^(?![\s#]|[:-](\s|$)|---|\.\.\.)./s;
+
+export const yamlMapping: Format = {
+  ...{ opening: "---\n", separator: "", closing: "", empty: "---\n{}\n" },
+  write: ({ key, value }) => toYaml(new Map([[keyText(key), toMappedValue(value)]])),
+  async read(chunks, sink) {
+    let section = "";
+    let firstLine = 1;
+    await forEachLine(chunks, (text, line) => {
+      if (section.length > SECTION_LENGTH && startsKey.test(text)) {
+        readSection(section, firstLine, sink);
+        section = "";
+        firstLine = line;
+      }
+      section += `${text}\n`;
+      assertEntrySize(section.length, firstLine);
+    });
+    readSection(section, firstLine, sink);
+  },
+};
+
+function readSection(text: string, firstLine: number, sink: EntrySink): void {
+  const lineCounter = new LineCounter();
+  const lineAt = (offset = 0): number => firstLine - 1 + lineCounter.linePos(offset).line;
+  // The failsafe schema reads every scalar as the text that was written, so that 010 and 1.10 are preserved.
+  const options = { schema: "failsafe", uniqueKeys: false, prettyErrors: false, lineCounter } as const;
+  const document = parseDocument(text, options);
+  const [problem] = [...document.errors, ...document.warnings];
+  if (problem !== undefined) throw inputError(lineAt(problem.pos[0]), `invalid YAML: ${problem.message}`);
+  const { contents } = document;
+  if (contents === null) return;
+  if (!isMap(contents)) {
+    const hint = "correct the input, or select its format with --format";
+    throw inputError(lineAt(contents.range[0]), "the input is not a YAML mapping of keys to values", hint);
+  }
+  const plain = (node: unknown): unknown =>
+    isScalar(node) ? node.value : isMap(node) ? node.toJSON() : null;
+  for (const { key, value } of contents.items) {
+    sink.add(fromMapping(plain(key), plain(value), lineAt(isNode(key) ? key.range[0] : undefined)));
+  }
+}

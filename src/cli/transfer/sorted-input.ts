@@ -1,0 +1,92 @@
+/** Collects the input of an import on disk and returns it in key order, by an external merge sort. */
+
+import { type ByteString, compare, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
+import { type Extent, type Spool, SpooledList } from "./spool.ts";
+
+/** Approximate memory for the keys that are sorted together, and the overhead of each key, in bytes. */
+const RUN_BYTES = 8 * 1024 * 1024;
+const KEY_OVERHEAD_BYTES = 200;
+
+/** An {@link Entry} whose value is in the spool. */
+export interface InputKey {
+  readonly key: ByteString;
+  readonly value: Extent;
+  readonly lease: string | undefined;
+  readonly origin: Origin;
+}
+
+export class SortedInput implements EntrySink, Iterable<InputKey> {
+  readonly prefix: Buffer;
+  readonly spool: Spool;
+  isPartial = false;
+  /** Number of entries, including duplicates. */
+  count = 0;
+  readonly #onEntry: () => void;
+  readonly #runs: SpooledList<InputKey>[] = [];
+  #unsorted: InputKey[] = [];
+  #unsortedBytes = 0;
+
+  constructor(spool: Spool, prefix: Buffer, onEntry: () => void = () => undefined) {
+    this.spool = spool;
+    this.prefix = prefix;
+    this.#onEntry = onEntry;
+  }
+
+  /** @throws UsageError if the key is empty or does not start with the prefix. */
+  add({ key, value, lease, origin }: Entry): void {
+    if (key.length === 0) throw inputError(origin, "the key is empty");
+    if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
+      throw inputError(origin, `key ${quoted(key)} does not start with --prefix ${quoted(this.prefix)}`);
+    }
+    this.#unsorted.push({ key: fromBytes(key), value: this.spool.append(value), lease, origin });
+    this.#unsortedBytes += key.length + KEY_OVERHEAD_BYTES;
+    if (this.#unsortedBytes >= RUN_BYTES) this.#endRun();
+    this.count++;
+    this.#onEntry();
+  }
+
+  /**
+   * Yields each key once, in ascending order.
+   * @throws UsageError if the input has a key twice, with different values or leases.
+   */
+  *[Symbol.iterator](): Generator<InputKey> {
+    this.#endRun();
+    let previous: InputKey | undefined;
+    for (const each of merged(this.#runs)) {
+      if (each.key !== previous?.key) yield each;
+      else if (
+        each.lease !== previous.lease ||
+        !this.spool.read(each.value).equals(this.spool.read(previous.value))
+      ) {
+        const other = originText(previous.origin);
+        throw inputError(
+          each.origin,
+          `key ${quoted(toBytes(each.key))} has a different value or lease in ${other}`,
+        );
+      }
+      previous = each;
+    }
+  }
+
+  #endRun(): void {
+    if (this.#unsorted.length === 0) return;
+    const run = new SpooledList<InputKey>(this.spool);
+    for (const each of this.#unsorted.sort((left, right) => compare(left.key, right.key))) run.push(each);
+    this.#runs.push(run);
+    this.#unsorted = [];
+    this.#unsortedBytes = 0;
+  }
+}
+
+/** Merges sorted runs. Equal keys keep the order of the input. */
+function* merged(runs: readonly Iterable<InputKey>[]): Generator<InputKey> {
+  if (runs.length <= 1) return yield* runs[0] ?? [];
+  const left = merged(runs.slice(0, runs.length >> 1));
+  let head = left.next();
+  for (const each of merged(runs.slice(runs.length >> 1))) {
+    for (; !head.done && head.value.key <= each.key; head = left.next()) yield head.value;
+    yield each;
+  }
+  for (; !head.done; head = left.next()) yield head.value;
+}

@@ -1,0 +1,96 @@
+/** Temporary storage on disk, which keeps the memory of an import independent of the size of its input. */
+
+import { randomUUID } from "node:crypto";
+import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+
+/** Size of the write buffer, and approximate size of a block of a {@link SpooledList}. */
+const BLOCK_BYTES = 32_768;
+
+/** The position of some bytes in a {@link Spool}. */
+export type Extent = readonly [offset: number, length: number];
+
+/** An append-only temporary file. It has no name, so other users cannot open it and a crash leaves nothing. */
+export class Spool {
+  #descriptor: number;
+  #pending: Buffer[] = [];
+  #writtenBytes = 0;
+  #sizeBytes = 0;
+
+  constructor() {
+    const path = join(tmpdir(), `metastore-import-${randomUUID()}`);
+    this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
+    unlinkSync(path);
+  }
+
+  append(bytes: Buffer): Extent {
+    const extent = [this.#sizeBytes, bytes.length] as const;
+    if (bytes.length > 0) this.#pending.push(bytes);
+    this.#sizeBytes += bytes.length;
+    if (this.#sizeBytes - this.#writtenBytes >= BLOCK_BYTES) this.flush();
+    return extent;
+  }
+
+  flush(): void {
+    explained(() => writeFileSync(this.#descriptor, Buffer.concat(this.#pending)));
+    this.#pending = [];
+    this.#writtenBytes = this.#sizeBytes;
+  }
+
+  read([offset, length]: Extent): Buffer {
+    if (offset + length > this.#writtenBytes) this.flush();
+    const bytes = Buffer.allocUnsafe(length);
+    explained(() => {
+      if (readSync(this.#descriptor, bytes, 0, length, offset) < length)
+        throw new Error("the file is truncated");
+    });
+    return bytes;
+  }
+
+  close(): void {
+    closeSync(this.#descriptor);
+    // An interrupted import may still be running, and must not use a number that now belongs to another file.
+    this.#descriptor = -1;
+  }
+}
+
+function explained<T>(action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    const message = `cannot use a temporary file in ${tmpdir()}: ${(error as Error).message}`;
+    throw new CommandError(
+      "ERROR",
+      exitCode.runtime,
+      message,
+      "set TMPDIR to a directory with enough free space",
+    );
+  }
+}
+
+/** A list of JSON values that is stored in a {@link Spool} in blocks. */
+export class SpooledList<T> implements Iterable<T> {
+  readonly #spool: Spool;
+  readonly #blocks: Extent[] = [];
+  /** The items that are not yet in a block, each followed by a comma. */
+  #tail = "";
+
+  constructor(spool: Spool) {
+    this.#spool = spool;
+  }
+
+  push(item: T): void {
+    this.#tail += `${JSON.stringify(item)},`;
+    if (this.#tail.length < BLOCK_BYTES) return;
+    this.#blocks.push(this.#spool.append(Buffer.from(this.#tail)));
+    this.#tail = "";
+  }
+
+  *[Symbol.iterator](): Generator<T> {
+    const itemsOf = (text: string): T[] => JSON.parse(`[${text.slice(0, -1)}]`);
+    for (const block of this.#blocks) yield* itemsOf(this.#spool.read(block).toString());
+    yield* itemsOf(this.#tail);
+  }
+}

@@ -1,0 +1,66 @@
+/** Implements `metastore du`, which shows the number and size of keys by sub-prefix. */
+
+import { depthFlag, prefixArg, separatorFlag, usageOf } from "../../cli/browse/index.ts";
+import { ConnectedCommand, formatSize, toJsonField, toLine, wholeNumberFlag } from "../../cli/index.ts";
+import { ListPrinter } from "../../cli/output/list-printer.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
+import { fromUtf8, toBytes } from "../../lib/bytes.ts";
+
+export default class Du extends ConnectedCommand {
+  static override summary = "Show the number and size of keys by sub-prefix.";
+  static override description =
+    `The size is that of the keys and their values at one revision, without history or storage overhead. Every value under the prefix is read. The last row is the total for the prefix.
+
+In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> /registry/",
+    "<%= config.bin %> <%= command.id %> /registry/ --depth 2 | sort -n | tail",
+  ];
+  static override args = { prefix: prefixArg };
+  static override flags = {
+    depth: depthFlag("Number of levels of sub-prefixes to show. Default: 1."),
+    separator: separatorFlag,
+    rev: wholeNumberFlag("Measure the keys as they were at this revision.", "<revision>"),
+  };
+
+  protected override async execute(): Promise<void> {
+    this.exitsOnBrokenPipe = true;
+    const { args, flags } = await this.parse(Du);
+    const out = this.outputFor(flags);
+    const levels = {
+      prefix: fromUtf8(args.prefix ?? ""),
+      separator: flags.separator,
+      depth: flags.depth ?? 1,
+    };
+    const { client, library } = await this.connect(flags);
+    const listing = client.list(library.prefix(args.prefix ?? ""), { revision: flags.rev ?? 0 });
+    const list = new ListPrinter(out, "prefixes");
+    let revision = 0;
+    await withProgress(out, "reading", async (progress) => {
+      async function* pages() {
+        for await (const page of listing.pages()) {
+          if (revision === 0 && out.format === "table") await out.line(row("SIZE", "KEYS", "PREFIX"));
+          revision = page.revision;
+          progress.total = page.count;
+          progress.advance(page.kvs.length);
+          yield page;
+        }
+      }
+      for await (const { prefix, keys, bytes } of usageOf(pages(), levels)) {
+        const name = toLine(toBytes(prefix));
+        const label = prefix === levels.prefix ? `${name} (total)`.trimStart() : name;
+        const text =
+          out.format === "table" ? row(formatSize(bytes), String(keys), label) : `${bytes}\t${keys}\t${name}`;
+        progress.clear();
+        await list.add({ ...toJsonField("prefix", toBytes(prefix)), keys, bytes }, text);
+      }
+    });
+    await list.end({ revision });
+    out.remark(`rev ${revision}`);
+  }
+}
+
+/** Formats a row of the table. The widths are fixed, so that each row can be printed as soon as it is known. */
+function row(size: string, keys: string, prefix: string): string {
+  return `${size.padStart(7)}  ${keys.padStart(8)}  ${prefix}`;
+}

@@ -1,0 +1,161 @@
+/** Tests the logic of `ls`, `tree`, `du` and `edit` against a server in the test's own process. */
+
+import assert from "node:assert/strict";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Connected } from "../../../src/cli/base-command.ts";
+import {
+  editKey,
+  Hierarchy,
+  type HierarchyEntry,
+  treeLines,
+  usageOf,
+} from "../../../src/cli/browse/index.ts";
+import { formatErrorReport, toErrorReport } from "../../../src/cli/errors/error-report.ts";
+import * as library from "../../../src/client/index.ts";
+import { fromUtf8 } from "../../../src/lib/bytes.ts";
+import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
+
+describe("Browsing and editing", function () {
+  this.timeout(60_000);
+  let cluster: TestCluster;
+  let client: library.MetaStoreClient;
+  let connected: Connected;
+
+  before(async () => {
+    cluster = await startCluster({ members: 1, flags: { "max-request-bytes": 20_000 } });
+    client = cluster.connect({ timeoutMs: 30_000 });
+    connected = { client, library, timeoutMs: 30_000, options: {} };
+    for (const key of ["t/", "t/a", "t/a/b/c", "t/a/d", "t/z/y", "t0"]) await client.put(key, "12345");
+  });
+  after(async () => {
+    await cluster.close();
+    cleanUp();
+  });
+
+  const levels = (prefix: string, depth: number) => ({ prefix: fromUtf8(prefix), separator: "/", depth });
+  async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
+    const all: T[] = [];
+    for await (const item of items) all.push(item);
+    return all;
+  }
+
+  it("ls skips the keys inside a sub-prefix, and lists one revision", async () => {
+    for (let batch = 0; batch < 30; batch++) {
+      const puts = Array.from({ length: 100 }, (_, index) =>
+        library.op.put(`l/${batch % 3}/${batch}-${index}`, ""),
+      );
+      await client
+        .txn()
+        .do(...puts)
+        .commit();
+    }
+    let keysRead = 0;
+    const range: typeof client.kv.range = async (...args) => {
+      const result = await client.kv.range(...args);
+      keysRead += result.kvs.length;
+      await client.put("l/late", "");
+      return result;
+    };
+    const counting = { kv: { range } } as library.MetaStoreClient;
+    const entries = await collect(new Hierarchy({ client: counting, library }, levels("l/", 1)).entries());
+    assert.deepEqual(
+      entries.map(({ path }) => path),
+      ["l/0/", "l/1/", "l/2/"],
+    );
+    assert.ok(keysRead < 100, `read ${keysRead} keys`);
+    assert.equal((await collect(new Hierarchy(connected, levels("l/", 2)).entries())).length, 3_001);
+  });
+
+  it("tree draws a key and a sub-prefix of the same name, and stops at --depth", async () => {
+    const draw = async (depth: number): Promise<string[]> => {
+      const entries: HierarchyEntry[] = await collect(
+        new Hierarchy(connected, levels("t/", depth)).entries(),
+      );
+      return treeLines(entries, levels("t/", depth));
+    };
+    assert.deepEqual(await draw(1), ['├── ""', "├── a", "├── a/", "└── z/"]);
+    const whole = [
+      '├── ""',
+      "├── a",
+      "├── a/",
+      "│   ├── b/",
+      "│   │   └── c",
+      "│   └── d",
+      "└── z/",
+      "    └── y",
+    ];
+    assert.deepEqual(await draw(Number.POSITIVE_INFINITY), whole);
+  });
+
+  it("du adds each key to every sub-prefix that contains it", async () => {
+    const rows = await collect(usageOf(client.list(library.prefix("t/")).pages(), levels("t/", 2)));
+    const expected = ["t/a/b/ 1 12", "t/a/ 2 22", "t/z/ 1 10", "t/ 5 47"];
+    assert.deepEqual(
+      rows.map(({ prefix, keys, bytes }) => `${prefix} ${keys} ${bytes}`),
+      expected,
+    );
+  });
+
+  /** Edits a key with a shell script as the editor. */
+  function edit(key: string, script: string, using = connected): Promise<number | undefined> {
+    const path = join(temporaryFolder(), "editor.sh");
+    writeFileSync(path, script);
+    return editKey(using, key, { editor: `sh ${path}`, keepsNewline: false });
+  }
+
+  /** Returns the exit code of a failed edit, and the text in the file that its error names. */
+  async function failureOf(editing: Promise<unknown>): Promise<[number, string]> {
+    const report = toErrorReport(
+      await editing.then(
+        () => assert.fail("the edit succeeded"),
+        (error) => error,
+      ),
+    );
+    const file = /your text is in (\S+)/.exec(formatErrorReport(report))![1]!;
+    const text = readFileSync(file, "utf8");
+    rmSync(dirname(file), { recursive: true });
+    return [report.exitCode, text];
+  }
+
+  it("edit keeps the lease, and uses a private file that it removes", async () => {
+    const { id } = await client.leases.grant(600);
+    await client.put("e/../app.yaml", "old", { lease: id });
+    await edit("e/../app.yaml", 'echo "$(ls -ld "$(dirname "$1")" "$1" | cut -c1-10 | xargs) $1" > "$1"');
+    const kv = (await client.get("e/../app.yaml"))!;
+    const [, file] = /^drwx------ -rw------- (\S+app\.yaml)$/.exec(kv.string()) ?? assert.fail(kv.string());
+    assert.deepEqual([kv.lease, existsSync(dirname(file!))], [id, false]);
+  });
+
+  it("edit removes the editor's final newline only if the value had none", async () => {
+    await client.put("e/plain", "a");
+    await client.put("e/lines", "a\n");
+    assert.equal(await edit("e/plain", 'echo a > "$1"'), undefined);
+    for (const key of ["e/plain", "e/lines", "e/new"]) await edit(key, 'echo b > "$1"');
+    const values = await Promise.all(["e/plain", "e/lines", "e/new"].map((key) => client.get(key)));
+    assert.deepEqual(
+      values.map((kv) => kv?.string()),
+      ["b", "b\n", "b"],
+    );
+  });
+
+  it("edit keeps the text and the other client's value after a conflict", async () => {
+    await client.put("e/conflict", "old");
+    const get: typeof client.get = (key) => client.get(key).finally(() => client.put(key, "theirs"));
+    const racing = { ...connected, client: { get, txn: () => client.txn() } as library.MetaStoreClient };
+    assert.deepEqual(await failureOf(edit("e/conflict", 'echo mine > "$1"', racing)), [6, "mine"]);
+    assert.equal((await client.get("e/conflict"))?.string(), "theirs");
+  });
+
+  it("edit keeps the text if the editor fails or the server rejects the value", async () => {
+    assert.deepEqual(await failureOf(edit("e/failed", 'echo mine > "$1"; exit 3')), [1, "mine"]);
+    assert.deepEqual(await failureOf(edit("e/failed", 'printf %030000d 0 > "$1"')), [1, "0".repeat(30_000)]);
+    assert.equal(await client.get("e/failed"), undefined);
+  });
+
+  it("edit rejects a binary value", async () => {
+    await client.put("e/binary", Buffer.of(0xff));
+    await assert.rejects(edit("e/binary", "true"), /is binary/);
+  });
+});

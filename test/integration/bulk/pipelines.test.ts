@@ -1,0 +1,165 @@
+/** Runs everyday shell pipelines with real processes, against MetaStore and etcd. */
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse } from "yaml";
+import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { cleanUp, shell, startTestServer, temporaryFolder } from "../support/cli-process.ts";
+
+function requireProgram(context: Mocha.Context, name: string): void {
+  skipIf(context, findProgram(name) === undefined && `${name} is not on the PATH`);
+}
+
+for (const kind of ["metastore", "etcd"] as const) {
+  describe(`Shell pipelines against ${kind}`, function () {
+    this.timeout(120_000);
+    let etcd: ServerProcess | undefined;
+    let endpoint: string;
+    let client: MetaStoreClient | undefined;
+
+    before(async function () {
+      if (kind === "etcd") {
+        requireProgram(this, "etcd");
+        etcd = await ServerProcess.start({ kind, folder: temporaryFolder() });
+      }
+      ({ endpoint } = etcd ?? (await startTestServer()));
+      client = connect({ endpoints: endpoint, timeoutMs: 60_000 });
+    });
+
+    after(async () => {
+      client?.destroy();
+      await etcd?.kill();
+      cleanUp();
+    });
+
+    async function run(script: string, expectedCode = 0, folder = temporaryFolder()): Promise<string> {
+      const env = { ETCDCTL_ENDPOINTS: endpoint, METASTORE_TIMEOUT: "1m" };
+      // The shell's own `metastore` is a function, which xargs cannot run.
+      const { exitCode, stdout, stderr } = await shell(`export -f metastore; cd ${folder}; ${script}`, env);
+      assert.equal(exitCode, expectedCode, stderr);
+      return expectedCode === 0 ? stdout.toString() : stderr;
+    }
+
+    async function contents(under: string): Promise<string[]> {
+      return (await client!.kv.range(prefix(under))).kvs.map((kv) => `${kv.keyString()}=${kv.string()}`);
+    }
+
+    it("export | sed | import changes only the matching keys, which keep their leases", async () => {
+      const { id } = await client!.leases.grant(600);
+      await client!.put("/cfg/a", "old", { lease: id });
+      await client!.put("/cfg/b", "same");
+      const output = await run("metastore export --prefix /cfg/ | sed 's/old/new/' | metastore import -");
+      assert.equal(output, "0 created, 1 updated, 0 deleted, 1 unchanged\n");
+      assert.deepEqual(await contents("/cfg/"), ["/cfg/a=new", "/cfg/b=same"]);
+      assert.equal((await client!.get("/cfg/a"))?.lease, id);
+    });
+
+    it("get -o jsonl | jq | xargs del deletes the selected keys", async function () {
+      requireProgram(this, "jq");
+      for (const name of "aaaabcccc") await client!.put(`/svc/${name}`, "1");
+      await run(
+        `metastore get --prefix /svc/ -o jsonl | jq -r 'select(.version>3).key' | xargs -r bash -c 'metastore del --yes "$@"' -`,
+      );
+      assert.deepEqual(await contents("/svc/"), ["/svc/b=1"]);
+    });
+
+    it("put - and get --raw | cmp preserve a binary file", async () => {
+      const folder = temporaryFolder();
+      writeFileSync(join(folder, "logo.png"), randomBytes(100_000));
+      await run(
+        "cat logo.png | metastore put /img/logo - && metastore get /img/logo --raw | cmp - logo.png",
+        0,
+        folder,
+      );
+    });
+
+    it("put -o json | jq gives the revision for get --rev", async function () {
+      requireProgram(this, "jq");
+      const revision = await run("metastore put a 1 -o json | jq .revision");
+      await client!.put("a", "2");
+      assert.equal(await run(`metastore get a --rev ${revision}`), "1");
+    });
+
+    it("cluster status --json | jq reports that all members are healthy", async function () {
+      requireProgram(this, "jq");
+      await run("metastore cluster status --json | jq -e '.members | length == 1 and all(.healthy)'");
+    });
+
+    it("snapshot save - | gzip writes a backup that snapshot status - reads", async () => {
+      const { revision } = await client!.put("saved", "1");
+      const output = await run(
+        "metastore snapshot save - | gzip > s.gz && gunzip < s.gz | metastore snapshot status -",
+      );
+      assert.match(output, new RegExp(`revision ${revision},`));
+    });
+
+    it("etcdctl get -w json | import restores binary keys, empty values and leases", async function () {
+      requireProgram(this, "etcdctl");
+      const { id } = await client!.leases.grant(600);
+      await client!.put(Buffer.from("/ctl/\xff", "latin1"), Buffer.of(0, 0xfe), { lease: id });
+      await client!.put("/ctl/empty", "");
+      const read = async () =>
+        (await client!.kv.range(prefix("/ctl/"))).kvs.map((kv) => [kv.key, kv.value, kv.lease]);
+      const before = await read();
+      const output = await run(
+        'etcdctl get "" --prefix -w json > all && etcdctl del /ctl/ --prefix && cat all | metastore import - --leases keep',
+      );
+      assert.match(output, /^2 created, 0 updated/m);
+      assert.deepEqual(await read(), before);
+    });
+
+    if (kind === "etcd") return;
+
+    it("import --prune shows a diff with --dry-run, and requires --yes and a prefix", async () => {
+      for (const key of ["/p/a", "/p/b", "/p0"]) await client!.put(key, "1");
+      const command = "echo '/p/a: 2' | metastore import - --prune";
+      const [diff, withoutYes, withoutPrefix] = await Promise.all([
+        run(`${command} --prefix /p/ --dry-run`),
+        run(`${command} --prefix /p/`, 2),
+        run(`${command} --prefix '' --yes`, 2),
+      ]);
+      assert.equal(
+        diff,
+        "--- /p/a\n+++ /p/a\n@@ -1 +1 @@\n-1\n+2\n--- /p/b\n+++ /dev/null\n@@ -1 +0,0 @@\n-1\n",
+      );
+      assert.match(withoutYes, /would delete 1 key.*\n.*--yes/);
+      assert.match(withoutPrefix, /requires a --prefix/);
+      assert.deepEqual(await contents("/p"), ["/p/a=1", "/p/b=1", "/p0=1"]);
+    });
+
+    it("del --if-rev and --if-value delete only if the condition holds", async () => {
+      const { revision } = await client!.put("/if/a", "x");
+      await client!.put("/if/b", "x");
+      const lines = ["del /if/a --if-rev 1", "del /if/b --if-value y", "del /if/b --if-value x --dry-run"];
+      const batch = (each: string[]) => `printf '%s\\n' '${each.join("' '")}' | metastore batch --keep-going`;
+      assert.match(await run(batch(lines), 6), /last modified at revision[\s\S]*has a different value/);
+      assert.equal((await contents("/if/")).length, 2);
+      assert.equal(await run(batch([`del /if/a --if-rev ${revision}`, "del /if/b --if-value x"])), "1\n1\n");
+      assert.deepEqual(await contents("/if/"), []);
+    });
+
+    it("ls prints the same document with -o json and -o yaml", async () => {
+      await client!.put("/ls/no/a", "1");
+      const { revision } = await client!.put("/ls/z", "1");
+      const [json, yaml] = await Promise.all([
+        run("metastore ls /ls/ -o json"),
+        run("metastore ls /ls/ -o yaml"),
+      ]);
+      const entries = [
+        { type: "prefix", prefix: "/ls/no/" },
+        { type: "key", key: "/ls/z" },
+      ];
+      assert.deepEqual(
+        [JSON.parse(json), parse(yaml)],
+        [
+          { entries, revision },
+          { entries, revision },
+        ],
+      );
+    });
+  });
+}
