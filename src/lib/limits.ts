@@ -331,6 +331,11 @@ export const limits = {
   httpSocketIdleTimeoutMs: 120_000,
   /** Maximum number of revisions whose commit times one request may ask for. The client splits longer lists. */
   commitTimesPerRequestMax: 10_000,
+  /**
+   * Maximum number of rows in the table of commit times, which has one row for each second with a write. Beyond
+   * it, the oldest times are forgotten. A row takes 24 bytes of memory. A change needs a new cluster version.
+   */
+  commitTimeRowsMax: 250_000,
 } as const;
 
 assert(

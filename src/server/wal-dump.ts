@@ -186,6 +186,8 @@ function describeCommand(command: Command): Fields | undefined {
       return describeAuthChange(command.change);
     case "clusterVersion":
       return { version: command.version };
+    case "commitTime":
+      return { timeMs: command.timeMs };
   }
 }
 

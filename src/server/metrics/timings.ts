@@ -34,6 +34,7 @@ const operationNames: Readonly<Record<CommandKind, string>> = {
   memberAttributes: "ClusterMemberAttrSet",
   auth: "Auth",
   clusterVersion: "ClusterVersionSet",
+  commitTime: "CommitTime",
 };
 
 /**

@@ -276,7 +276,7 @@ export class Applier {
       return this.#clock.nowMs();
     }
     const { id, command, caller } = proposed;
-    const verdict = this.#state.recordCommandId(id);
+    const verdict = command.kind === "commitTime" ? "first" : this.#state.recordCommandId(id);
     if (verdict !== "first") {
       this.#skipCommand(id, verdict);
       return this.#clock.nowMs();

@@ -8,7 +8,13 @@ import { EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { DecodeError, StorageFailure } from "../../lib/errors.ts";
 import type { LeaseRecord } from "../lease/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
-import { decodeStateChunk, encodeStateChunk, type StateMachine, type StateMeta } from "../state/index.ts";
+import {
+  commitTimeRowBytes,
+  decodeStateChunk,
+  encodeStateChunk,
+  type StateMachine,
+  type StateMeta,
+} from "../state/index.ts";
 import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.ts";
 
 /**
@@ -16,11 +22,13 @@ import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.
  * names, so this shorter name cannot collide with a lease.
  */
 const usersName = Buffer.from("users");
+/** Prefix of the names of the blocks of commit times. A block's position follows in decimal. */
+const commitTimesPrefix = "commit-times/";
 
 /**
  * Persists everything in the state machine other than the keys, when the disk engine is in use.
  *
- * Leases, users, members, alarms and the applied index go into the same atomic writes as the keys. After a
+ * Leases, users, commit times, members, alarms and the applied index go into the same atomic writes as the keys. After a
  * restart, the member replays the log from that index.
  */
 export class DurableState {
@@ -47,10 +55,13 @@ export class DurableState {
     if (meta !== undefined && meta.length > 0) {
       const found = decodeMeta(meta);
       const users = side.find(({ name }) => name.equals(usersName));
-      const leases = side.filter((each) => each !== users).map(({ value }) => decodeLease(value));
+      const leases = side
+        .filter((each) => each !== users && !isCommitTimes(each))
+        .map(({ value }) => decodeLease(value));
       const whole = users === undefined ? found.meta : { ...found.meta, auth: fromBytes(users.value) };
       this.#recordedVoters = votersOf(found.position);
       this.#state.recover(found.position, whole, leases, attachments);
+      this.#state.commitTimes.recover(side.filter(isCommitTimes).map(decodeCommitTimes));
     }
     this.#state.lessor.trackChanges();
     this.#engine.setCheckpointSource(() => this.#describe());
@@ -98,12 +109,25 @@ export class DurableState {
     // when they change.
     const users = this.#state.authorizer.users.takeChange();
     if (users !== undefined) changes.push({ name: usersName, value: toBytes(users) });
+    for (const { position, rows } of this.#state.commitTimes.takeChanges())
+      changes.push({ name: Buffer.from(`${commitTimesPrefix}${position}`), value: rows });
     return { meta: encodeMeta({ ...this.#state.meta(), auth: EMPTY }, this.#state.position), changes };
   }
 }
 
 function votersOf({ confState: { voters, learners } }: SnapshotMetadata): string {
   return [voters, learners].map((ids) => ids.map(String).sort().join()).join(";");
+}
+
+function isCommitTimes({ name }: { readonly name: Buffer }): boolean {
+  return name.toString("latin1").startsWith(commitTimesPrefix);
+}
+
+function decodeCommitTimes({ name, value }: { readonly name: Buffer; readonly value: Buffer }) {
+  const position = Number(name.toString("latin1", commitTimesPrefix.length));
+  if (!Number.isSafeInteger(position) || value.length % commitTimeRowBytes !== 0)
+    throw corruptionError(unreadable);
+  return { position, rows: value };
 }
 
 function leaseName(id: bigint): Buffer {

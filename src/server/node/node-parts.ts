@@ -11,10 +11,12 @@ import { type Entry, entryType, type HardState, MemoryLog, RawNode, type Snapsho
 import type { CommandId, StateExtent, StateMachine } from "../state/index.ts";
 import { Applier } from "./applier.ts";
 import type { DurableState } from "./durable-state.ts";
+import { CommitTimeProposer } from "./leader/commit-time-proposer.ts";
 import { DiskStallDetector } from "./leader/disk-stall-detector.ts";
 import { FastElection } from "./leader/fast-election.ts";
 import { LeaderOperations } from "./leader/leader-operations.ts";
 import { NoQuorumWarning } from "./leader/no-quorum-warning.ts";
+import { wallClockOf } from "./leader/peer-rpc.ts";
 import { ClusterVersionUpgrade } from "./membership/cluster-version-upgrade.ts";
 import { IdentityChecks } from "./membership/identity-checks.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -77,6 +79,7 @@ export class NodeParts {
   readonly applier: Applier;
   readonly proposals: PendingProposals;
   readonly proposer: Proposer;
+  readonly commitTimeProposer: CommitTimeProposer;
   readonly forwarded: ForwardedProposals;
   readonly reads: ReadIndexQueue;
   readonly leaderOperations: LeaderOperations;
@@ -137,6 +140,7 @@ export class NodeParts {
     const earlier = { memberId, applied: state.incarnationOf(memberId), entries: recovered.entries };
     const incarnation = { proposer: memberId, incarnationId: incarnationIdAt(clock.wallMs(), earlier) };
     this.proposer = this.#newProposer(incarnation);
+    this.commitTimeProposer = this.#newCommitTimeProposer();
     this.forwarded = this.#newForwarded();
     this.applier = this.#newApplier(incarnation);
     this.reads = this.#newReads();
@@ -188,9 +192,18 @@ export class NodeParts {
       appliedIndex: () => this.#state.appliedIndex,
       lastAppliedSequence: (current) => this.#state.lastSequenceOf(current),
       isAuthenticated: () => this.#state.authorizer.users.isEnabled,
+      beforeWrite: () => this.commitTimeProposer.beforeWrite(),
       wake: () => this.raftLoop.wake(),
       isEnded: () => this.#host.isEnded(),
       isSuspended: () => this.#host.isSuspended(),
+    });
+  }
+
+  #newCommitTimeProposer(): CommitTimeProposer {
+    return new CommitTimeProposer({
+      ...{ memberId: this.#memberId, clock: this.#clock, raw: this.raw, state: this.#state },
+      wallClockOf: (peer, timeoutMs) => wallClockOf(this.network, peer, timeoutMs),
+      wake: () => this.raftLoop.wake(),
     });
   }
 
@@ -321,6 +334,7 @@ export class NodeParts {
       return andThen(this.applier.applyEntries(committed), () => {
         this.reads.completeRoundIfApplied();
         this.snapshotter.onEntriesApplied(committed);
+        this.commitTimeProposer.afterApply();
         if (this.#state.sizeBytes > bytesBefore) this.#host.storeGrown();
       });
     };
@@ -347,6 +361,7 @@ export class NodeParts {
         leaderChanged: () => this.#host.leaderChanged(),
         beforeCycle: () => this.#beforeCycle(),
         beforeReady,
+        beforeForwarded: () => this.commitTimeProposer.beforeWrite(),
         send: (messages) => this.network.send(messages),
         sendSnapshot: (message) => this.snapshotTransfer.send(message),
         install: (metadata) => this.snapshotTransfer.install(metadata),

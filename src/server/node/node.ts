@@ -11,7 +11,7 @@ import type { Logger } from "../../lib/logger.ts";
 import type { Caller } from "../auth/index.ts";
 import type { ContentHash, KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { Entry, RawNode } from "../raft/index.ts";
-import type { Authorizer, Command, StateMachine } from "../state/index.ts";
+import type { Authorizer, Command, CommitTimeReader, StateMachine } from "../state/index.ts";
 import { hashOf } from "./leader/peer-rpc.ts";
 import { removedError } from "./membership/fatal-errors.ts";
 import type { IdentityChecks } from "./membership/identity-checks.ts";
@@ -150,6 +150,10 @@ export class MemberNode implements ServerNode {
 
   get kv(): KvReader {
     return this.#state.store;
+  }
+
+  get commitTimes(): CommitTimeReader {
+    return this.#state.commitTimes;
   }
 
   get authorizer(): Authorizer {
@@ -444,6 +448,7 @@ export class MemberNode implements ServerNode {
     this.#parts.raftLoop.tick();
     this.#parts.noQuorumWarning.tick();
     this.#parts.leaderOperations.tick();
+    this.#parts.commitTimeProposer.tick();
     if (this.#parts.proposals.hasQueued) this.#parts.raftLoop.wake();
     if (this.#parts.diskStall.tick(this.#parts.raftLoop.ticksWithoutWrite)) void this.#resignAfterDiskStall();
   }

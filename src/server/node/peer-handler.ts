@@ -15,7 +15,7 @@ import type { PeerHandler } from "./peer-network.ts";
  * components.
  */
 export function createPeerHandler(
-  { memberId, name, state }: Pick<NodeOptions, "memberId" | "name" | "state">,
+  { memberId, name, state, clock }: Pick<NodeOptions, "memberId" | "name" | "state" | "clock">,
   parts: NodeParts,
   host: NodeHost & { suspend(durationMs: number): void },
 ): PeerHandler {
@@ -24,7 +24,7 @@ export function createPeerHandler(
     await host.readBarrier();
     return await state.store.hashKv(revision);
   };
-  const handlers = { ...parts.leaderOperations.rpcHandlers, hashKv };
+  const handlers = { ...parts.leaderOperations.rpcHandlers, hashKv, wallMs: () => clock.wallMs() };
   return {
     receive: (messages) => raftLoop.receive(forwarded.filterMessages(messages)),
     receiveSnapshot: (message, chunks, contentBytes) =>

@@ -59,6 +59,8 @@ export interface RaftLoopSink {
    * Raft loop pauses and ignores Raft ticks until the promise resolves.
    */
   readonly beforeReady?: (() => Promise<void> | undefined) | undefined;
+  /** Called before a proposal that another member has forwarded is passed to Raft. */
+  readonly beforeForwarded?: () => void;
   /** Sends messages to other members. */
   send(messages: readonly Message[]): void;
   /** Sends a snapshot to a member that needs entries which are no longer in the log. */
@@ -195,7 +197,10 @@ export class RaftLoop {
   receive(messages: readonly Message[]): void {
     if (this.#isStopped) return;
     try {
-      for (const message of messages) this.#raw.receive(message);
+      for (const message of messages) {
+        if (message.type === messageType.prop) this.#sink.beforeForwarded?.();
+        this.#raw.receive(message);
+      }
     } catch (error) {
       this.#fail(error);
       return;

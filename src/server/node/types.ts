@@ -16,7 +16,7 @@ import type { Pending } from "../../lib/async/pending.ts";
 import type { Caller } from "../auth/index.ts";
 import type { KvReader, WatchHubContract } from "../mvcc/index.ts";
 import type { SnapshotMetadata } from "../raft/index.ts";
-import type { Authorizer, Command, StateView } from "../state/index.ts";
+import type { Authorizer, Command, CommitTimeReader, StateView } from "../state/index.ts";
 
 /**
  * Maps each kind of Raft command to the result of applying it. The response header in a result contains only
@@ -39,6 +39,7 @@ export interface ApplyResults {
   memberAttributes: undefined;
   auth: HeaderOnlyResponse;
   clusterVersion: undefined;
+  commitTime: undefined;
 }
 
 /** The client call on whose behalf a write is proposed. */
@@ -70,6 +71,7 @@ export interface ServerNode {
   /** The cluster version that all members support (see state/cluster-version.ts). */
   readonly clusterVersion: number;
   readonly kv: KvReader;
+  readonly commitTimes: CommitTimeReader;
   /** Checks permissions against the users and roles in this member's applied state. */
   readonly authorizer: Authorizer;
   readonly watchHub: WatchHubContract;

@@ -19,7 +19,10 @@ export const clusterVersionBaseline = 3;
  * Maps the internal cluster version numbers, oldest first, to the etcd release that is reported to clients.
  * Several numbers may map to the same release. DESIGN.md explains how to add a version.
  */
-export const clusterVersions: readonly string[] = ["3.7.0"];
+export const clusterVersions: readonly string[] = ["3.7.0", "3.7.0"];
+
+/** The first cluster version in which the members record commit times. */
+export const clusterVersionCommitTimes = 4;
 
 /** The newest cluster version that this build supports. */
 export const clusterVersionKnown = clusterVersionBaseline + clusterVersions.length - 1;

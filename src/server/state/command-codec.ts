@@ -156,6 +156,9 @@ function writeCommand(writer: Writer, command: Command): void {
     case "auth":
       writer.message(0x7a, command.change, writeAuthChange);
       break;
+    case "commitTime":
+      writer.message(0x8a, command, writeCommitTime);
+      break;
   }
 }
 
@@ -221,6 +224,9 @@ export function decodeCommand(bytes: Uint8Array): ProposedCommand {
         break;
       case 0x82:
         caller = reader.message(readCaller);
+        break;
+      case 0x8a:
+        command = reader.message(readCommitTime);
         break;
       default:
         throw new UnknownFieldError("a command", tag);
@@ -357,4 +363,18 @@ function readClusterVersion(reader: Reader): CommandOf<"clusterVersion"> {
     else throw new UnknownFieldError("a cluster version", tag);
   }
   return { kind: "clusterVersion", version };
+}
+
+function writeCommitTime(writer: Writer, command: CommandOf<"commitTime">): void {
+  writer.int64(0x08, command.timeMs);
+}
+
+function readCommitTime(reader: Reader): CommandOf<"commitTime"> {
+  let timeMs = 0;
+  while (reader.hasMore) {
+    const tag = reader.tag();
+    if (tag === 0x08) timeMs = reader.uint64();
+    else throw new UnknownFieldError("a commit time", tag);
+  }
+  return { kind: "commitTime", timeMs };
 }

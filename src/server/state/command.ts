@@ -53,4 +53,9 @@ export type Command =
    * A command that raises the cluster version. The features of the new version are enabled from this log
    * entry on.
    */
-  | { readonly kind: "clusterVersion"; readonly version: number };
+  | { readonly kind: "clusterVersion"; readonly version: number }
+  /**
+   * A command that sets the commit time of the revisions that follow it, in milliseconds since the Unix epoch.
+   * Only the leader proposes it. It has no command id.
+   */
+  | { readonly kind: "commitTime"; readonly timeMs: number };

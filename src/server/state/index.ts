@@ -8,6 +8,7 @@ export * from "./cluster-version.ts";
 export * from "./command.ts";
 export * from "./command-codec.ts";
 export type { AppliedSequences, DedupVerdict } from "./command-dedup.ts";
+export * from "./commit-times.ts";
 export * from "./decode-entry.ts";
 export * from "./member-change.ts";
 export { hasStarted, type Membership, type MembershipState } from "./membership.ts";

@@ -49,6 +49,8 @@ export interface StateMeta {
    * The users, roles and authentication settings, encoded as protobuf. Empty if they have never been changed.
    */
   readonly auth: ByteString;
+  /** The encoded table of commit times. Only a snapshot's metadata has it, and only if the table has rows. */
+  readonly commitTimes?: ByteString;
 }
 
 /** One chunk of a snapshot. */
@@ -89,6 +91,7 @@ export const decodeStateChunk = decoder((reader: Reader): StateChunk => {
 });
 
 function writeMeta(writer: Writer, meta: StateMeta): void {
+  writer.bytes(0x6a, meta.commitTimes ?? EMPTY);
   writer.bytes(0x62, meta.auth);
   writer.packedBigInt64(0x5a, meta.pendingVoters.map(toSigned));
   writer.text(0x52, meta.clusterFingerprint);
@@ -119,6 +122,7 @@ function readMeta(reader: Reader): StateMeta {
     pendingVoters: [] as bigint[],
     auth: EMPTY,
   };
+  let commitTimes = EMPTY;
   while (reader.hasMore) {
     const tag = reader.tag();
     switch (tag) {
@@ -164,11 +168,14 @@ function readMeta(reader: Reader): StateMeta {
       case 0x62:
         meta.auth = reader.bytes();
         break;
+      case 0x6a:
+        commitTimes = reader.bytes();
+        break;
       default:
         reader.skip(tag);
     }
   }
-  return meta;
+  return commitTimes === EMPTY ? meta : { ...meta, commitTimes };
 }
 
 function toSigned(id: bigint): bigint {

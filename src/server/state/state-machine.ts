@@ -12,7 +12,7 @@ import {
   type MaybePromise,
   tapError,
 } from "../../lib/async/maybe-promise.ts";
-import type { ByteString } from "../../lib/bytes.ts";
+import { type ByteString, EMPTY, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import type { Caller } from "../auth/index.ts";
@@ -38,10 +38,15 @@ import {
 import { Alarms } from "./alarms.ts";
 import { Authorizer } from "./authorizer.ts";
 import { ClusterFingerprint } from "./cluster-fingerprint.ts";
-import { assertClusterVersionKnown, clusterVersionBaseline } from "./cluster-version.ts";
+import {
+  assertClusterVersionKnown,
+  clusterVersionBaseline,
+  clusterVersionCommitTimes,
+} from "./cluster-version.ts";
 import type { Command } from "./command.ts";
 import type { CommandId } from "./command-codec.ts";
 import { CommandDedup, type DedupVerdict } from "./command-dedup.ts";
+import { CommitTimes } from "./commit-times.ts";
 import { Membership } from "./membership.ts";
 import { ChunkWriter, decodeStateChunk, type StateChunk, type StateMeta } from "./state-chunk.ts";
 
@@ -139,6 +144,7 @@ export class StateMachine {
   readonly store: Store;
   readonly lessor: Lessor;
   readonly authorizer: Authorizer;
+  readonly commitTimes: CommitTimes;
   readonly alarms = new Alarms();
   readonly membership = new Membership();
   readonly #dedup = new CommandDedup();
@@ -158,6 +164,7 @@ export class StateMachine {
     this.store = store;
     this.lessor = lessor;
     this.authorizer = new Authorizer(lessor);
+    this.commitTimes = new CommitTimes(store);
   }
 
   /** Index of the last completely applied entry, or 0 if there is none. */
@@ -352,6 +359,7 @@ export class StateMachine {
       case "compaction":
         this.#assertCorruptAlarmOff();
         this.store.compact(command.request.revision);
+        this.commitTimes.compact();
         return { header: this.#header() };
       case "leaseGrant":
         this.#assertCorruptAlarmOff();
@@ -379,6 +387,9 @@ export class StateMachine {
         assertClusterVersionKnown(command.version);
         this.#clusterVersion = Math.max(this.#clusterVersion, command.version);
         return undefined;
+      case "commitTime":
+        if (this.#clusterVersion >= clusterVersionCommitTimes) this.commitTimes.record(command.timeMs);
+        return undefined;
     }
   }
 
@@ -387,7 +398,7 @@ export class StateMachine {
     if (change.type === confChangeType.removeNode) this.#dedup.removeMember(change.nodeId);
   }
 
-  /** Returns the metadata for a snapshot: all state except the leases and the key-value records. */
+  /** Returns the metadata for a snapshot: all state except the leases, the commit times and the key-value records. */
   meta(): StateMeta {
     const { currentRevision, compactRevision, finishedCompactRevision } = this.store;
     return {
@@ -456,7 +467,7 @@ export class StateMachine {
     const isContinued = earlier !== undefined && earlier.compactRevision === compactRevision;
     const { meta, leases, pages, close } = this.openView(isContinued ? earlier.revision : 0);
     const { currentRevision: revision } = meta;
-    const chunks = new ChunkWriter(meta, leases);
+    const chunks = new ChunkWriter({ ...meta, commitTimes: fromBytes(this.commitTimes.encode()) }, leases);
     return {
       extent: { headChunks: chunks.headChunks, revision, compactRevision },
       isContinued,
@@ -502,6 +513,7 @@ export class StateMachine {
         this.#dedup.restore(meta.appliedSequences);
         this.#fingerprint.restore(meta.clusterFingerprint);
         this.authorizer.users.restore(meta.auth);
+        this.commitTimes.restore(toBytes(meta.commitTimes ?? EMPTY));
         this.#lastEntry = position;
         records.finish();
       },

@@ -17,7 +17,7 @@ import { removeTempSnapshots } from "./snapshot/index.ts";
  * so that a build rejects a directory whose Raft log it would apply incorrectly. Formats 1 to 3 were used
  * only by unreleased builds.
  */
-export const dataDirFormats = { first: 4, last: 4 } as const;
+export const dataDirFormats = { first: 4, last: 5 } as const;
 
 /** Identifies the member that a data directory belongs to. */
 export interface MemberIdentity {

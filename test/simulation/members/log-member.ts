@@ -136,7 +136,8 @@ export class LogMember {
       Array.from(view.leases, (lease) => [lease.id, { ...lease, keys: new Set(lessor.keysOf(lease.id)) }]),
     );
     view.close();
+    const commitTimes = this.state.commitTimes.encode();
     const { hash } = await store.hashKv(0);
-    return { ...meta, position, liveKeys, sizeInUseBytes, leases, hash };
+    return { ...meta, commitTimes, position, liveKeys, sizeInUseBytes, leases, hash };
   }
 }

@@ -56,6 +56,8 @@ export class ScriptedMember {
   /** Number of the current incarnation, or 0 while the member is down. */
   run = 0;
   runs = 0;
+  /** How far the member's wall clock is ahead of the cluster's. */
+  clockSkewMs = 0;
   #running: { readonly node: MemberNode; readonly storage: MemberStorage } | undefined;
   /** The timers and messages that are queued while the process is paused (as by SIGSTOP). */
   #stopped: { readonly timers: Map<object, () => void>; readonly messages: (() => void)[] } | undefined;
@@ -309,7 +311,7 @@ export class ScriptedCluster {
     };
     return {
       nowMs: () => clock.nowMs(),
-      wallMs: () => clock.wallMs(),
+      wallMs: () => clock.wallMs() + member.clockSkewMs,
       after: (delayMs, fn) => clock.after(delayMs, () => live(() => member.runTimer(fn, fn))),
       every: (periodMs, fn) => clock.every(periodMs, () => live(() => member.runTimer(fn, fn))),
       defer: (fn) => clock.defer(() => live(() => member.runTimer(fn, fn))),

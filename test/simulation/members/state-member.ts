@@ -157,9 +157,10 @@ export async function digestOf(state: StateMachine): Promise<string> {
   );
   view.close();
   const leasesAndAlarms = [lessor.leaseTimeMs, leases.join(" "), alarms.list().length];
+  const commitTimes = state.commitTimes.encode().toString("base64");
   const revisions = [store.currentRevision, store.compactRevision];
   const { hash } = await hashing;
-  return [...revisions, hash, ...leasesAndAlarms].join("|");
+  return [...revisions, hash, ...leasesAndAlarms, commitTimes].join("|");
 }
 
 /** Applies a command and, like a member, treats a `RequestError` as a normal result. */

@@ -136,6 +136,7 @@ export class RandomLog {
     this.#next = undefined;
     if (next !== undefined && random.chance(0.4)) return next();
     const draw = random.below(100);
+    if (draw < 5) return { kind: "commitTime", timeMs: random.between(1, 1_000_000) };
     if (draw < 30) return { kind: "put", request: this.#put() };
     if (draw < 40) return { kind: "deleteRange", request: this.#delete() };
     if (draw < 70) return { kind: "txn", request: this.#txn() };

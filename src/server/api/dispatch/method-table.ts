@@ -12,6 +12,7 @@ import { createClusterService } from "../services/cluster-service.ts";
 import { createElectionService } from "../services/concurrency/election-service.ts";
 import { createLockService } from "../services/concurrency/lock-service.ts";
 import { createHealthService } from "../services/health-service.ts";
+import { createHistoryService } from "../services/history-service.ts";
 import { createKvService } from "../services/kv/kv-service.ts";
 import { createLeaseService } from "../services/lease/lease-service.ts";
 import { createMaintenanceService } from "../services/maintenance/maintenance-service.ts";
@@ -61,6 +62,7 @@ export function createMethodTable(operations: Operations, options: MethodTableOp
     ...methodsOfService("etcdserverpb.Auth", createAuthService(context)),
     ...methodsOfService("v3lockpb.Lock", createLockService(context)),
     ...methodsOfService("v3electionpb.Election", createElectionService(context)),
+    ...methodsOfService("metastorepb.History", createHistoryService(context)),
     ...methodsOfService("grpc.health.v1.Health", createHealthService()),
   ]);
   const { auditLog, tracer } = options;

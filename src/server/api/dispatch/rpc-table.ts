@@ -87,6 +87,7 @@ const services: Readonly<Record<string, readonly ServiceRow[]>> = {
     ["Observe", "serverStream", "request"],
     ["Resign", "unary", "request"],
   ],
+  "metastorepb.History": [["CommitTimes", "unary", "user"]],
   "grpc.health.v1.Health": [
     ["Check", "unary", "anyone"],
     ["List", "unary", "anyone"],

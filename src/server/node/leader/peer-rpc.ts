@@ -1,7 +1,7 @@
 /**
  * Request-response calls between members, outside the Raft protocol. Followers use them to forward
- * leader-only operations, and the corruption check uses them to fetch hashes. This file has both the client
- * and the server side; `PeerNetwork.callPeer` is the transport.
+ * leader-only operations, the corruption check fetches hashes, and members read each other's clocks. This file has
+ * both the client and the server side; `PeerNetwork.callPeer` is the transport.
  */
 
 import {
@@ -48,6 +48,8 @@ export interface PeerRpcHandlers extends LeaderRpcHandlers {
    * committed before the call are applied.
    */
   hashKv(revision: number): Promise<ContentHash>;
+  /** Returns this member's wall-clock time, in milliseconds since the Unix epoch. */
+  wallMs(): number;
 }
 
 const methods = {
@@ -57,6 +59,7 @@ const methods = {
   memberChange: "member-change",
   leaderResign: "leader-resign",
   hashKv: "hash-kv",
+  wallClock: "wall-clock",
 } as const;
 
 /**
@@ -116,6 +119,17 @@ export async function hashOf(
 }
 
 /**
+ * Fetches another member's wall-clock time, in milliseconds since the Unix epoch. Rejects if the response is not a
+ * valid time, or if that member does not respond in time.
+ */
+export async function wallClockOf(network: PeerNetwork, member: bigint, timeoutMs: number): Promise<number> {
+  const bytes = await network.callPeer(member, methods.wallClock, new Uint8Array(0), timeoutMs);
+  const wallMs = new Date(Number.parseFloat(Buffer.from(bytes).toString("latin1"))).getTime();
+  if (Number.isNaN(wallMs)) throw new DecodeError("a peer's wall-clock time is not a valid time");
+  return wallMs;
+}
+
+/**
  * Decodes a peer's call, runs its handler and returns the encoded response.
  * @throws DecodeError if the method is unknown or the body is malformed, or the handler's own error.
  */
@@ -152,6 +166,8 @@ export async function handlePeerCall(
       const { revision } = decodeHashKvRequest(body);
       return encodeHashKvResponse({ header: undefined, ...(await handlers.hashKv(revision)) });
     }
+    case methods.wallClock:
+      return Buffer.from(String(handlers.wallMs()), "latin1");
     default:
       throw new DecodeError(`unknown peer RPC method: ${method}`);
   }

@@ -207,6 +207,8 @@ function validateCommand(command: Command): string | undefined {
     case "leaseTick":
     case "leaseFloat":
       return "only the leader may propose commands that advance the time used for lease expiry or change when leases expire";
+    case "commitTime":
+      return "only the leader may propose a commit time";
     case "clusterVersion":
       return command.version > clusterVersionKnown
         ? "this member does not support the proposed cluster version"

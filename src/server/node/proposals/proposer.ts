@@ -54,6 +54,8 @@ export interface ProposerOptions {
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
   readonly isAuthenticated: () => boolean;
+  /** Called before a command that may create a revision is passed to Raft. */
+  readonly beforeWrite: () => void;
   /** Wakes the loop that drives Raft (`RaftLoop.wake`), so that it persists and sends new proposals. */
   readonly wake: () => void;
   /** Returns whether this member has stopped or failed. */
@@ -112,6 +114,7 @@ export class Proposer {
     const isBehind = raw.committed - appliedIndex() > limits.applyLagEntriesMax;
     const mustQueue = raw.leader === 0n || proposals.hasQueued;
     let { term } = raw;
+    if (!isBehind && !mustQueue && mayCreateRevision(command)) this.#options.beforeWrite();
     if (isBehind || mustQueue || !raw.propose(data)) {
       if (isBehind || !this.#isLeaderAwaited()) {
         proposals.failedTotal++;
@@ -174,6 +177,7 @@ export class Proposer {
   proposeQueued(): void {
     const { raw, proposals } = this.#options;
     if (!proposals.hasQueued || raw.leader === 0n) return;
+    this.#options.beforeWrite();
     proposals.flushQueued(raw.term, (data) => raw.propose(data));
   }
 
@@ -228,4 +232,8 @@ function retryDataOf(
  */
 function isClientWrite({ kind }: Command): boolean {
   return kind === "put" || kind === "deleteRange" || kind === "txn";
+}
+
+function mayCreateRevision(command: Command): boolean {
+  return isClientWrite(command) || command.kind === "leaseRevoke";
 }

@@ -5,7 +5,13 @@
 
 import type { ByteString } from "../../../lib/bytes.ts";
 import { DecodeError } from "../../../lib/errors.ts";
-import { clusterVersionKnown, decodeStateChunk, type StateChunk, type StateMeta } from "../../state/index.ts";
+import {
+  clusterVersionKnown,
+  commitTimeRowBytes,
+  decodeStateChunk,
+  type StateChunk,
+  type StateMeta,
+} from "../../state/index.ts";
 
 /**
  * Validates the chunks of an incoming snapshot and passes them through unchanged.
@@ -70,6 +76,9 @@ function checkMeta(meta: StateMeta): void {
   const { currentRevision, compactRevision, finishedCompactRevision, clusterVersion } = meta;
   if (clusterVersion > clusterVersionKnown) {
     throw new DecodeError("snapshot has a cluster version that this member does not support");
+  }
+  if ((meta.commitTimes?.length ?? 0) % commitTimeRowBytes !== 0) {
+    throw new DecodeError("snapshot has an incomplete row of commit times");
   }
   if (finishedCompactRevision > compactRevision || compactRevision > currentRevision) {
     throw new DecodeError("snapshot has inconsistent current and compaction revisions");

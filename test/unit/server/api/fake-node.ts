@@ -25,7 +25,7 @@ import {
 import type { ApplyResults, ClientCall, MemberAdded, ServerNode } from "../../../../src/server/node/index.ts";
 import { emptyConfState } from "../../../../src/server/raft/index.ts";
 import { Authorizer } from "../../../../src/server/state/authorizer.ts";
-import { type Command, StateMachine } from "../../../../src/server/state/index.ts";
+import { type Command, CommitTimes, StateMachine } from "../../../../src/server/state/index.ts";
 import { type Engine, MemoryEngine, type PrefetchRequest } from "../../../../src/server/storage/index.ts";
 import { WatchHub, watchCatchUpLimits } from "../../../../src/server/watch/index.ts";
 
@@ -71,6 +71,7 @@ export class FakeNode implements ServerNode {
   readonly authorizer = new Authorizer(this.#leases);
   readonly #clock = new SystemClock();
   readonly kv: Store;
+  readonly commitTimes: CommitTimes;
   readonly watchHub: WatchHub;
 
   constructor(memberId = 0xfedc_ba98_7654_3210n, engine: Engine = new MemoryEngine()) {
@@ -89,6 +90,7 @@ export class FakeNode implements ServerNode {
       progressIntervalMs: 600_000,
       catchUp: watchCatchUpLimits,
     });
+    this.commitTimes = new CommitTimes(this.kv);
     this.kv.onCommit(this.watchHub.notify);
     this.#leases.promote(this.#clock.nowMs());
   }

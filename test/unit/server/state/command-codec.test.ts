@@ -68,6 +68,10 @@ const ownCommands: fc.Arbitrary<Sample>[] = [
       command: { kind: "memberAttributes", memberId, name, clientUrls },
       wire: { member_attributes: { member_id: String(memberId), name, client_urls: clientUrls } },
     })),
+  milliseconds.map((timeMs) => ({
+    command: { kind: "commitTime", timeMs },
+    wire: { commit_time: { time_ms: String(timeMs) } },
+  })),
   fc.nat().map((version) => ({
     command: { kind: "clusterVersion", version },
     wire: { cluster_version: { version: String(version) } },

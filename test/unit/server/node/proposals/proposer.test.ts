@@ -44,6 +44,7 @@ function setUp() {
   const state = { isEnded: false, wakes: 0 };
   const proposer = new Proposer({
     isSuspended: () => false,
+    beforeWrite: () => {},
     raw: raw as never,
     proposals,
     incarnation,

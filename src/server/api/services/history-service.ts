@@ -1,0 +1,42 @@
+/** The server side of the `metastorepb.History` service, which converts between revisions and commit times. */
+
+import { decodeCommitTimesRequest, encodeCommitTimesResponse } from "../../../codec/index.ts";
+import { grpcCode, StatusError } from "../../../lib/errors.ts";
+import { limits } from "../../../lib/limits.ts";
+import { FIRST_REVISION } from "../../mvcc/index.ts";
+import { clusterVersionCommitTimes } from "../../state/index.ts";
+import { headerAt } from "../response-header.ts";
+import type { MethodHandler, UnaryHandler } from "../transport/transport.ts";
+import type { ServiceContext } from "./shared/service-context.ts";
+
+/** Creates the handler of the service's only method. Its reads are linearizable. */
+export function createHistoryService({ node, guard }: ServiceContext): Record<string, MethodHandler> {
+  const commitTimes: UnaryHandler = async (bytes, call) => {
+    guard.checkPreconditions(call, false);
+    const { revisions, timeMs } = decodeCommitTimesRequest(bytes);
+    if (revisions.length > limits.commitTimesPerRequestMax) {
+      throw new StatusError(
+        grpcCode.invalidArgument,
+        `the request lists ${revisions.length} revisions, but the limit is ${limits.commitTimesPerRequestMax}`,
+      );
+    }
+    await node.readBarrier();
+    if (node.clusterVersion < clusterVersionCommitTimes) {
+      throw new StatusError(
+        grpcCode.unimplemented,
+        "the cluster does not record commit times yet, because it is not fully upgraded; upgrade and start every member, or use a revision instead of a time",
+      );
+    }
+    const { kv, commitTimes: table } = node;
+    const oldestRevision = Math.max(FIRST_REVISION, kv.compactRevision);
+    return encodeCommitTimesResponse({
+      header: headerAt(kv.currentRevision, node),
+      timesMs: revisions.map((revision) => table.timeOf(revision) ?? 0),
+      revision: table.revisionAt(timeMs) ?? 0,
+      oldestRevision,
+      oldestTimeMs: table.timeOf(oldestRevision) ?? 0,
+      earliestTimeMs: table.earliestTimeMs ?? 0,
+    });
+  };
+  return { CommitTimes: { kind: "unary", handle: commitTimes } };
+}

@@ -1,0 +1,135 @@
+/**
+ * Puts the wall-clock time into the log, so that every member records the same commit times
+ * (`state/commit-times.ts`). See `docs/internals/adr/0012-commit-times.md`.
+ */
+
+import type { Clock } from "../../../lib/clock.ts";
+import type { RawNode } from "../../raft/index.ts";
+import { clusterVersionCommitTimes, encodeCommand, type StateMachine } from "../../state/index.ts";
+
+/** Interval between two readings of a peer's clock. */
+const POLL_INTERVAL_MS = 10_000;
+/** Timeout of a reading of a peer's clock, and the delay before a failed reading is repeated. */
+const POLL_TIMEOUT_MS = 1_000;
+/** This member's clock is overruled if it differs from the median of the voters' clocks by more than this. */
+const SKEW_MS_MAX = 2_000;
+
+/**
+ * The id of every `commitTime` command. No caller waits for the command and it is never proposed again, so it
+ * needs no id of its own.
+ */
+const noId = { proposer: 0n, incarnationId: 0, sequence: 0 };
+
+export interface CommitTimeProposerOptions {
+  readonly memberId: bigint;
+  readonly clock: Pick<Clock, "nowMs" | "wallMs">;
+  readonly raw: Pick<RawNode, "isLeader" | "term" | "propose" | "confState">;
+  readonly state: Pick<StateMachine, "clusterVersion" | "isBeforeFirstCommand" | "commitTimes">;
+  /** Fetches a peer's wall-clock time, in milliseconds since the Unix epoch. */
+  readonly wallClockOf: (peer: bigint, timeoutMs: number) => Promise<number>;
+  /** Wakes the Raft loop, so that it persists and sends a new entry. */
+  readonly wake: () => void;
+}
+
+interface PeerClock {
+  /** The peer's wall-clock time minus this member's monotonic time, or undefined before the first reading. */
+  offsetMs: number | undefined;
+  /** The monotonic time at which the next reading is due. */
+  dueMs: number;
+}
+
+/**
+ * On the leader, appends a `commitTime` command before the first write of each second. The command shares that
+ * write's WAL write and messages, and an idle cluster appends none.
+ *
+ * Every voter also reads the clocks of the others, so that it can overrule its own clock from the moment at which
+ * it is elected.
+ */
+export class CommitTimeProposer {
+  readonly #options: CommitTimeProposerOptions;
+  readonly #peers = new Map<bigint, PeerClock>();
+  /** This member's wall-clock time minus its monotonic time, as of the last tick. */
+  #ownOffsetMs = 0;
+  /** What was added to this member's wall-clock time when a time was last chosen. */
+  #correctionMs = 0;
+  /** The term and the second of the last command that this member appended. */
+  #term = 0;
+  #second = 0;
+
+  constructor(options: CommitTimeProposerOptions) {
+    this.#options = options;
+  }
+
+  /** Call this before passing a write to Raft. Does nothing on a follower. */
+  beforeWrite(): void {
+    const { raw, clock, state, wake } = this.#options;
+    if (!raw.isLeader) return;
+    const wallMs = clock.wallMs();
+    if (this.#isRecorded(wallMs + this.#correctionMs)) return;
+    // The cluster fingerprint is derived from the id of the first command, so that command must have one.
+    if (state.clusterVersion < clusterVersionCommitTimes || state.isBeforeFirstCommand) return;
+    const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
+    this.#correctionMs = timeMs - wallMs;
+    if (this.#isRecorded(timeMs) || !raw.propose(encodeCommand(noId, { kind: "commitTime", timeMs }))) return;
+    this.#term = raw.term;
+    this.#second = Math.floor(timeMs / 1_000);
+    wake();
+  }
+
+  /** Records a first time without waiting for a write, so that the store can be read at any later time. */
+  afterApply(): void {
+    if (this.#options.state.commitTimes.size === 0) this.beforeWrite();
+  }
+
+  /** Reads the clocks of the other voters when that is due. Fewer than three voters have no majority of clocks. */
+  tick(): void {
+    const { memberId, clock, raw, state } = this.#options;
+    const { voters } = raw.confState;
+    for (const id of this.#peers.keys()) if (!voters.includes(id)) this.#peers.delete(id);
+    if (voters.length < 3 || state.clusterVersion < clusterVersionCommitTimes) return;
+    const nowMs = clock.nowMs();
+    const ownOffsetMs = clock.wallMs() - nowMs;
+    // The monotonic clock stands still while the host is suspended, which makes all readings outdated.
+    const hasJumped = Math.abs(ownOffsetMs - this.#ownOffsetMs) > SKEW_MS_MAX;
+    this.#ownOffsetMs = ownOffsetMs;
+    for (const id of voters) {
+      if (id === memberId) continue;
+      const peer = this.#peers.get(id) ?? { offsetMs: undefined, dueMs: nowMs };
+      this.#peers.set(id, peer);
+      if (hasJumped || nowMs >= peer.dueMs) this.#poll(id, peer, nowMs);
+    }
+  }
+
+  #poll(id: bigint, peer: PeerClock, startMs: number): void {
+    const { clock, wallClockOf } = this.#options;
+    peer.dueMs = startMs + POLL_TIMEOUT_MS;
+    wallClockOf(id, POLL_TIMEOUT_MS).then(
+      (wallMs) => {
+        const endMs = clock.nowMs();
+        // A response that was delayed, for example by a pause of this process, does not give the peer's time.
+        if (endMs - startMs > POLL_TIMEOUT_MS) return;
+        peer.offsetMs = wallMs - endMs;
+        peer.dueMs = endMs + POLL_INTERVAL_MS;
+      },
+      // The previous reading stays in use, and a later tick tries again.
+      () => {},
+    );
+  }
+
+  #isRecorded(timeMs: number): boolean {
+    return Math.floor(timeMs / 1_000) === this.#second && this.#options.raw.term === this.#term;
+  }
+
+  /** Returns `wallMs`, unless most of the known clocks are far ahead of it or far behind it. Then returns the median. */
+  #agreedTimeMs(wallMs: number): number {
+    const nowMs = this.#options.clock.nowMs();
+    const timesMs = [wallMs];
+    for (const { offsetMs } of this.#peers.values())
+      if (offsetMs !== undefined) timesMs.push(nowMs + offsetMs);
+    timesMs.sort((left, right) => left - right);
+    const lowerMedianMs = timesMs[(timesMs.length - 1) >> 1]!;
+    const upperMedianMs = timesMs[timesMs.length >> 1]!;
+    if (wallMs < lowerMedianMs - SKEW_MS_MAX) return lowerMedianMs;
+    return wallMs > upperMedianMs + SKEW_MS_MAX ? upperMedianMs : wallMs;
+  }
+}

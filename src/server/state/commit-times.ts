@@ -1,0 +1,184 @@
+/**
+ * The replicated table of the times at which revisions were committed. The leader feeds it through the log
+ * (`node/leader/commit-time-proposer.ts`). See `docs/internals/adr/0012-commit-times.md`.
+ */
+
+import { limits } from "../../lib/limits.ts";
+
+/** Size of an encoded row: the revision and the time, each as a little-endian 64-bit float. */
+export const commitTimeRowBytes = 16;
+/** Number of rows that the disk engine stores under one name, and that a full table drops at once. */
+const BLOCK_ROWS = 256;
+
+/** Consecutive rows of the table, as the disk engine stores them. */
+export interface CommitTimeBlock {
+  /** The position of the block's first row. Positions are local to a member, and are never reused. */
+  readonly position: number;
+  /** The encoded rows, or undefined if the block no longer exists. */
+  readonly rows: Buffer | undefined;
+}
+
+/** The queries of the table. Times are in milliseconds since the Unix epoch. */
+export type CommitTimeReader = Pick<CommitTimes, "earliestTimeMs" | "timeOf" | "revisionAt">;
+
+/**
+ * A sparse table of commit times. A row holds a revision and a time, and applies to all revisions up to the
+ * next row's. Its revision may not exist yet, because a time is recorded before the write that it applies to.
+ *
+ * A row keeps the time that the leader reported. Queries use the latest time of any row up to it, so that times
+ * never decrease, and so that a time far in the future has no effect once its row is compacted.
+ */
+export class CommitTimes {
+  readonly #store: { readonly currentRevision: number; readonly compactRevision: number };
+  #revisions: number[] = [];
+  #reportedMs: number[] = [];
+  /** The running maximum of `#reportedMs`. */
+  #timesMs: number[] = [];
+  /** The position of the first row. */
+  #start = 0;
+  /** The positions of the rows that `takeChanges` has returned, and the first of them that has changed since. */
+  #saved = { start: 0, end: 0, changedFrom: 0 };
+
+  constructor(store: { readonly currentRevision: number; readonly compactRevision: number }) {
+    this.#store = store;
+  }
+
+  /** Number of rows. */
+  get size(): number {
+    return this.#revisions.length;
+  }
+
+  /** The earliest time for which `revisionAt` has a result, or undefined if the table is empty. */
+  get earliestTimeMs(): number | undefined {
+    return this.#timesMs[0];
+  }
+
+  /** Returns the commit time of a revision, or undefined if it is unknown or the revision is not readable. */
+  timeOf(revision: number): number | undefined {
+    const { compactRevision, currentRevision } = this.#store;
+    if (revision < compactRevision || revision > currentRevision) return undefined;
+    return this.#timesMs[countUpTo(this.#revisions, revision) - 1];
+  }
+
+  /** Returns the latest revision committed at or before a time, or undefined if the table starts later. */
+  revisionAt(timeMs: number): number | undefined {
+    const count = countUpTo(this.#timesMs, timeMs);
+    if (count === 0) return undefined;
+    return count === this.size ? this.#store.currentRevision : this.#revisions[count]! - 1;
+  }
+
+  /** Records the time of the revisions that follow the current one. */
+  record(timeMs: number): void {
+    const revision = this.#store.currentRevision + 1;
+    // A row that applies to no revision is replaced. The first row stays, because it marks the earliest time.
+    if (this.size > 1 && this.#revisions.at(-1) === revision) {
+      for (const column of [this.#revisions, this.#reportedMs, this.#timesMs]) column.pop();
+      this.#saved.changedFrom = Math.min(this.#saved.changedFrom, this.#end);
+    }
+    this.#append(revision, timeMs);
+    if (this.size > limits.commitTimeRowsMax) this.#drop(BLOCK_ROWS);
+  }
+
+  /** Removes the rows that apply only to compacted revisions. Call this after each compaction. */
+  compact(): void {
+    this.#drop(countUpTo(this.#revisions, this.#store.compactRevision) - 1);
+  }
+
+  /** Encodes the rows from index `from` up to, but not including, index `to`. */
+  encode(from = 0, to = this.size): Buffer {
+    const bytes = Buffer.alloc((to - from) * commitTimeRowBytes);
+    for (let i = from, at = 0; i < to; i++, at += commitTimeRowBytes) {
+      bytes.writeDoubleLE(this.#revisions[i]!, at);
+      bytes.writeDoubleLE(this.#reportedMs[i]!, at + 8);
+    }
+    return bytes;
+  }
+
+  /** Replaces the table with the result of `encode`. */
+  restore(rows: Buffer): void {
+    this.#load(rows, this.#end);
+  }
+
+  /** Loads the table at startup from the blocks that `takeChanges` has returned. */
+  recover(blocks: readonly { readonly position: number; readonly rows: Buffer }[]): void {
+    const sorted = blocks.toSorted((left, right) => left.position - right.position);
+    this.#load(Buffer.concat(sorted.map(({ rows }) => rows)), sorted[0]?.position ?? 0);
+    this.#markSaved();
+  }
+
+  /** Returns the blocks that were removed, changed or added since the last call. */
+  takeChanges(): CommitTimeBlock[] {
+    const { start, end, changedFrom } = this.#saved;
+    const changes: CommitTimeBlock[] = [];
+    for (let position = start; position < Math.min(this.#start, end); position = nextBlock(position))
+      changes.push({ position, rows: undefined });
+    const changedBlock = Math.max(this.#start, changedFrom - (changedFrom % BLOCK_ROWS));
+    // A block that has lost its first rows is stored again under its new position.
+    if (this.#start > start && this.#start < changedBlock) changes.push(this.#blockAt(this.#start));
+    if (this.#start > start || changedFrom < this.#end) {
+      for (let position = changedBlock; position < this.#end; position = nextBlock(position))
+        changes.push(this.#blockAt(position));
+    }
+    this.#markSaved();
+    return changes;
+  }
+
+  /** The position after the last row. */
+  get #end(): number {
+    return this.#start + this.size;
+  }
+
+  #markSaved(): void {
+    this.#saved = { start: this.#start, end: this.#end, changedFrom: this.#end };
+  }
+
+  #blockAt(position: number): CommitTimeBlock {
+    const end = Math.min(nextBlock(position), this.#end);
+    return { position, rows: this.encode(position - this.#start, end - this.#start) };
+  }
+
+  #load(rows: Buffer, start: number): void {
+    this.#start = start;
+    this.#revisions = [];
+    this.#reportedMs = [];
+    this.#timesMs = [];
+    for (let at = 0; at < rows.length; at += commitTimeRowBytes)
+      this.#append(rows.readDoubleLE(at), rows.readDoubleLE(at + 8));
+  }
+
+  #append(revision: number, reportedMs: number): void {
+    this.#revisions.push(revision);
+    this.#reportedMs.push(reportedMs);
+    this.#timesMs.push(Math.max(reportedMs, this.#timesMs.at(-1) ?? 0));
+  }
+
+  /** Removes the first `count` rows, and recomputes the times that depended on them. */
+  #drop(count: number): void {
+    if (count <= 0) return;
+    this.#start += count;
+    for (const column of [this.#revisions, this.#reportedMs, this.#timesMs]) column.splice(0, count);
+    let timeMs = 0;
+    for (const [i, reportedMs] of this.#reportedMs.entries()) {
+      timeMs = Math.max(timeMs, reportedMs);
+      if (this.#timesMs[i] === timeMs) return;
+      this.#timesMs[i] = timeMs;
+    }
+  }
+}
+
+/** Returns the position at which the block after the one that contains `position` starts. */
+function nextBlock(position: number): number {
+  return position - (position % BLOCK_ROWS) + BLOCK_ROWS;
+}
+
+/** Returns how many elements of an ascending array are less than or equal to `value`. */
+function countUpTo(ascending: readonly number[], value: number): number {
+  let low = 0;
+  let high = ascending.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (ascending[middle]! <= value) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

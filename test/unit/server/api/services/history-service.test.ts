@@ -1,0 +1,67 @@
+import assert from "node:assert/strict";
+import { decodeCommitTimesResponse, encodeCommitTimesRequest } from "../../../../../src/codec/index.ts";
+import { grpcCode } from "../../../../../src/lib/errors.ts";
+import { limits } from "../../../../../src/lib/limits.ts";
+import { clusterVersionCommitTimes } from "../../../../../src/server/state/index.ts";
+import { referenceCodec } from "../../../codec/reference.ts";
+import { FakeApi, FakeContext } from "../fake-call.ts";
+import { FakeNode } from "../fake-node.ts";
+
+describe("The History service", () => {
+  let node: FakeNode;
+
+  beforeEach(() => {
+    node = new FakeNode();
+    node.clusterVersion = clusterVersionCommitTimes;
+  });
+
+  afterEach(() => node.watchHub.close());
+
+  async function call(request: Buffer): Promise<Buffer> {
+    const method = new FakeApi(node).methods.get("/metastorepb.History/CommitTimes");
+    assert.ok(method?.kind === "unary");
+    return (await method.handle(request, new FakeContext())) as Buffer;
+  }
+
+  it("exchanges the messages that the proto file defines", async () => {
+    node.commitTimes.record(5_000);
+    const request = referenceCodec("metastorepb.CommitTimesRequest").encode({
+      revisions: [1, 2],
+      time_ms: 6_000,
+    });
+    const { header: _, ...response } = referenceCodec("metastorepb.CommitTimesResponse").decode(
+      await call(request),
+    );
+    assert.deepEqual(response, {
+      times_ms: ["0", "0"],
+      revision: "1",
+      oldest_revision: "1",
+      oldest_time_ms: "0",
+      earliest_time_ms: "5000",
+    });
+  });
+
+  it("reads the table only after the read barrier", async () => {
+    node.readBarrier = async () => {
+      await Promise.resolve();
+      node.commitTimes.record(5_000);
+    };
+    const response = await call(encodeCommitTimesRequest({ revisions: [], timeMs: 0 }));
+    assert.equal(decodeCommitTimesResponse(response).earliestTimeMs, 5_000);
+  });
+
+  it("fails with UNIMPLEMENTED until the cluster is fully upgraded", async () => {
+    node.clusterVersion = clusterVersionCommitTimes - 1;
+    await assert.rejects(call(Buffer.alloc(0)), {
+      grpc: grpcCode.unimplemented,
+      message: /not fully upgraded/,
+    });
+  });
+
+  it("rejects a request with too many revisions", async () => {
+    const revisions = Array(limits.commitTimesPerRequestMax + 1).fill(1);
+    await assert.rejects(call(encodeCommitTimesRequest({ revisions, timeMs: 0 })), {
+      grpc: grpcCode.invalidArgument,
+    });
+  });
+});
