@@ -35,6 +35,7 @@ const chunks = record<StateChunk>({
       removed: fc.array(uint64, { maxLength: 3 }),
       pendingVoters: fc.array(uint64, { maxLength: 3 }),
       clusterVersion: number,
+      commitTimes: fc.uint8Array({ minLength: 1 }).map(fromBytes),
       clusterFingerprint: fc.string(),
       auth: bytes,
       appliedSequences: fc.array(
@@ -93,6 +94,7 @@ function toWire({ meta, leases, records }: StateChunk): object {
             })),
             removed: meta.removed.map(String),
             cluster_version: String(meta.clusterVersion),
+            commit_times: Buffer.from(meta.commitTimes ?? "", "latin1"),
             sessions: meta.appliedSequences.map((session) => ({
               proposer: String(session.proposer),
               run_id: String(session.incarnationId),
