@@ -1,5 +1,5 @@
 /**
- * Type-checks the code blocks of the client guide and of the `@example` tags against the built package, and runs them against a
+ * Type-checks the code blocks of the client guides and of the `@example` tags against the built package, and runs them against a
  * server. A comment `// => text` states a line that the block must print. In the guide, `<!-- type-check only -->` marks a block
  * that cannot run here.
  */
@@ -61,7 +61,7 @@ function toProgram({ code }: Example, endpoint: string): string {
     : `import { ${Object.keys(library)
         .filter((name) => !code.includes(`const ${name} `))
         .join(", ")} } from "metastore-kv";\n`;
-  const body = code.includes("const client =")
+  const body = /(const|using) client =/.test(code)
     ? code
     : `const client = connect("${documentedEndpoint}");\n${code}await client.close();\n`;
   return `${imports}${body}`.replaceAll(documentedEndpoint, endpoint);
@@ -96,15 +96,31 @@ describe("The client's documentation", function () {
     );
   });
 
-  // These tests run the files that the previous test has compiled. They share one server, as a reader of the guide does.
-  for (const [index, { origin, code, isRunnable }] of examples.entries()) {
-    if (!isRunnable) continue;
-    it(`runs the example at ${origin} with the documented output`, async () => {
-      const { stdout } = await run(process.execPath, [`${index}.mjs`], { cwd: folder, timeout: 30_000 });
-      const expected = [...code.matchAll(/\/\/ => (.*)/g)].map(([, line]) => line);
-      if (expected.length > 0) assert.deepEqual(stdout.trimEnd().split("\n"), expected);
+  // This runs the files that the previous test has compiled. They share one server, as a reader of the guides does.
+  it("has examples that run, print the documented output and let the process exit", async () => {
+    const runnable = [...examples.entries()].filter(([, { isRunnable }]) => isRunnable);
+    // One process runs all examples, because starting a process takes longer than most examples do.
+    const separator = "--- example at ";
+    const steps = runnable.map(
+      ([index, { origin }]) => `console.log("${separator}${origin}");\nawait import("./${index}.mjs");\n`,
+    );
+    writeFileSync(join(folder, "all.mjs"), steps.join(""));
+    const { stdout } = await run(process.execPath, ["all.mjs"], {
+      cwd: folder,
+      timeout: 100_000,
+      killSignal: "SIGKILL", // An example handles SIGTERM.
+    }).catch((error) => {
+      const last = String(error.stdout).split(separator).at(-1);
+      const what = error.killed ? "did not exit" : "failed";
+      assert.fail(`the process ${what}; the last example to start was ${last}${error.stderr}`);
     });
-  }
+    const outputs = stdout.split(separator).slice(1);
+    for (const [position, [, { origin, code }]] of runnable.entries()) {
+      const expected = [...code.matchAll(/\/\/ => (.*)/g)].map(([, line]) => line);
+      if (expected.length > 0)
+        assert.deepEqual(outputs[position]?.trimEnd().split("\n"), [origin, ...expected]);
+    }
+  });
 
   it("has an API reference that matches the doc comments", async () => {
     const out = join(folder, "reference");
