@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
+import { repositoryRoot } from "../support/harness/index.ts";
 import { startTestServer, type TestServer } from "./support/cli-process.ts";
+import { packInto } from "./support/packed-package.ts";
 
 const run = promisify(execFile);
 const tools = join(repositoryRoot, "node_modules");
@@ -17,13 +18,9 @@ describe("installed npm package", function () {
   let server: TestServer;
 
   before(async () => {
-    checkBuild();
     folder = mkdtempSync(join(tmpdir(), "metastore-package-"));
     writeFileSync(join(folder, "package.json"), '{ "private": true }');
-    // Skip the build scripts: `npm test` has already built the package, and other tests are using that build.
-    await run("npm", ["pack", "--ignore-scripts", "--pack-destination", folder], { cwd: repositoryRoot });
-    const packed = readdirSync(folder).find((name) => name.endsWith(".tgz")) ?? "";
-    await run("npm", ["install", "--no-audit", "--no-fund", packed], { cwd: folder });
+    await run("npm", ["install", "--no-audit", "--no-fund", await packInto(folder)], { cwd: folder });
     server = await startTestServer();
   });
   after(async () => {
@@ -68,19 +65,34 @@ describe("installed npm package", function () {
     assert.equal((await run(process.execPath, args, { cwd: folder, timeout: 20_000 })).stdout, "b\n0\n");
   });
 
-  it("type-checks in ESM, CommonJS and bundler projects without skipLibCheck", async () => {
-    const text = `import { connect, type KeyValue } from "metastore-kv";
-      const client = connect("a:1");
-      export const found: Promise<KeyValue | undefined> = client.kv.get("a");`;
+  it("type-checks both entry points in ESM, CommonJS and bundler projects without skipLibCheck", async () => {
+    const text = `import { connect, json, type KeyValue, type MetaStoreClient } from "metastore-kv";
+      import { startCluster } from "metastore-kv/testing";
+      export const found: Promise<KeyValue | undefined> = connect("a:1").get("a");
+      export async function read(): Promise<number | undefined> {
+        await using cluster = await startCluster();
+        const client: MetaStoreClient = cluster.connect();
+        await using lock = await client.lock("a");
+        await using limits = await client.mirror("limits/", json<number>());
+        // @ts-expect-error A number is not a valid value. This fails if the types have degraded to any.
+        await cluster.connect().put("a", lock.revision);
+        return limits.get("a");
+      }`;
     for (const file of ["c.mts", "d.cts"]) writeFileSync(join(folder, file), text);
+    const examples = readdirSync(join(repositoryRoot, "examples"))
+      .filter((name) => name.endsWith(".ts"))
+      .map((name) => join("examples", name));
+    for (const path of examples) cpSync(join(repositoryRoot, path), join(folder, path));
+    writeFileSync(join(folder, "examples/package.json"), '{ "type": "module" }');
     const common = ["--noEmit", "--strict", "--target", "es2022", "--types", "node"];
     const check = (...flags: string[]) =>
       run(
         process.execPath,
         [join(tools, "typescript-native/bin/tsc"), ...common, "--typeRoots", join(tools, "@types"), ...flags],
         { cwd: folder },
-      );
-    await check("--module", "node16", "c.mts", "d.cts");
+      ).catch((error) => assert.fail(error.stdout || error));
+    const stricter = ["--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"];
+    await check("--module", "node16", ...stricter, "c.mts", "d.cts", ...examples);
     await check("--module", "esnext", "--moduleResolution", "bundler", "c.mts");
   });
 

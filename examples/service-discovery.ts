@@ -1,0 +1,20 @@
+// Registers this process as an instance of a service, and reports the instances that come and go.
+import { connect, json } from "metastore-kv";
+
+const [name = `api-${process.pid}`, url = "http://127.0.0.1:8080"] = process.argv.slice(2);
+
+await using client = connect();
+// Closing the client removes the registration and ends the loop below.
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => client.close());
+
+// If this process crashes, the registration expires after 5 seconds.
+await using session = client.session({ ttl: 5 });
+session.on("lost", () => console.log("lost the registration"));
+session.on("restored", () => console.log("restored the registration"));
+await session.register(`services/api/${name}`, { url });
+
+const instances = client.view("services/api/", json<{ url: string }>());
+for await (const change of instances.follow({ onInvalid: (error) => console.error(error.message) })) {
+  if (change.type === "put") console.log(`${change.key} is at ${change.value.url}`);
+  if (change.type === "delete") console.log(`${change.key} is gone`);
+}

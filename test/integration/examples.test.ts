@@ -1,0 +1,151 @@
+/** Runs the programs in examples/ with the commands of their README, against the built package. */
+
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { EventEmitter, once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { type MetaStoreClient, prefix } from "../../src/index.ts";
+import { startCluster, type TestCluster } from "../../src/testing/index.ts";
+import { checkBuild, repositoryRoot } from "../support/harness/index.ts";
+
+const read = (name: string): string => readFileSync(join(repositoryRoot, "examples", name), "utf8");
+
+/** A running example. */
+class Program {
+  /** Everything that the program has written to stdout and stderr. */
+  output = "";
+  readonly #child: ChildProcess;
+  readonly #closed: Promise<unknown>;
+  readonly #events = new EventEmitter();
+  #isClosed = false;
+  /** The position in `output` after the last text that `prints` has found. */
+  #position = 0;
+
+  constructor(args: readonly string[], endpoints: readonly string[]) {
+    const env = { PATH: process.env["PATH"], METASTORE_ENDPOINTS: endpoints.join() };
+    this.#child = spawn(process.execPath, args, { cwd: repositoryRoot, env });
+    for (const stream of [this.#child.stdout!, this.#child.stderr!])
+      stream.on("data", (chunk) => {
+        this.output += chunk;
+        this.#events.emit("change");
+      });
+    this.#closed = once(this.#child, "close").then(() => {
+      this.#isClosed = true;
+      this.#events.emit("change");
+    });
+  }
+
+  /** Waits until the program prints `text`, after the text of the previous call. */
+  async prints(text: string): Promise<void> {
+    const signal = AbortSignal.timeout(60_000);
+    while (!this.output.includes(text, this.#position)) {
+      assert.ok(!this.#isClosed && !signal.aborted, `expected "${text}" in this output:\n${this.output}`);
+      await once(this.#events, "change", { signal }).catch(() => undefined);
+    }
+    this.#position = this.output.indexOf(text, this.#position) + text.length;
+  }
+
+  /** Sends the signal, if any, and waits for the program to exit with the code 0. */
+  async exits(signal?: NodeJS.Signals): Promise<void> {
+    if (signal) this.#child.kill(signal);
+    await this.#closed;
+    assert.equal(this.#child.exitCode, 0, this.output);
+  }
+
+  async kill(): Promise<void> {
+    this.#child.kill("SIGKILL");
+    await this.#closed;
+  }
+}
+
+describe("the examples", function () {
+  this.timeout(120_000);
+  let cluster: TestCluster;
+  let client: MetaStoreClient;
+  const programs: Program[] = [];
+
+  before(checkBuild);
+  beforeEach(async () => {
+    cluster = await startCluster();
+    client = cluster.connect();
+  });
+  afterEach(async () => {
+    await Promise.all(programs.splice(0).map((program) => program.kill()));
+    await cluster.close();
+  });
+
+  /** Starts the README's command for a file, with `args` in place of the example's own arguments. */
+  function start(file: string, ...args: string[]): Program {
+    const [, command] = new RegExp(`^node (.* examples/${file})`, "m").exec(read("README.md")) ?? [];
+    assert.ok(command, `examples/README.md has no command for ${file}`);
+    const program = new Program([...command.split(" "), ...args], cluster.endpoints);
+    programs.push(program);
+    return program;
+  }
+
+  it("include a service of at most 15 lines whose test passes", async () => {
+    assert.ok(read("service.ts").trimEnd().split("\n").length <= 15);
+    const test = start("service.test.ts");
+    await test.exits();
+    assert.match(test.output, /^. pass 1$/m);
+  });
+
+  it("discover instances that start, lose their lease, stop and crash", async () => {
+    const startInstance = (name: string) => start("service-discovery.ts", name, `http://${name}`);
+    const [a, b, c] = [startInstance("a"), startInstance("b"), startInstance("c")];
+    for (const [name, instance] of Object.entries({ a, b, c })) await instance.prints(`${name} is at`);
+
+    await cluster.expireLease((await client.get("services/api/a"))!.lease);
+    await a.prints("restored the registration");
+    await b.prints("a is gone");
+    await b.prints("a is at http://a");
+
+    await a.exits("SIGINT");
+    assert.equal(await client.get("services/api/a"), undefined);
+    await b.prints("a is gone");
+
+    await c.kill();
+    await cluster.advanceLeaseTime(5_000);
+    await b.prints("c is gone");
+  });
+
+  it("pass the job on when the leader loses its lease, and again when the next leader stops", async () => {
+    const a = start("leader-job.ts", "a");
+    await a.prints("a wrote the report");
+    const b = start("leader-job.ts", "b");
+    for await (const change of client.follow(prefix("reporter/")))
+      if (change.type === "put" && change.kv.string() === "b") break;
+    assert.doesNotMatch(b.output, /wrote/);
+
+    await cluster.expireLease((await client.election("reporter").leader())!.kv.lease);
+    await b.prints("b wrote the report");
+    await a.prints("a is a candidate");
+    assert.match((await client.get("reports/latest"))!.string(), /^written by b/);
+
+    await b.exits("SIGTERM");
+    await a.prints("a wrote the report");
+    await a.exits("SIGINT");
+    assert.equal(await client.election("reporter").leader(), undefined);
+  });
+
+  it("apply valid feature flags and report invalid ones", async () => {
+    const flags = start("feature-flags.ts");
+    await flags.prints("on for: no users\n");
+    await client.put("flags/dark-mode", '{"percent": 100}');
+    await flags.prints("on for: alice, bob, carol, dave\n");
+    await client.put("flags/dark-mode", '{"percent": "all"}');
+    await flags.prints("percent must be a number");
+    await client.put("flags/other", '{"percent": 0}');
+    await flags.prints("on for: alice, bob, carol, dave\n");
+    await client.delete("flags/dark-mode");
+    await flags.prints("on for: no users\n");
+    await flags.exits("SIGINT");
+  });
+
+  it("fence the former holder of a lock, with the output in the README", async () => {
+    const program = start("fenced-lock.ts");
+    await program.exits();
+    assert.equal(program.output, /^```text\n(.*?)^```/ms.exec(read("README.md"))?.[1]);
+  });
+});
