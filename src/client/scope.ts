@@ -11,7 +11,11 @@ import type { UnaryCaller } from "./transport/unary-caller.ts";
 import type { WatchStream } from "./watch/watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
-/** The objects that all namespaces of one client share. */
+/**
+ * The objects that all namespaces of one client share.
+ *
+ * @internal The published declarations must omit these types, because they refer to grpc-js, which is bundled.
+ */
 export interface ClientParts {
   /** Sends the application's own calls. It rejects new calls once the client has begun to close. */
   readonly caller: UnaryCaller;
@@ -27,6 +31,7 @@ export interface ClientParts {
 
 /** The KV, watch and lease calls of one namespace. They keep working during a graceful close. */
 export class Scope {
+  /** @internal */
   readonly parts: ClientParts;
   readonly prefix: KeyPrefix;
   readonly kv: KvClient;
@@ -34,6 +39,7 @@ export class Scope {
   /** A signal that is aborted when the client begins to close. Its reason is a MetaStoreError. */
   readonly closing: AbortSignal;
 
+  /** @internal */
   constructor(parts: ClientParts, prefix: ByteString) {
     this.parts = parts;
     this.prefix = new KeyPrefix(prefix);
