@@ -37,6 +37,8 @@ export type {
   ViewFollowOptions,
 } from "./follow/follow.ts";
 export type { Mirror, MirrorEvents, MirrorOptions } from "./follow/mirror.ts";
+export type { Difference, DiffOptions } from "./history/diff.ts";
+export type { HistoryChange, HistoryCompacted, HistoryOptions } from "./history/history.ts";
 export { type Codec, type Entry, json, type SchemaResult, type StandardSchema, text } from "./keys/codec.ts";
 export { type OldestRevision, TimeCompactedError } from "./keys/commit-times.ts";
 export { ConflictError, ExistsError, InvalidValueError, NotFoundError } from "./keys/errors.ts";

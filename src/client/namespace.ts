@@ -9,6 +9,14 @@ import { acquireLock, type Lock } from "./concurrency/lock.ts";
 import { Session } from "./concurrency/session.ts";
 import { type FollowOptions, followKeys, type KeyChange, type Synced } from "./follow/follow.ts";
 import { Mirror, type MirrorOptions } from "./follow/mirror.ts";
+import { type ReplayOptions, replayDeletions } from "./history/deletions.ts";
+import { type Difference, type DiffOptions, diffKeys } from "./history/diff.ts";
+import {
+  type HistoryChange,
+  type HistoryCompacted,
+  type HistoryOptions,
+  keyHistory,
+} from "./history/history.ts";
 import { type Codec, checkCodec, text } from "./keys/codec.ts";
 import { commitTimes, type OldestRevision, oldest, revisionAt } from "./keys/commit-times.ts";
 import { type Listing, type ListOptions, listKeys } from "./keys/list.ts";
@@ -29,6 +37,7 @@ import { KvClient } from "./kv/kv.ts";
 import type { TxnBuilder } from "./kv/txn.ts";
 import type { CallOptions } from "./options.ts";
 import type { Scope } from "./scope.ts";
+import type { WatchEvent } from "./watch/watch-event.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
 /**
@@ -206,6 +215,62 @@ export class Namespace {
    */
   oldest(options: CallOptions = {}): Promise<OldestRevision> {
     return oldest(this.#scope, options);
+  }
+
+  /**
+   * Reads the changes of a key, newest first. They include deletions and the values from before a deletion, also
+   * if the key does not exist now. Each change is read on demand, so leave the loop when you have enough.
+   *
+   * @param key - The key.
+   * @param options - The revision to start from, the timeout of each request, and cancellation.
+   * @returns The changes. If the store has been compacted, the last item has the type `"compacted"`.
+   * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if `revision` is compacted.
+   *
+   * @example Find the last value of a deleted key
+   * ```ts
+   * await client.put("motd", "welcome");
+   * await client.delete("motd");
+   * for await (const change of client.history("motd")) {
+   *   if (change.type !== "put") continue;
+   *   console.log(change.kv.string()); // => welcome
+   *   break;
+   * }
+   * ```
+   */
+  history(key: Bytes, options: HistoryOptions = {}): AsyncIterable<HistoryChange | HistoryCompacted> {
+    return keyHistory(this.#scope, key, options);
+  }
+
+  /**
+   * Compares a range of any size at two revisions or times. Only one page of each state is held in memory. A key
+   * that was written again with the same value and lease does not count as different.
+   *
+   * @param target - A range such as `prefix("config/")`, or a single key.
+   * @param options - The two states, the timeout of each page, and cancellation.
+   * @returns The differences, in ascending key order.
+   * @throws {@link MetaStoreError} from the iterator, with `etcdCode` `"compacted"`, if a state is compacted before
+   *   its last page has been read.
+   *
+   * @example
+   * ```ts
+   * const { revision } = await client.put("pool/size", "10");
+   * await client.put("pool/size", "20");
+   * for await (const { type, before, after } of client.diff(prefix("pool/"), { from: revision })) {
+   *   console.log(type, before?.string(), after?.string()); // => changed 10 20
+   * }
+   * ```
+   */
+  diff(target: KeyTarget, options: DiffOptions): AsyncIterable<Difference> {
+    return diffKeys(this.#scope, target, options);
+  }
+
+  /** @internal Calls `onDeletion` for each deletion in a range of revisions. The CLI needs this to resume a rollback. */
+  deletions(
+    target: KeyTarget,
+    options: ReplayOptions,
+    onDeletion: (event: WatchEvent) => void,
+  ): Promise<void> {
+    return replayDeletions(this.#scope, target, options, onDeletion);
   }
 
   /**

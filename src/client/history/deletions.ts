@@ -1,0 +1,82 @@
+/** Finds past deletions. Range reads cannot return them, so this replays the history with a watch. */
+
+import { createDeferred } from "../../lib/async/deferred.ts";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { grpcCode } from "../../lib/errors.ts";
+import { closedError, MetaStoreError } from "../errors.ts";
+import type { KeyTarget } from "../kv/key.ts";
+import type { CallOptions } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { abortWith } from "../transport/abort.ts";
+import type { WatchEvent } from "../watch/watch-event.ts";
+
+/** Interval between progress requests. etcd ignores a request while the watch is still catching up. */
+const progressIntervalMs = 25;
+
+/** The revisions to replay. `timeoutMs` limits the wait for the next deletion or for the end. */
+export interface ReplayOptions extends CallOptions {
+  /** The first revision, which must be at least 1. */
+  readonly from: number;
+  /** The last revision, which must exist. */
+  readonly to: number;
+  /** Whether each event includes the deleted key-value pair. */
+  readonly previous?: boolean;
+}
+
+/**
+ * Calls `onDeletion` for each deletion in a range of revisions, oldest first. Resolves when an event or a progress
+ * notification proves that the server has sent all of them.
+ *
+ * @throws CompactedError if `from` is compacted.
+ */
+export async function replayDeletions(
+  scope: Scope,
+  target: KeyTarget,
+  { from, to, previous = false, timeoutMs = scope.parts.timeoutMs, signal }: ReplayOptions,
+  onDeletion: (event: WatchEvent) => void,
+): Promise<void> {
+  if (from > to) return;
+  const stop = new AbortController();
+  abortWith(stop, signal, scope.closing);
+  // On the shared stream, any other watch that lags would hold back the progress notification.
+  const watcher = scope
+    .withOwnWatchStream()
+    .watch(target, { startRevision: from, only: "delete", previous, signal: stop.signal });
+  const replayed = createDeferred<void>();
+  const fail = (grpc: number, message: string): void =>
+    replayed.reject(new MetaStoreError({ grpc, message, endpoint: "" }));
+  let disconnection: MetaStoreError | undefined;
+  const onTimeout = (): void => {
+    if (disconnection) replayed.reject(disconnection);
+    else fail(grpcCode.deadlineExceeded, `the server did not replay the history within ${timeoutMs} ms`);
+  };
+  const timer = setTimeout(onTimeout, Math.min(timeoutMs, TIMER_MS_MAX));
+  const poll = setInterval(() => watcher.requestProgress(), progressIntervalMs);
+  watcher.on("disconnected", (error) => {
+    disconnection = error;
+  });
+  watcher.on("created", () => {
+    disconnection = undefined;
+    watcher.requestProgress();
+  });
+  watcher.on("event", (event) => {
+    timer.refresh();
+    if (event.revision <= to) onDeletion(event);
+    else replayed.resolve();
+  });
+  watcher.on("progress", (revision) => {
+    if (revision >= to) replayed.resolve();
+  });
+  watcher.on("error", (error) => replayed.reject(error));
+  watcher.on("end", () => {
+    if (scope.closing.aborted) replayed.reject(closedError());
+    else fail(grpcCode.canceled, "the call was aborted");
+  });
+  try {
+    await replayed.promise;
+  } finally {
+    clearTimeout(timer);
+    clearInterval(poll);
+    stop.abort();
+  }
+}

@@ -1,0 +1,93 @@
+/** Compares a range of keys at two revisions, by merging two listings that are read one page at a time. */
+
+import { revisionAt } from "../keys/commit-times.ts";
+import { readPages } from "../keys/list.ts";
+import { checkTarget, type KeyTarget } from "../kv/key.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import { type CallOptions, callOptionKinds } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { checkArgument, checkOptions, type Kind, kinds, type OptionKinds } from "../validate.ts";
+
+/** Options of {@link Namespace.diff}. `timeoutMs` applies to each page. */
+export interface DiffOptions extends CallOptions {
+  /** The revision (at least 1) or the time of the first state. etcd does not support times. */
+  readonly from: number | Date;
+  /**
+   * The revision or the time of the second state. It may be earlier than `from`.
+   *
+   * @defaultValue The store's revision when the iteration starts
+   */
+  readonly to?: number | Date;
+  /**
+   * Called for each page that is read, with its number of keys. A key that exists in both states counts twice.
+   *
+   * @defaultValue None
+   */
+  readonly onProgress?: (keys: number) => void;
+}
+
+/** A key whose value, lease or existence differs between two states. */
+export interface Difference {
+  /** `"added"` if the key exists only in the second state, and `"removed"` if it exists only in the first. */
+  readonly type: "added" | "changed" | "removed";
+  /** The key as bytes. */
+  readonly key: Buffer;
+  /** The key-value pair in the first state, or undefined if the key was added. */
+  readonly before: KeyValue | undefined;
+  /** The key-value pair in the second state, or undefined if the key was removed. */
+  readonly after: KeyValue | undefined;
+}
+
+const revisionOrTime: Kind = {
+  description: "a revision of at least 1 or a valid Date",
+  matches: (value) => kinds.count.matches(value) || kinds.date.matches(value),
+};
+
+const diffOptionKinds: OptionKinds<DiffOptions> = {
+  ...callOptionKinds,
+  from: revisionOrTime,
+  to: revisionOrTime,
+  onProgress: kinds.callback,
+};
+
+/** Validates the arguments and returns the differences. Nothing is read until they are iterated. */
+export function diffKeys(scope: Scope, target: KeyTarget, options: DiffOptions): AsyncIterable<Difference> {
+  checkTarget("diff", target);
+  checkOptions("diff", options, diffOptionKinds);
+  checkArgument("diff", "the option from", options?.from, revisionOrTime);
+  return { [Symbol.asyncIterator]: () => differences(scope, target, options) };
+}
+
+async function* differences(
+  scope: Scope,
+  target: KeyTarget,
+  { from, to = 0, onProgress, ...options }: DiffOptions,
+): AsyncGenerator<Difference, void, undefined> {
+  async function* listAt(point: number | Date): AsyncGenerator<KeyValue, undefined, undefined> {
+    const revision =
+      typeof point === "number"
+        ? point
+        : await scope.run("diff", target, () => revisionAt(scope, "diff", point, options));
+    for await (const { kvs } of readPages(scope, "diff", target, { ...options, revision })) {
+      onProgress?.(kvs.length);
+      yield* kvs;
+    }
+  }
+  const [first, second] = [listAt(from), listAt(to)];
+  let before = (await first.next()).value;
+  let after = (await second.next()).value;
+  for (;;) {
+    if (before && (!after || before.message.key < after.message.key)) {
+      yield { type: "removed", key: before.key, before, after: undefined };
+      before = (await first.next()).value;
+    } else if (after && before?.message.key !== after.message.key) {
+      yield { type: "added", key: after.key, before: undefined, after };
+      after = (await second.next()).value;
+    } else if (before && after) {
+      if (before.message.value !== after.message.value || before.lease !== after.lease)
+        yield { type: "changed", key: after.key, before, after };
+      before = (await first.next()).value;
+      after = (await second.next()).value;
+    } else return;
+  }
+}

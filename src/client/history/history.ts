@@ -1,0 +1,148 @@
+/**
+ * Reads the changes of one key, newest first. Each put leads to the change before it, by a read at the preceding
+ * revision. If the key did not exist at that revision, a replay of its deletions finds where to continue.
+ */
+
+import { CompactedError, MetaStoreError } from "../errors.ts";
+import { tombstone } from "../follow/digests.ts";
+import { commitTimes } from "../keys/commit-times.ts";
+import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import { type CallOptions, callOptionKinds } from "../options.ts";
+import type { Scope } from "../scope.ts";
+import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
+import { replayDeletions } from "./deletions.ts";
+
+/** Options of {@link Namespace.history}. `timeoutMs` applies to each request. */
+export interface HistoryOptions extends CallOptions {
+  /**
+   * Leaves out the changes after this revision, which must not have been compacted.
+   *
+   * @defaultValue The store's revision when the iteration starts
+   */
+  readonly revision?: number;
+}
+
+/** One change in the history of a key. */
+export interface HistoryChange {
+  /** `"put"` if the key was created or updated, and `"delete"` if it was deleted or its lease ended. */
+  readonly type: "put" | "delete";
+  /** The revision of the change. */
+  readonly revision: number;
+  /** The key and its new value. For a deletion, only the key and `modRevision` are meaningful. */
+  readonly kv: KeyValue;
+  /** The commit time. It is undefined with etcd, and if the time was compacted or never recorded. */
+  readonly time: Date | undefined;
+}
+
+/** The last item in the history of a key if the store has been compacted, so that older changes may be missing. */
+export interface HistoryCompacted {
+  /** Always `"compacted"`. */
+  readonly type: "compacted";
+  /** The oldest revision that can be read. The history is complete from this revision on. */
+  readonly revision: number;
+}
+
+const historyOptionKinds: OptionKinds<HistoryOptions> = { ...callOptionKinds, revision: kinds.whole };
+
+/** A replay keeps at least this many of the newest deletions, and at most twice as many. Older ones need another replay. */
+const deletionsKept = 50_000;
+
+/** Validates the arguments and returns the history. Nothing is read until it is iterated. */
+export function keyHistory(
+  scope: Scope,
+  key: Bytes,
+  options: HistoryOptions,
+): AsyncIterable<HistoryChange | HistoryCompacted> {
+  checkKey("history", key);
+  checkOptions("history", options, historyOptionKinds);
+  const { revision = 0, ...callOptions } = options;
+  return { [Symbol.asyncIterator]: () => new HistoryReader(scope, key, callOptions).changes(revision) };
+}
+
+class HistoryReader {
+  readonly #scope: Scope;
+  readonly #key: Bytes;
+  readonly #options: CallOptions;
+  /** Revisions of the deletions that the last replay found and that have not been reported, in ascending order. */
+  #deletions: number[] = [];
+  /** True if `#deletions` reaches back to `#oldestRevision`. */
+  #hasAllDeletions = false;
+  /** The oldest readable revision, as far as the replays have revealed it. */
+  #oldestRevision = 1;
+  #hasTimes = true;
+
+  constructor(scope: Scope, key: Bytes, options: CallOptions) {
+    this.#scope = scope;
+    this.#key = key;
+    this.#options = options;
+  }
+
+  async *changes(start: number): AsyncGenerator<HistoryChange | HistoryCompacted, void, undefined> {
+    const run = <T>(work: () => Promise<T>): Promise<T> => this.#scope.run("history", this.#key, work);
+    const first = await run(() => this.#read(start));
+    let change = await run(() => this.#latestChange(first.kvs[0], start || first.header.revision));
+    while (change !== undefined) {
+      yield change;
+      const { revision } = change;
+      change = await run(() => this.#changeBefore(revision));
+    }
+    if (this.#oldestRevision > 1) yield { type: "compacted", revision: this.#oldestRevision };
+  }
+
+  #read(revision: number) {
+    return this.#scope.kv.range(this.#key, { ...this.#options, revision });
+  }
+
+  async #changeBefore(revision: number): Promise<HistoryChange | undefined> {
+    try {
+      return await this.#latestChange((await this.#read(revision - 1)).kvs[0], revision - 1);
+    } catch (error) {
+      if (!(error instanceof MetaStoreError) || error.etcdCode !== "compacted") throw error;
+      // The error of a read does not name the oldest revision, but the error of a watch does.
+      await this.#replay(revision - 1);
+      this.#oldestRevision = Math.max(this.#oldestRevision, revision);
+      return undefined;
+    }
+  }
+
+  /** Returns the latest change at or before `revision`, given the key's state `kv` at that revision. */
+  async #latestChange(kv: KeyValue | undefined, revision: number): Promise<HistoryChange | undefined> {
+    if (kv) return { type: "put", revision: kv.modRevision, kv, time: await this.#timeOf(kv.modRevision) };
+    while ((this.#deletions.at(-1) ?? 0) > revision) this.#deletions.pop();
+    if (this.#deletions.length === 0 && !this.#hasAllDeletions) await this.#replay(revision);
+    const deleted = this.#deletions.pop();
+    if (deleted === undefined) return undefined;
+    const time = await this.#timeOf(deleted);
+    return { type: "delete", revision: deleted, kv: tombstone(toByteString(this.#key), deleted), time };
+  }
+
+  /** Collects the key's deletions from the oldest readable revision up to revision `to`. */
+  async #replay(to: number): Promise<void> {
+    this.#deletions = [];
+    this.#hasAllDeletions = true;
+    try {
+      const options = { ...this.#options, from: this.#oldestRevision, to };
+      await replayDeletions(this.#scope, this.#key, options, ({ revision }) => {
+        if (this.#deletions.push(revision) < 2 * deletionsKept) return;
+        this.#deletions.splice(0, deletionsKept);
+        this.#hasAllDeletions = false;
+      });
+    } catch (error) {
+      if (!(error instanceof CompactedError) || error.compactRevision <= this.#oldestRevision) throw error;
+      this.#oldestRevision = error.compactRevision;
+      await this.#replay(to);
+    }
+  }
+
+  async #timeOf(revision: number): Promise<Date | undefined> {
+    if (!this.#hasTimes) return undefined;
+    try {
+      return (await commitTimes(this.#scope, [revision], this.#options))[0];
+    } catch (error) {
+      if (!(error instanceof MetaStoreError) || error.code !== "UNIMPLEMENTED") throw error;
+      this.#hasTimes = false;
+      return undefined;
+    }
+  }
+}
