@@ -120,6 +120,18 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: mocha(...clusterFiles, ...runbookFiles),
     requires: ["bash", "curl"],
   },
+  {
+    name: "Locks and elections under faults",
+    command: script("test:locks", `--minutes 5 --seed ${seed}`),
+    requires: ["go"],
+    isOneTest: true,
+  },
+  {
+    name: "Lock holders overlap without the safety margin",
+    command: script("test:locks", `--minutes 15 --seed ${seed} --control`),
+    requires: ["go"],
+    isOneTest: true,
+  },
   { name: "Operator scenarios", command: mocha(...operatorFiles) },
   { name: "Operator scenarios on one cluster under load", command: script("test:operator") },
   {
