@@ -54,6 +54,8 @@ export abstract class BaseCommand extends Command {
    * output.
    */
   protected exitsOnBrokenPipe = false;
+  /** While true, SIGINT, SIGTERM and SIGHUP do not stop the command, because it handles them itself. */
+  protected handlesSignals = false;
   /** The promise returned by `execute()`. It may still be pending after a signal has stopped the command. */
   protected work: Promise<void> | undefined;
   readonly #isOver = new AbortController();
@@ -143,7 +145,9 @@ export abstract class BaseCommand extends Command {
   #signalled(isOver: AbortSignal): Promise<void> {
     return new Promise((_, reject) => {
       for (const [signal, code] of exitSignals) {
-        const onSignal = (): void => reject(new ExitWith(code));
+        const onSignal = (): void => {
+          if (!this.handlesSignals) reject(new ExitWith(code));
+        };
         process.on(signal, onSignal);
         isOver.addEventListener("abort", () => process.off(signal, onSignal));
       }

@@ -38,7 +38,7 @@ export async function main(
  * Terminates the process with the signal that it received. systemd treats death by that signal as a clean
  * stop, but not the equivalent exit code.
  */
-function exitWithSignal(signal: NodeJS.Signals): void {
+export function exitWithSignal(signal: NodeJS.Signals): void {
   for (const stream of [openedStdin(), process.stdout, process.stderr]) restoreBlockingMode(stream);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);

@@ -1,6 +1,6 @@
-/** Implements `metastore watch`, which prints changes to a key or a range of keys as they happen. */
+/** Implements `metastore watch`, which prints changes to a key or a range of keys, and can run a command for them. */
 
-import { Args, Flags } from "@oclif/core";
+import { Args, Flags, type Interfaces } from "@oclif/core";
 import {
   CommandError,
   type Connected,
@@ -14,16 +14,25 @@ import {
   WatchPrinter,
   wholeNumberFlag,
 } from "../cli/index.ts";
+import { ChangeRunner, parseDebounce, splitCommand } from "../cli/scripting/index.ts";
 import type { KeyTarget, Watcher, WatchOptions } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 
 /** How often a watch with --until-rev requests a progress notification. */
 const progressIntervalMs = 200;
 
+type WatchArgs = Interfaces.InferredArgs<typeof Watch.args>;
+type WatchFlags = Interfaces.InferredFlags<typeof Watch.flags & typeof Watch.baseFlags>;
+
 export default class Watch extends ConnectedCommand {
-  static override summary = "Print changes to a key or range as they happen.";
+  static override summary = "Print changes to a key or range as they happen, or run a command for them.";
+  static override usage = "watch KEY [RANGE_END] [FLAGS] [-- COMMAND [ARG...]]";
   static override description =
     `Prints each change as a TYPE<TAB>KEY<TAB>VALUE line, or as a JSON record with -o json or -o jsonl. After a lost connection, the watch resumes without missing or repeating a change. Exits with code 0 when the reader of a pipe exits, and with code 8 if the history that it needs has been compacted.
+
+COMMAND is run directly, not by a shell, after each change has been printed. Runs never overlap. The command receives the value on stdin, and the change in METASTORE_WATCH_EVENT_TYPE (PUT or DELETE), METASTORE_WATCH_KEY, METASTORE_WATCH_VALUE and METASTORE_WATCH_REVISION. The same variables exist with the prefix ETCD_WATCH_, with strings in quotes as in etcdctl. A variable is unset if it would exceed 128 KiB or, without quotes, would contain a NUL byte or invalid UTF-8.
+
+A failed run is reported, and the watch continues. With --once or --until-rev, the exit code is that of the last failed run.
 
 --timeout applies only until the server has accepted the watch.`;
   static override examples = [
@@ -31,6 +40,7 @@ export default class Watch extends ConnectedCommand {
     "<%= config.bin %> <%= command.id %> /config/ --prefix --initial -o jsonl | jq .",
     "<%= config.bin %> <%= command.id %> /jobs/next --once --events put",
     "<%= config.bin %> <%= command.id %> /config/ --prefix --rev 1 --until-rev 500",
+    "<%= config.bin %> <%= command.id %> /config/app --debounce 1s -- systemctl reload app",
   ];
   static override args = {
     key: keyArg,
@@ -62,16 +72,37 @@ export default class Watch extends ConnectedCommand {
     control: Flags.boolean({
       description: "Also print status records for the watch: sync, progress and reconnect.",
     }),
+    debounce: Flags.string({
+      description: "Run COMMAND only for the last change, once no change has arrived for this long.",
+      helpValue: "<duration>",
+    }),
   };
 
+  #runner: ChangeRunner | undefined;
+
   protected override async execute(): Promise<void> {
-    const { args, flags } = await this.parse(Watch);
+    const { own, command } = splitCommand(this.argv, Watch);
+    const { args, flags } = await this.parse(Watch, own);
     const out = this.outputFor(flags);
+    const debounceMs = parseDebounce(flags.debounce);
+    if (command !== undefined) {
+      this.#runner = new ChangeRunner(command, debounceMs, out);
+      await this.#runner.finishAfter(this.#watch(args, flags, out));
+    } else if (debounceMs === undefined) await this.#watch(args, flags, out);
+    else
+      throw new UsageError("--debounce requires a command", "metastore watch KEY --debounce 1s -- COMMAND");
+  }
+
+  protected override async dispose(): Promise<void> {
+    await Promise.all([this.#runner?.stop(), super.dispose()]);
+  }
+
+  async #watch(args: WatchArgs, flags: WatchFlags, out: Output): Promise<void> {
     const only = flags.events === undefined ? undefined : toOnly(flags.events);
     const connected = await this.connect(flags);
     await this.exitWhenPipeCloses();
     const target = toTarget(connected.library, args.key, args.rangeEnd, flags);
-    const printer = new WatchPrinter(out, flags.control);
+    const printer = new WatchPrinter(out, flags.control, async (change) => this.#runner?.add(change));
     const startRevision = flags.initial ? await printInitial(connected, target, printer, only) : flags.rev;
     const untilRevision = flags["until-rev"];
     if (isBeyond(startRevision, untilRevision)) return;

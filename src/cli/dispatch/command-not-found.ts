@@ -27,14 +27,6 @@ const commandHints = new Map([
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
   ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
   ["completion", 'shell completion is not available yet; "metastore --help" lists the commands'],
-  [
-    "lock",
-    'there is no lock command yet; "metastore put KEY VALUE --if-absent --ttl 30s" acquires a key for a limited time',
-  ],
-  [
-    "elect",
-    'there is no election command yet; "metastore put KEY VALUE --if-absent --ttl 30s" acquires a key for a limited time',
-  ],
 ]);
 
 /**

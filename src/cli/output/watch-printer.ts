@@ -5,12 +5,17 @@ import { toLine } from "./escape.ts";
 import { type JsonRecord, toEventRecord, toPutRecord } from "./json-records.ts";
 import type { Output } from "./output.ts";
 
+type ChangeListener = (change: Pick<WatchEvent, "type" | "kv">) => Promise<void>;
+
 /** Prints the events of a watch as JSON lines or as tab-separated lines, such as PUT<TAB>KEY<TAB>VALUE. */
 export class WatchPrinter {
   readonly #out: Output;
   readonly #hasControl: boolean;
+  readonly #onPrinted: ChangeListener | undefined;
 
-  constructor(out: Output, hasControl: boolean) {
+  /** @param onPrinted - Called after each printed change. The next change waits for the returned promise. */
+  constructor(out: Output, hasControl: boolean, onPrinted?: ChangeListener) {
+    this.#onPrinted = onPrinted;
     this.#out = out;
     this.#hasControl = hasControl;
   }
@@ -19,13 +24,16 @@ export class WatchPrinter {
   async initial(kv: KeyValue): Promise<void> {
     if (this.#out.isJson) await this.#out.record(toPutRecord(kv));
     else await this.#out.line(`PUT\t${toLine(kv.key)}\t${toLine(kv.value)}`);
+    await this.#onPrinted?.({ type: "put", kv });
   }
 
   async event(event: WatchEvent): Promise<void> {
-    if (this.#out.isJson) {
-      await this.#out.record(toEventRecord(event));
-      return;
-    }
+    if (this.#out.isJson) await this.#out.record(toEventRecord(event));
+    else await this.#eventLine(event);
+    await this.#onPrinted?.(event);
+  }
+
+  async #eventLine(event: WatchEvent): Promise<void> {
     const value = event.type === "put" ? `\t${toLine(event.kv.value)}` : "";
     const previous = event.previous === undefined ? "" : `\tprev ${toLine(event.previous.value)}`;
     await this.#out.line(`${event.type.toUpperCase()}\t${toLine(event.kv.key)}${value}${previous}`);

@@ -1,0 +1,101 @@
+/** Runs the command of `watch KEY -- COMMAND` for changes, one run at a time. */
+
+import { createDeferred } from "../../lib/async/deferred.ts";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { parseDuration } from "../../lib/settings.ts";
+import { CommandError, ExitWith } from "../errors/exit-codes.ts";
+import type { Output } from "../output/output.ts";
+import { type Change, changeVariables } from "./change-variables.ts";
+import { type CommandExit, describeExit, Job } from "./job.ts";
+import type { CommandLine } from "./split-command.ts";
+
+/** Parses the value of `--debounce`, and returns milliseconds. */
+export function parseDebounce(text: string | undefined): number | undefined {
+  return text === undefined ? undefined : Math.min(parseDuration(text), TIMER_MS_MAX);
+}
+
+/** Runs a command for each change or, with a debounce time, for the last change of each burst. */
+export class ChangeRunner {
+  readonly #command: CommandLine;
+  readonly #debounceMs: number | undefined;
+  readonly #out: Output;
+  /** Rejected if a debounced run cannot be started. */
+  readonly #failure = createDeferred<never>();
+  /** The latest change for which the command has not been started. */
+  #pending: Change | undefined;
+  /** Set until no change has arrived for the debounce time. */
+  #timer: NodeJS.Timeout | undefined;
+  #runs: Promise<void> | undefined;
+  #job: Job | undefined;
+  #failedExitCode: number | undefined;
+  #isStopped = false;
+
+  constructor(command: CommandLine, debounceMs: number | undefined, out: Output) {
+    this.#command = command;
+    this.#debounceMs = debounceMs;
+    this.#out = out;
+  }
+
+  /** Accepts a change. Without a debounce time, resolves after the run, which slows the watch down. */
+  async add(change: Change): Promise<void> {
+    if (this.#debounceMs === undefined) return this.#run(change);
+    this.#pending = change;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#flush(), this.#debounceMs);
+  }
+
+  /**
+   * Waits for the watch to end, and then for the runs that its changes still require.
+   * @throws ExitWith with the exit code of the last failed run, if a run has failed.
+   */
+  async finishAfter(watching: Promise<void>): Promise<void> {
+    const drained = watching.finally(() => {
+      this.#flush();
+      return this.#runs;
+    });
+    await Promise.race([this.#failure.promise, drained]);
+    if (this.#failedExitCode !== undefined) throw new ExitWith(this.#failedExitCode);
+  }
+
+  /** Terminates the current run and prevents further runs. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+    await this.#job?.terminate();
+  }
+
+  #flush(): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    if (this.#pending !== undefined) this.#runs ??= this.#runPending().catch(this.#failure.reject);
+  }
+
+  async #runPending(): Promise<void> {
+    while (this.#pending !== undefined && this.#timer === undefined) {
+      const change = this.#pending;
+      this.#pending = undefined;
+      await this.#run(change);
+    }
+    this.#runs = undefined;
+  }
+
+  async #run(change: Change): Promise<void> {
+    if (this.#isStopped) return;
+    const exit = await this.#start(change, true).catch((error) => {
+      // The limit for all variables together depends on the system.
+      if (error instanceof CommandError && error.code === "COMMAND_TOO_LARGE")
+        return this.#start(change, false);
+      throw error;
+    });
+    this.#job = undefined;
+    if (exit.code === 0 || this.#isStopped) return;
+    this.#failedExitCode = exit.code;
+    this.#out.notice(`${this.#command[0]} ${describeExit(exit)} for revision ${change.kv.modRevision}`);
+  }
+
+  #start(change: Change, hasData: boolean): Promise<CommandExit> {
+    this.#job = new Job();
+    const env = { ...process.env, ...changeVariables(change, hasData) };
+    return this.#job.run(this.#command, env, change.kv.value);
+  }
+}

@@ -1,0 +1,7 @@
+/** The logic of `lock`, `elect`, `wait` and `watch KEY -- COMMAND`. See DESIGN.md. */
+
+export { ChangeRunner, parseDebounce } from "./change-runner.ts";
+export { HolderCommand, holderFlags, holderHelp } from "./holder-command.ts";
+export { splitCommand } from "./split-command.ts";
+export { waitForKey } from "./wait-for-key.ts";
+export { runWatchdog, watchdogArgument } from "./watchdog.ts";

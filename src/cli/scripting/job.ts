@@ -1,0 +1,182 @@
+/** Starts the user's command, and finds, signals and terminates the processes that belong to it. */
+
+import { type ChildProcess, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { constants } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isatty } from "node:tty";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { hasVariable, listProcesses, type ProcessInfo, readProcess } from "./process-table.ts";
+import type { CommandLine } from "./split-command.ts";
+
+/** Maximum time between SIGTERM and SIGKILL, in milliseconds. */
+const graceMsMax = 5_000;
+/** Maximum time to wait for processes to exit after SIGKILL, in milliseconds. */
+const killWaitMsMax = 5_000;
+const pollIntervalMs = 25;
+const hasProcessGroups = process.platform !== "win32";
+
+/** Returns the time of the host's monotonic clock, which all processes share, in milliseconds. */
+export const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
+
+/** The data with which any process can find the processes of a job. */
+export interface JobAddress {
+  /** The name of an environment variable that only the processes of this job inherit. */
+  readonly marker: string;
+  /** The CLI's session, if the job shares it in order to use the terminal. Otherwise the job has its own. */
+  readonly sharedSession: number | undefined;
+  /** The pid of the command, once it has started. */
+  pid: number | undefined;
+}
+
+/** How a command has ended. */
+export interface CommandExit {
+  /** The exit code, or 128 plus the number of the signal, as in a shell. */
+  readonly code: number;
+  readonly signal: NodeJS.Signals | undefined;
+}
+
+/** Returns a phrase such as "exited with code 3". */
+export function describeExit({ code, signal }: CommandExit): string {
+  return signal === undefined ? `exited with code ${code}` : `was terminated by ${signal}`;
+}
+
+/**
+ * A command together with the processes that it starts.
+ *
+ * Node can give a child its own process group only by starting a new session, which has no controlling
+ * terminal. On Linux, a job that may use the terminal therefore stays in the CLI's process group, and its
+ * processes are recognized by an environment variable and by their ancestry.
+ */
+export class Job {
+  readonly address: JobAddress;
+  /** The identities of the processes that were found last, which stay members after their parents exit. */
+  #known = new Set<string>();
+
+  constructor(address: JobAddress = newAddress()) {
+    this.address = address;
+  }
+
+  /**
+   * Starts the command before it returns, and resolves when that process exits. Its descendants may still run.
+   * @param input - The command's stdin. By default, it inherits the CLI's stdin.
+   * @throws CommandError if the command cannot be started.
+   */
+  async run([program, ...args]: CommandLine, env: NodeJS.ProcessEnv, input?: Buffer): Promise<CommandExit> {
+    let child: ChildProcess | undefined;
+    try {
+      child = spawn(program, args, {
+        env: { ...env, [this.address.marker]: "1" },
+        stdio: [input === undefined ? "inherit" : "pipe", "inherit", "inherit"],
+        detached: hasProcessGroups && this.address.sharedSession === undefined,
+      });
+      this.address.pid = child.pid;
+      // The write fails if the command exits without reading its input, which it is free to do.
+      child.stdin?.on("error", () => undefined).end(input);
+      const [code, signal] = (await once(child, "exit")) as [number, null] | [null, NodeJS.Signals];
+      return signal === null
+        ? { code, signal: undefined }
+        : { code: 128 + constants.signals[signal], signal };
+    } catch (error) {
+      throw startError(program, error as NodeJS.ErrnoException);
+    } finally {
+      child?.stdin?.destroy();
+    }
+  }
+
+  /** Passes on a signal that the CLI has received, unless the terminal also sends that signal to the job. */
+  forward(signal: NodeJS.Signals): void {
+    const { pid, sharedSession } = this.address;
+    const hasTerminal = sharedSession !== undefined && readProcess("self")?.isForeground === true;
+    if (pid === undefined || (hasTerminal && ["SIGINT", "SIGQUIT", "SIGWINCH"].includes(signal))) return;
+    // These signals have a meaning that the command defines, and would terminate its other processes.
+    if (signal === "SIGUSR1" || signal === "SIGUSR2") send(pid, signal);
+    else this.#signal(signal);
+  }
+
+  /**
+   * Sends SIGTERM to all processes of the job, and SIGKILL to those that have not exited by the deadline or
+   * after five seconds. Returns false if a process is still running five seconds after SIGKILL.
+   * @param deadlineMs - Returns the latest `monotonicMs()` time for SIGKILL, which may change during the wait.
+   */
+  async terminate(deadlineMs: () => number = () => Number.POSITIVE_INFINITY): Promise<boolean> {
+    const graceEndMs = monotonicMs() + graceMsMax;
+    const leftMs = (): number => Math.min(graceEndMs, deadlineMs()) - monotonicMs();
+    this.#signal("SIGTERM");
+    // A stopped process handles SIGTERM only after it has been continued.
+    if (hasProcessGroups) this.#signal("SIGCONT");
+    while (leftMs() > 0 && this.#signal(0)) await sleep(Math.max(Math.min(pollIntervalMs, leftMs()), 0));
+    const giveUpMs = monotonicMs() + killWaitMsMax;
+    while (this.#signal("SIGKILL")) {
+      if (monotonicMs() > giveUpMs) return false;
+      await sleep(pollIntervalMs);
+    }
+    return true;
+  }
+
+  /** Sends a signal once to each process of the job, and returns true if the job has a running process. */
+  #signal(signal: NodeJS.Signals | 0): boolean {
+    const { pid, sharedSession } = this.address;
+    const group = sharedSession === undefined ? pid : undefined;
+    // The table is read first, because the signal may end the parents through which descendants are found.
+    const members = this.#members();
+    const wasSent = group !== undefined && send(hasProcessGroups ? -group : group, signal);
+    for (const member of members ?? []) if (member.group !== group) send(member.pid, signal);
+    // kill(2) also succeeds for zombies, which remain for ever in a container without an init process.
+    return members === undefined ? wasSent : members.length > 0;
+  }
+
+  /** Returns the running processes of the job, or undefined if the process table is not available. */
+  #members(): ProcessInfo[] | undefined {
+    const all = listProcesses();
+    if (all === undefined) return undefined;
+    const members = new Set(all.filter((each) => this.#known.has(each.identity) || this.#includes(each)));
+    for (const { pid } of members) for (const each of all) if (each.parent === pid) members.add(each);
+    this.#known = new Set([...members].map(({ identity }) => identity));
+    return [...members];
+  }
+
+  #includes(candidate: ProcessInfo): boolean {
+    const { marker, pid, sharedSession } = this.address;
+    // The watchdog does not know the pid if the CLI was killed while it started the command.
+    if (pid === undefined) return hasVariable(candidate.pid, marker);
+    if (sharedSession === undefined) return candidate.session === pid;
+    return (
+      candidate.pid === pid || (candidate.session === sharedSession && hasVariable(candidate.pid, marker))
+    );
+  }
+}
+
+function newAddress(): JobAddress {
+  const self = readProcess("self");
+  const hasTerminal = isatty(0) && self?.pid === process.pid && self.isForeground;
+  return {
+    marker: `METASTORE_JOB_${randomBytes(8).toString("hex")}`,
+    sharedSession: hasTerminal ? self.session : undefined,
+    pid: undefined,
+  };
+}
+
+/** Sends a signal, and returns false if the process does not exist or may not be signalled. */
+function send(pid: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(pid, signal);
+  } catch {
+    return false;
+  }
+}
+
+function startError(program: string, { code, message }: NodeJS.ErrnoException): CommandError {
+  const start = `cannot run ${JSON.stringify(program)}`;
+  if (code === "ENOENT") {
+    const hint = "check the name and the PATH; to use shell syntax, write -- sh -c 'COMMAND'";
+    return new CommandError("COMMAND_NOT_FOUND", exitCode.commandNotFound, `${start}: not found`, hint);
+  }
+  const [reason, hint] =
+    code === "E2BIG"
+      ? ["its arguments and environment are too large", "shorten them, or raise the limit with ulimit -s"]
+      : [code === "EACCES" ? "permission denied" : message, "check that the file is an executable program"];
+  const reportCode = code === "E2BIG" ? "COMMAND_TOO_LARGE" : "COMMAND_NOT_STARTED";
+  return new CommandError(reportCode, exitCode.commandNotStarted, `${start}: ${reason}`, hint);
+}

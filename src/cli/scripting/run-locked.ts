@@ -1,0 +1,109 @@
+/** Runs a command while a lock is held, and terminates its processes before the lock can pass on. */
+
+import { once } from "node:events";
+import type { Lock } from "../../client/index.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import type { Output } from "../output/output.ts";
+import { type CommandExit, describeExit, Job, monotonicMs } from "./job.ts";
+import type { CommandLine } from "./split-command.ts";
+import type { Watchdog, WatchdogReport } from "./watchdog.ts";
+
+/**
+ * The fractions of the TTL that are left of a lease when each step is taken. The lease is renewed when two
+ * thirds are left, so these steps are reached only if the renewal fails or the CLI does not run.
+ */
+export const ttlLeftAt = { sigterm: 1 / 3, watchdogSigterm: 1 / 4, sigkill: 1 / 10 } as const;
+
+const forwardedSignals = [
+  "SIGHUP",
+  "SIGINT",
+  "SIGQUIT",
+  "SIGTERM",
+  "SIGUSR1",
+  "SIGUSR2",
+  "SIGWINCH",
+] as const;
+const reportIntervalMs = 100;
+
+/** What {@link runLocked} needs. The watchdog must be ready. */
+export interface LockedRun {
+  readonly lock: Lock;
+  readonly ttlMs: number;
+  readonly command: CommandLine;
+  readonly watchdog: Watchdog;
+  readonly out: Output;
+}
+
+/**
+ * Runs the command, and returns how it ended once all of its processes have exited. Does not release the lock.
+ * @throws CommandError if the command cannot be started, if the lock is lost (code LOCK_LOST), or if a process
+ *   cannot be terminated (code STILL_RUNNING).
+ */
+export async function runLocked({ lock, ttlMs, command, watchdog, out }: LockedRun): Promise<CommandExit> {
+  const job = new Job();
+  let isTerminating = false;
+  let isOver = false;
+  const timeWhenLeft = (fraction: number): number => monotonicMs() + lock.remainingMs - ttlMs * fraction;
+  const report = (): WatchdogReport => ({
+    job: job.address,
+    // A second SIGTERM would make many programs skip their cleanup.
+    terminateAtMs: timeWhenLeft(isTerminating ? ttlLeftAt.sigkill : ttlLeftAt.watchdogSigterm),
+    killAtMs: timeWhenLeft(ttlLeftAt.sigkill),
+  });
+  void watchdog.exited.then((hasTerminatedJob) => {
+    if (isOver || hasTerminatedJob) return;
+    out.notice(
+      "the watchdog process has exited; the command will outlive the lock if this process is killed",
+    );
+  });
+  if (lock.signal.aborted) throw lockLostError(lock, "the command was not started");
+  const lost = once(lock.signal, "abort");
+  const forward = (signal: NodeJS.Signals): void => job.forward(signal);
+  for (const signal of forwardedSignals) process.on(signal, forward);
+  const timer = setInterval(() => watchdog.report(report(), { isPeriodic: true }), reportIntervalMs);
+  try {
+    watchdog.report(report());
+    const exit = job.run(command, { ...process.env, ...lockVariables(lock) });
+    watchdog.report(report());
+    await Promise.race([exit, lost]);
+    const wasLost = lock.signal.aborted;
+    isTerminating = true;
+    watchdog.report(report());
+    if (!(await job.terminate(() => timeWhenLeft(ttlLeftAt.sigkill)))) throw stillRunningError();
+    isOver = true;
+    const wasTerminatedByWatchdog = await watchdog.dismiss();
+    if (wasLost || wasTerminatedByWatchdog)
+      throw lockLostError(lock, `the command ${describeExit(await exit)}`);
+    return await exit;
+  } finally {
+    isOver = true;
+    clearInterval(timer);
+    for (const signal of forwardedSignals) process.off(signal, forward);
+  }
+}
+
+function lockVariables({ key, revision }: Lock): NodeJS.ProcessEnv {
+  return { METASTORE_FENCE: String(revision), ETCD_LOCK_KEY: key, ETCD_LOCK_REV: String(revision) };
+}
+
+/** Returns the error for a lost lock. `consequence` says what has happened to the command, if there is one. */
+export function lockLostError({ signal }: Lock, consequence?: string): CommandError {
+  const cause = signal.aborted
+    ? (signal.reason as Error).message
+    : "the lock was given up because this process was suspended for too long";
+  return new CommandError(
+    "LOCK_LOST",
+    exitCode.lockLost,
+    consequence === undefined ? cause : `${cause}; ${consequence}`,
+    "check whether the protected work was completed; a longer --ttl tolerates longer outages",
+  );
+}
+
+function stillRunningError(): CommandError {
+  return new CommandError(
+    "STILL_RUNNING",
+    exitCode.runtime,
+    "a process of the command is still running after SIGKILL; the lock will expire with its lease",
+    "find the process with ps and stop it; it may belong to another user or be blocked in the kernel",
+  );
+}

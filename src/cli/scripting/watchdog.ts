@@ -1,0 +1,105 @@
+/**
+ * A second process that terminates a lock holder's command if the CLI has been killed or stopped. It runs in
+ * its own session, so that signals to the CLI's process group do not reach it.
+ */
+
+import { type ChildProcess, spawn } from "node:child_process";
+import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:timers/promises";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { Job, type JobAddress, monotonicMs } from "./job.ts";
+
+/** The argument of `metastore lock` that makes the process a watchdog. */
+export const watchdogArgument = "--internal-watchdog";
+
+const pollIntervalMs = 50;
+/** Maximum time for which the CLI waits for its watchdog to exit, in milliseconds. */
+const exitWaitMsMax = 5_000;
+
+/** What the CLI reports to its watchdog. The times are those of `monotonicMs()`. */
+export interface WatchdogReport {
+  readonly job: JobAddress;
+  /** The time at which the watchdog starts to terminate the job, unless a later report postpones it. */
+  readonly terminateAtMs: number;
+  /** The time at which the remaining processes receive SIGKILL. */
+  readonly killAtMs: number;
+}
+
+/** The CLI's handle of its watchdog process. */
+export class Watchdog {
+  /** Resolves when the watchdog accepts reports. Rejects if it cannot be started. */
+  readonly ready: Promise<void>;
+  /** Resolves when the watchdog has exited. The value is true if the watchdog has terminated the job. */
+  readonly exited: Promise<boolean>;
+  readonly #child: ChildProcess;
+  #isSending = false;
+
+  constructor() {
+    const args = [...process.execArgv, process.argv[1]!, "lock", watchdogArgument];
+    const child = spawn(process.execPath, args, {
+      stdio: ["ignore", "ignore", "ignore", "ipc"],
+      detached: true,
+      windowsHide: true,
+    });
+    this.#child = child;
+    this.exited = new Promise((resolve) => {
+      child.once("exit", (code) => resolve(code === exitCode.lockLost)).on("error", () => resolve(false));
+    });
+    this.ready = new Promise((resolve, reject) => {
+      const fail = (reason: string): void => {
+        const message = `cannot start the watchdog process (${reason}), so the command was not run`;
+        reject(
+          new CommandError("WATCHDOG", exitCode.runtime, message, "check the process and memory limits"),
+        );
+      };
+      child.once("message", () => resolve());
+      child.once("error", (error) => fail(error.message));
+      child.once("exit", (code, signal) => fail(signal ?? `exit code ${code}`));
+    });
+    // The caller awaits `ready` only after it has acquired the lock.
+    this.ready.catch(() => undefined);
+  }
+
+  /** Sends a report. A periodic report is dropped while the watchdog has not accepted the previous one. */
+  report(report: WatchdogReport, { isPeriodic = false } = {}): void {
+    if (isPeriodic && this.#isSending) return;
+    this.#isSending = true;
+    this.#child.send(report, () => {
+      this.#isSending = false;
+    });
+  }
+
+  /** Ends the watchdog once the job has ended. Returns true if the watchdog has terminated the job. */
+  async dismiss(): Promise<boolean> {
+    const timer = setTimeout(() => this.kill(), exitWaitMsMax);
+    this.#child.send("dismiss", () => undefined);
+    return this.exited.finally(() => clearTimeout(timer));
+  }
+
+  kill(): void {
+    this.#child.kill("SIGKILL");
+  }
+}
+
+/** Runs in the watchdog process until the job has ended. Returns true if it has terminated the job. */
+export async function runWatchdog(): Promise<boolean> {
+  let latest: WatchdogReport | undefined;
+  let isDismissed = false;
+  process.on("message", (message: WatchdogReport | "dismiss") => {
+    isDismissed = message === "dismiss";
+    latest = message === "dismiss" ? undefined : message;
+  });
+  process.send?.("ready", () => undefined);
+  while (
+    process.connected &&
+    !isDismissed &&
+    monotonicMs() < (latest?.terminateAtMs ?? Number.POSITIVE_INFINITY)
+  ) {
+    await sleep(pollIntervalMs);
+    // Timers run before I/O, so a report that postpones the deadline may not have been read yet.
+    await nextLoopIteration();
+  }
+  if (latest === undefined) return false;
+  const { job, killAtMs } = latest;
+  await new Job(job).terminate(() => killAtMs);
+  return true;
+}

@@ -1,0 +1,53 @@
+/** Implements `metastore lock`, which holds a lock while a command runs or until it is interrupted. */
+
+import { Args } from "@oclif/core";
+import { ExitWith, exitCode, toLine } from "../../cli/index.ts";
+import {
+  HolderCommand,
+  holderFlags,
+  holderHelp,
+  runWatchdog,
+  splitCommand,
+  watchdogArgument,
+} from "../../cli/scripting/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+
+export default class Lock extends HolderCommand {
+  static override summary = "Run a command while holding a lock.";
+  static override usage = "lock NAME [--ttl <duration>] [--wait <duration>] [-- COMMAND [ARG...]]";
+  static override description =
+    `Waits for the lock, runs COMMAND and releases the lock. Without COMMAND, prints the holder's key and holds the lock until it is interrupted. Contenders acquire the lock in the order of their arrival, and share their queue with "etcdctl lock".
+
+${holderHelp}`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> deploy -- ./deploy.sh",
+    "<%= config.bin %> <%= command.id %> nightly --wait 0 --ttl 30s -- ./backup.sh",
+    "<%= config.bin %> <%= command.id %> maintenance",
+  ];
+  static override args = {
+    name: Args.string({
+      required: true,
+      ignoreStdin: true,
+      description: "Name of the lock. Its contenders are the keys under NAME/.",
+    }),
+  };
+  static override flags = holderFlags;
+
+  protected override async execute(): Promise<void> {
+    if (this.argv[0] === watchdogArgument && process.send !== undefined) {
+      // A service manager signals all processes of a service, but the watchdog must outlive the others.
+      this.handlesSignals = true;
+      throw new ExitWith((await runWatchdog()) ? exitCode.lockLost : exitCode.ok);
+    }
+    const { own, command } = splitCommand(this.argv, Lock);
+    const { args, flags } = await this.parse(Lock, own);
+    if (args.name === "") throw new UsageError("the name is empty", "specify the name of the lock");
+    await this.hold(flags, {
+      title: `the lock ${JSON.stringify(args.name)}`,
+      command,
+      acquire: (client, options) => client.lock(args.name, options),
+      print: (out, { key, revision }) =>
+        out.isJson ? out.record({ key, fence: revision }) : out.line(toLine(Buffer.from(key))),
+    });
+  }
+}
