@@ -85,20 +85,17 @@ export async function runWatchdog(): Promise<boolean> {
   let latest: WatchdogReport | undefined;
   let isDismissed = false;
   process.on("message", (message: WatchdogReport | "dismiss") => {
-    isDismissed = message === "dismiss";
-    latest = message === "dismiss" ? undefined : message;
+    if (message === "dismiss") isDismissed = true;
+    else latest = message;
   });
   process.send?.("ready", () => undefined);
-  while (
-    process.connected &&
-    !isDismissed &&
-    monotonicMs() < (latest?.terminateAtMs ?? Number.POSITIVE_INFINITY)
-  ) {
+  const isDue = (): boolean => latest !== undefined && monotonicMs() >= latest.terminateAtMs;
+  while (process.connected && !isDismissed && !isDue()) {
     await sleep(pollIntervalMs);
     // Timers run before I/O, so a report that postpones the deadline may not have been read yet.
     await nextLoopIteration();
   }
-  if (latest === undefined) return false;
+  if (isDismissed || latest === undefined) return false;
   const { job, killAtMs } = latest;
   await new Job(job).terminate(() => killAtMs);
   return true;

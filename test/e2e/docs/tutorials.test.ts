@@ -22,6 +22,13 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^\+db2.internal$/m,
     /^0 created, 0 updated, 1 deleted, 2 unchanged$/m,
   ],
+  "docs/guides/running-commands.md": [
+    /^go$/m,
+    /^ready is yes$/m,
+    /^deploying with token \d+$/m,
+    /^exit code 6$/m,
+    /\thost-1$/m,
+  ],
   "docs/guides/http-api.md": [/^ETag: "2"/m, /^HTTP\/1.1 412/m, /"more":true/, /"value":"YmFy"/],
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };
