@@ -343,7 +343,6 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/api/services/shared/service-context.ts": "test/unit/server/api/services/kv/kv-service.test.ts",
   // The backup formats are tested by writing and reading whole backups.
   "src/server/backup/backup-file.ts": "test/unit/server/backup/save.test.ts",
-  "src/server/state/backup-metadata.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/chunk-stats.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/chunk-source.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/digest-check.ts": "test/unit/server/backup/save.test.ts",

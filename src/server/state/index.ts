@@ -3,7 +3,6 @@
  * members. See DESIGN.md.
  */
 export type { Authorizer } from "./authorizer.ts";
-export * from "./backup-metadata.ts";
 export * from "./cluster-version.ts";
 export * from "./command.ts";
 export * from "./command-codec.ts";

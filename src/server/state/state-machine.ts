@@ -80,6 +80,17 @@ export interface StateView {
   close(): void;
 }
 
+/** Metadata that a backup records about its own origin. */
+export interface BackupMetadata {
+  /** The etcd storage version of the data. */
+  readonly storageVersion: string;
+  /** The MetaStore version that created the backup. */
+  readonly productVersion: string;
+  /** The backup's creation time by the member's clock, in milliseconds since the Unix epoch. */
+  readonly takenAtMs: number;
+  readonly memberName: string;
+}
+
 /** The state machine's contents at one applied index, encoded for a snapshot file or for a peer. */
 export interface StateSnapshot {
   /** The snapshot's contents as a sequence of encoded chunks. The first chunk contains the metadata. */
