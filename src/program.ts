@@ -15,6 +15,7 @@ export const commands: CommandTable = {
   "cluster health": () => import("./commands/cluster/health.ts"),
   "cluster status": () => import("./commands/cluster/status.ts"),
   compact: () => import("./commands/compact.ts"),
+  completion: () => import("./commands/completion/index.ts"),
   "context add": () => import("./commands/context/add.ts"),
   "context list": () => import("./commands/context/list.ts"),
   "context remove": () => import("./commands/context/remove.ts"),

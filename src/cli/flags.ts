@@ -179,6 +179,7 @@ export async function toConnectOptionsFor(
   flags: ConnectionFlagValues,
   environment: Environment,
   readInput: ReadInput,
+  unattended?: AbortSignal,
 ): Promise<CliConnectOptions> {
   const { config, timeout, "force-write": isForced } = flags;
   const own = { config, timeout, "force-write": isForced };
@@ -186,8 +187,13 @@ export async function toConnectOptionsFor(
     isContextName(cluster) &&
     (!cluster.includes(".") || (await loadContexts(config, environment)).contexts.has(cluster));
   return isContext
-    ? toConnectOptions({ ...own, context: cluster }, withoutClusterVariables(environment), readInput)
-    : toConnectOptions({ ...flags, context: null, endpoints: [cluster] }, environment, readInput);
+    ? toConnectOptions(
+        { ...own, context: cluster },
+        withoutClusterVariables(environment),
+        readInput,
+        unattended,
+      )
+    : toConnectOptions({ ...flags, context: null, endpoints: [cluster] }, environment, readInput, unattended);
 }
 
 /**

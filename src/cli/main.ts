@@ -103,7 +103,7 @@ async function runCommand(
   const found = named ?? (await handleTopLevelArgs(argv, options, commands));
   if (found === undefined) return;
   const { default: Command } = await found.load();
-  const config = new PackageConfig(options, (words) => runLine(words, options, commands));
+  const config = new PackageConfig(options, commands, (words) => runLine(words, options, commands));
   await new Command(found.argv, config).start();
 }
 

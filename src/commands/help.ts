@@ -1,7 +1,13 @@
 /** Implements `metastore help`, which shows the help for a command or lists the exit codes. */
 
-import { Args, Config } from "@oclif/core";
-import { BaseCommand, commandNotFound, exitCodeMeanings, showHelp } from "../cli/index.ts";
+import { Args } from "@oclif/core";
+import {
+  BaseCommand,
+  commandNotFound,
+  exitCodeMeanings,
+  type PackageConfig,
+  showHelp,
+} from "../cli/index.ts";
 
 export default class HelpCommand extends BaseCommand {
   static override summary = "Show help for a command, or list the exit codes.";
@@ -27,7 +33,7 @@ export default class HelpCommand extends BaseCommand {
       await out.table(["CODE", "MEANING"], rows);
       return;
     }
-    const config = await Config.load(this.config.options);
+    const config = await (this.config as PackageConfig).loadFull();
     const id = words.join(":");
     if (id !== "" && config.findCommand(id) === undefined && config.findTopic(id) === undefined) {
       commandNotFound({ id, config });

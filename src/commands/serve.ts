@@ -87,9 +87,8 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
     // Limit heap growth only after start-up. The data loaded until then stays live, so earlier collections
     // would free nothing.
     limitHeapGrowth(process.execArgv);
-    // With `--log-format json` on the command line, stderr must contain only JSON. The addresses are in the
-    // log too.
-    if (given.flags["log-format"] !== "json") printAddresses(server);
+    // If the user selected JSON logging, stderr must contain only JSON. The addresses are in the log too.
+    if (!(config.log.isFormatSet && config.log.format === "json")) printAddresses(server);
     const notified = notifySystemdReady((text, level) => server.log[level](text));
     const failure = await Promise.race([stop, server.fatal, uncaught()]);
     if (failure !== undefined) throw failure;

@@ -11,7 +11,7 @@ describe("The table of CLI commands", () => {
     );
     assert.deepEqual(
       Object.keys(commands).sort(),
-      files.map((name) => name.slice(0, -3).replace("/", " ")).sort(),
+      files.map((name) => name.replace(/(\/index)?\.ts$/, "").replace("/", " ")).sort(),
     );
     for (const load of Object.values(commands)) assert.equal(typeof (await load()).default, "function");
   });

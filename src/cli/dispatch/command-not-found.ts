@@ -26,7 +26,6 @@ const commandHints = new Map([
   ["backup", "metastore snapshot save FILE"],
   ["restore", "metastore snapshot restore FILE --data-dir DIR"],
   ["endpoint", "metastore cluster status or metastore cluster health; both query the --endpoints"],
-  ["completion", 'shell completion is not available yet; "metastore --help" lists the commands'],
 ]);
 
 /**

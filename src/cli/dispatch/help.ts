@@ -2,6 +2,9 @@
 
 import { type Command, CommandHelp, Help, type Interfaces } from "@oclif/core";
 import { programName } from "../program-name.ts";
+import { groupCommands } from "./command-groups.ts";
+
+const ROOT_HELP_COLUMNS = 80;
 
 /** Formats a command's help with the examples first, because most readers are looking for an example. */
 class ExamplesFirstHelp extends CommandHelp {
@@ -43,5 +46,30 @@ export class MetaStoreHelp extends Help {
   constructor(config: Interfaces.Config, options?: Partial<Interfaces.HelpOptions>) {
     // Use the name that the user ran the program by, so that the examples can be copied.
     super(Object.assign(config, { bin: programName() }), options);
+  }
+
+  /** Prints the commands and topics grouped by task, in at most 80 columns. */
+  protected override async showRootHelp(): Promise<void> {
+    this.opts.maxWidth = Math.min(this.opts.maxWidth, ROOT_HELP_COLUMNS);
+    const summaries = new Map([
+      ...this.sortedTopics.map(({ name, description = "" }) => [name, description] as const),
+      ...this.sortedCommands
+        .filter(({ id, aliases }) => !id.includes(":") && !aliases.includes(id))
+        .map((command) => [command.id, this.summary(command) ?? ""] as const),
+    ]);
+    const width = Math.max(...[...summaries.keys()].map((name) => name.length)) + 2;
+    const row = (name: string): string =>
+      name.padEnd(width) +
+      this.wrap(summaries.get(name)!, width + 2).replaceAll("\n", `\n${" ".repeat(width)}`);
+    const { bin, pjson } = this.config;
+    const sections = [
+      this.wrap(pjson["description"] ?? "", 0),
+      this.section("USAGE", `$ ${bin} COMMAND [FLAGS]`),
+      ...groupCommands([...summaries.keys()]).map(([heading, names]) =>
+        this.section(heading, names.map(row).join("\n")),
+      ),
+      this.wrap(`Run "${bin} COMMAND --help" for examples and flags.`, 0),
+    ];
+    this.log(sections.join("\n\n"));
   }
 }

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Config, type Interfaces } from "@oclif/core";
+import { Config, type Interfaces, Plugin } from "@oclif/core";
 
 /**
  * Tells the CLI where its npm package is installed. `pjson`, if given, is used instead of the package.json in
@@ -11,6 +11,24 @@ import { Config, type Interfaces } from "@oclif/core";
 export interface PackageOptions {
   readonly root: string;
   readonly pjson?: Interfaces.PJSON;
+}
+
+/** Maps a command name to a function that imports the module whose default export is the command's class. */
+type CommandLoaders = Readonly<Record<string, () => Promise<{ readonly default: object }>>>;
+
+/**
+ * Loads oclif's full configuration, which describes every command. The descriptions come from
+ * oclif.manifest.json. Without that file they come from the commands themselves, which is slower.
+ */
+export async function loadFullConfig(options: PackageOptions, commands: CommandLoaders): Promise<Config> {
+  // oclif would look for one file per command, but the build bundles the commands into a single file.
+  const plugin = Object.assign(new Plugin({ ...options, isRoot: true }), {
+    getCommandIDs: async () => Object.keys(commands).map((name) => name.replaceAll(" ", ":")),
+    findCommand: async (id: string) =>
+      Object.assign((await commands[id.replaceAll(":", " ")]!()).default, { id }),
+  }) as Plugin;
+  await plugin.load();
+  return Config.load({ ...options, plugins: new Map([[plugin.name, plugin]]) });
 }
 
 /**
@@ -24,9 +42,13 @@ export class PackageConfig extends Config {
    */
   readonly runLine: (words: readonly string[]) => Promise<number>;
 
-  constructor(options: PackageOptions, runLine: PackageConfig["runLine"]) {
+  /** Loads oclif's full configuration, for commands that describe other commands. */
+  readonly loadFull: () => Promise<Config>;
+
+  constructor(options: PackageOptions, commands: CommandLoaders, runLine: PackageConfig["runLine"]) {
     super({ ...options });
     this.runLine = runLine;
+    this.loadFull = () => loadFullConfig(options, commands);
     const { version, oclif } = options.pjson ?? readPackageJson(options.root);
     this.root = options.root;
     this.version = version;

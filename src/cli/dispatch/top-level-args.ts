@@ -3,12 +3,12 @@
  * arguments ask for help or do not name a command directly.
  */
 
-import { Config } from "@oclif/core";
+import type { Config } from "@oclif/core";
 import { UsageError } from "../../lib/errors.ts";
 import { commandNotFound } from "./command-not-found.ts";
 import { type CommandTable, type FoundCommand, findCommand, hasHelpFlag } from "./command-table.ts";
 import { MetaStoreHelp } from "./help.ts";
-import type { PackageOptions } from "./package-config.ts";
+import { loadFullConfig, type PackageOptions } from "./package-config.ts";
 
 /**
  * Handles a command line that cannot be run directly, such as no arguments, `--help`, `--version`, a command
@@ -21,7 +21,7 @@ export async function handleTopLevelArgs(
   options: PackageOptions,
   commands: CommandTable,
 ): Promise<FoundCommand | undefined> {
-  const config = await Config.load({ ...options });
+  const config = await loadFullConfig(options, commands);
   if (argv[0] === "--version" || argv[0] === "-v") {
     process.stdout.write(`${config.userAgent}\n`);
     return undefined;

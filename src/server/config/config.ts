@@ -121,6 +121,8 @@ export interface Config extends Topology {
 }
 
 export interface LogConfig {
+  /** True if a flag, a variable or the config file selects the format. */
+  readonly isFormatSet: boolean;
   readonly level: "debug" | "info" | "warn" | "error";
   readonly format: "json" | "console";
   /** Log destinations: "stderr", "stdout" or file paths. */
@@ -346,6 +348,7 @@ function logOf(settings: Settings, isTerminal: boolean): LogConfig {
   return {
     level: level === "debug" || level === "info" || level === "warn" ? level : "error",
     format: isConsole ? "console" : "json",
+    isFormatSet: settings.isSet("log-format"),
     outputs: outputs.length === 0 ? ["stderr"] : [...new Set(outputs)],
   };
 }

@@ -29,6 +29,7 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
     /^exit code 6$/m,
     /\thost-1$/m,
   ],
+  "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/guides/http-api.md": [/^ETag: "2"/m, /^HTTP\/1.1 412/m, /"more":true/, /"value":"YmFy"/],
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };

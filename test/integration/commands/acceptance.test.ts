@@ -225,7 +225,6 @@ describe("CLI commands against a single server", function () {
       ["kv get a", 'unknown command "kv"', "get, put, del and txn are top-level commands, .*"],
       ["members", 'unknown command "members"', "metastore member list"],
       ["ls", 'unknown command "ls"', 'metastore get "" --prefix --keys .*'],
-      ["completion bash", 'unknown command "completion"', ".*metastore --help.*"],
       ["--debug put k v", "expected a command, but got --debug", "put the command before its flags; .*"],
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
-import { symlinkSync } from "node:fs";
+import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
@@ -40,16 +40,31 @@ describe("serve", function () {
     await assert.rejects(failing, ({ stderr }: { stderr: string }) => stderr.includes("/dev/null/data"));
   });
 
-  it("writes only JSON to stderr with --log-format=json", async () => {
-    const listen = ["--listen-client-urls", "http://127.0.0.1:0", "--listen-peer-urls", "http://127.0.0.1:0"];
-    const args = ["serve", "--log-format=json", "--data-dir", temporaryFolder(), ...listen];
-    const server = spawn(process.execPath, [join(await buildCli(), "bin/run.js"), ...args]);
-    const lines: string[] = [];
-    for await (const line of createInterface({ input: server.stderr })) {
-      lines.push(line);
-      if (line.includes("ready to serve client requests")) server.kill();
-    }
-    assert.ok(lines.length > 2);
-    for (const line of lines) assert.equal(typeof JSON.parse(line).msg, "string");
-  });
+  for (const source of ["a flag", "a variable", "the config file"]) {
+    it(`writes only JSON to stderr if ${source} selects JSON logging`, async () => {
+      const folder = temporaryFolder();
+      const url = "http://127.0.0.1:0";
+      const settings = {
+        "data-dir": join(folder, "data"),
+        "listen-client-urls": url,
+        "listen-peer-urls": url,
+      };
+      const file = join(folder, "member.yaml");
+      writeFileSync(file, JSON.stringify({ ...settings, "log-format": "json" }));
+      const flags = Object.entries(settings).map(([name, value]) => `--${name}=${value}`);
+      if (source === "a flag") flags.push("--log-format=json");
+      const args = source === "the config file" ? [`--config-file=${file}`] : flags;
+      const env = { ...process.env, ...(source === "a variable" && { ETCD_LOG_FORMAT: "json" }) };
+      const server = spawn(process.execPath, [join(await buildCli(), "bin/run.js"), "serve", ...args], {
+        env,
+      });
+      const lines: string[] = [];
+      for await (const line of createInterface({ input: server.stderr })) {
+        lines.push(line);
+        if (line.includes("ready to serve client requests")) server.kill();
+      }
+      assert.ok(lines.length > 2);
+      for (const line of lines) assert.equal(typeof JSON.parse(line).msg, "string");
+    });
+  }
 });

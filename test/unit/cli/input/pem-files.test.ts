@@ -4,7 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { findMembers } from "../../../../src/cli/cluster/discovery.ts";
 import { clientPemFlags, readCaFile, readPair } from "../../../../src/cli/input/pem-files.ts";
+import { tlsOf } from "../../../../src/cli/proxy/proxy-tls.ts";
 import { UsageError } from "../../../../src/lib/errors.ts";
 
 const pem = (name: string): string =>
@@ -35,6 +37,27 @@ describe("readCaFile and readPair", () => {
       readPair(cert, join(folder, "none"), clientPemFlags),
       usageError(/^cannot read .*none/),
     );
+  });
+
+  it("name the proxy's flags for the files of its listener", async () => {
+    const valid = {
+      "cert-file": cert,
+      "key-file": key,
+      "tls-min-version": "TLS1.2",
+      "tls-max-version": "TLS1.3",
+    };
+    await assert.rejects(tlsOf({ ...valid, "cert-file": key }), /: --cert-file: /);
+    await assert.rejects(tlsOf({ ...valid, "key-file": cert }), /: --key-file: /);
+    await assert.rejects(tlsOf({ ...valid, "trusted-ca-file": key }), /: --trusted-ca-file: /);
+  });
+
+  it("name the discovery flags for the files of the discovery service", async () => {
+    // The files are read before any other argument is used.
+    const discover = (tls: object): Promise<unknown> =>
+      Reflect.apply(findMembers, undefined, [{ token: "t", endpoints: ["127.0.0.1:1"], tls }, {}]);
+    await assert.rejects(discover({ caFile: key }), /: --discovery-cacert: /);
+    await assert.rejects(discover({ certFile: key, keyFile: key }), /: --discovery-cert: /);
+    await assert.rejects(discover({ certFile: cert, keyFile: cert }), /: --discovery-key: /);
   });
 
   it("reject a key that does not match the certificate", async () => {

@@ -31,7 +31,7 @@ describe("loadConfig", () => {
     assert.equal(config.watchProgressIntervalMs, 600_000);
     assert.equal(config.isMetricsExtensive, false);
     assert.equal(config.tls, undefined);
-    assert.deepEqual(config.log, { level: "info", format: "json", outputs: ["stderr"] });
+    assert.deepEqual(config.log, { level: "info", format: "json", isFormatSet: false, outputs: ["stderr"] });
   });
 
   it("limits the number of streams per connection by default", () => {

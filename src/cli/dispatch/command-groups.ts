@@ -1,0 +1,33 @@
+/** Groups the commands by task, for the top-level help. */
+
+/** The heading of each group, and its commands and topics in the order in which they are listed. */
+export const commandGroups: Readonly<Record<string, readonly string[]>> = {
+  "READ AND WRITE KEYS": ["get", "put", "del", "edit", "txn", "batch"],
+  "BROWSE AND COPY": ["ls", "tree", "du", "export", "import", "mirror"],
+  "REVIEW AND UNDO CHANGES": ["history", "diff", "rollback"],
+  "WATCH AND COORDINATE": ["watch", "wait", "lock", "elect", "lease"],
+  "RUN SERVERS": ["serve", "playground", "gateway", "grpc-proxy"],
+  "OPERATE A CLUSTER": [
+    "cluster",
+    "doctor",
+    "member",
+    "leader",
+    "snapshot",
+    "compact",
+    "defrag",
+    "alarm",
+    "bench",
+    "wal",
+  ],
+  "CONTROL ACCESS": ["auth", "user", "role", "cert"],
+  "SET UP THE CLI": ["context", "completion", "version", "help"],
+};
+
+/** Sorts names into their groups and omits empty groups. Names that have no group come last, under "OTHER". */
+export function groupCommands(names: readonly string[]): (readonly [heading: string, names: string[]])[] {
+  const grouped = Object.values(commandGroups).flat();
+  const groups = { ...commandGroups, OTHER: names.filter((name) => !grouped.includes(name)) };
+  return Object.entries(groups)
+    .map(([heading, members]) => [heading, members.filter((name) => names.includes(name))] as const)
+    .filter(([, members]) => members.length > 0);
+}
