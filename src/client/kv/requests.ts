@@ -172,8 +172,11 @@ const sortKinds: OptionKinds<SortOptions> = {
 export function toRangeRequest(target: KeyTarget, options: RangeOptions = {}): RangeRequest {
   checkOptions("range", options, rangeOptionKinds);
   if (options.sort) checkOptions("range: sort", options.sort, sortKinds);
+  // V8 builds the request many times more slowly if the interval is spread into it.
+  const { key, rangeEnd } = toInterval(target);
   return {
-    ...toInterval(target),
+    key,
+    rangeEnd,
     limit: options.limit ?? 0,
     revision: options.revision ?? 0,
     sortOrder: sortOrder[options.sort?.order ?? "none"],
