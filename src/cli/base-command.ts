@@ -166,11 +166,11 @@ export abstract class ConnectedCommand extends BaseCommand {
 
   /**
    * Creates a client from the connection flags, the environment and the context. The client is closed when the command
-   * finishes.
+   * finishes. `extra` holds options that no flag sets.
    * @throws UsageError if the connection flags are invalid.
    */
-  protected async connect(flags: ConnectionFlagValues): Promise<Connected> {
-    const options = await toConnectOptions(flags, process.env, readInput);
+  protected async connect(flags: ConnectionFlagValues, extra: ConnectOptions = {}): Promise<Connected> {
+    const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };
     const library = await import("../client/index.ts");
     const client = library.connect(options);
     this.#connected = { client, library, timeoutMs: options.timeoutMs, options };

@@ -114,6 +114,15 @@ export interface ConnectOptions {
    * @defaultValue `false`
    */
   readonly readOnly?: boolean;
+  /**
+   * Maximum size of one message from the server, in bytes. The client discards a larger message without holding
+   * it in memory. A key-value call then rejects with the `etcdCode` `"responseTooLarge"`, and `list()` requests
+   * smaller pages, which bounds its memory even if large values follow small ones. The limit applies to streams
+   * too, so do not set it on a client that watches keys.
+   *
+   * @defaultValue No limit
+   */
+  readonly responseBytesMax?: number;
   /** Called when a connection is established, is lost or cannot be established. It is meant for logging. */
   readonly onEvent?: (event: ConnectionEvent) => void;
 }
@@ -144,6 +153,7 @@ const connectOptionKinds: OptionKinds<ConnectOptions> = {
   retryRoundsMax: kinds.above0,
   namespace: kinds.bytes,
   readOnly: kinds.flag,
+  responseBytesMax: kinds.count,
   onEvent: kinds.callback,
 };
 const tlsOptionKinds: OptionKinds<TlsOptions> = {
@@ -161,6 +171,7 @@ export interface ResolvedOptions {
   readonly tls: TlsOptions | undefined;
   readonly user: User | undefined;
   readonly readOnly?: boolean;
+  readonly responseBytesMax?: number | undefined;
   readonly onEvent: ((event: ConnectionEvent) => void) | undefined;
 }
 
@@ -185,6 +196,7 @@ export function resolveOptions(options: ConnectOptions): ResolvedOptions {
     tls: options.tls,
     user: options.user,
     readOnly: options.readOnly === true,
+    responseBytesMax: options.responseBytesMax,
     onEvent: options.onEvent,
   };
 }

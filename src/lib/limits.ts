@@ -41,6 +41,11 @@ export const limits = {
    * member.
    */
   txnKeysMax: 1_000_000,
+  /**
+   * Maximum size of a response that `export`, `import` and `du` accept, in bytes. They request fewer keys at a
+   * time if a response is larger, and fail only on a single value of this size.
+   */
+  bulkResponseBytesMax: 16_777_216,
   /** Maximum number of client connections of one gRPC proxy. The limit is lower if the process has too few file descriptors. */
   proxyConnectionsMax: 16_384,
   /** Maximum number of peer URLs of one member, and maximum length of each URL. */

@@ -4,7 +4,7 @@
  */
 
 import type { ServiceError } from "@grpc/grpc-js";
-import { grpcCode, outcomeTrailer } from "../../lib/errors.ts";
+import { errorTable, grpcCode, outcomeTrailer } from "../../lib/errors.ts";
 
 /**
  * The error for a gRPC call that failed, could not be started or ended unexpectedly. `isSent` is false only
@@ -50,6 +50,12 @@ const noResponseText = "No message received";
  */
 const deadlineText = "Deadline exceeded after ";
 
+/**
+ * Matches the error text that grpc-js uses if a response exceeds `responseBytesMax`. The servers' text for an
+ * oversized request is similar, but starts differently and has a period after "vs".
+ */
+const oversizedResponseText = /^Received message larger than max \(\d+ vs \d+\)$/;
+
 export function toCallFailure(error: ServiceError): CallFailure {
   const message = error.details || error.message;
   if (error.code === grpcCode.unimplemented && message === noResponseText) {
@@ -60,6 +66,9 @@ export function toCallFailure(error: ServiceError): CallFailure {
   }
   if (error.code === grpcCode.deadlineExceeded && message.startsWith(deadlineText)) {
     return new CallFailure(error.code, "the server did not respond before the deadline", true);
+  }
+  if (error.code === grpcCode.resourceExhausted && oversizedResponseText.test(message)) {
+    return new CallFailure(error.code, errorTable.responseTooLarge.text, true);
   }
   const [outcome] = error.metadata?.get(outcomeTrailer.name) ?? [];
   const isUnapplied = outcome === outcomeTrailer.notApplied;

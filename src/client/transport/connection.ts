@@ -11,7 +11,7 @@ import {
 } from "@grpc/grpc-js";
 import { grpcCode } from "../../lib/errors.ts";
 import { closedText } from "../errors.ts";
-import type { ConnectionEvent } from "../options.ts";
+import type { ConnectionEvent, ResolvedOptions } from "../options.ts";
 import { abortedFailure, onAbort } from "./abort.ts";
 import { CallFailure, toCallFailure } from "./call-failure.ts";
 import { toChannelOptions } from "./dialer.ts";
@@ -36,9 +36,7 @@ export interface DuplexHandlers {
 }
 
 const channelOptions = {
-  // The client sets no message size limits. Range responses can be very large, and the server enforces the
-  // limit on requests.
-  "grpc.max_receive_message_length": -1,
+  // The server enforces the limit on requests.
   "grpc.max_send_message_length": -1,
   "grpc.initial_reconnect_backoff_ms": 50,
   "grpc.max_reconnect_backoff_ms": 250,
@@ -84,6 +82,7 @@ export class Connection {
     this.#disconnect(new CallFailure(grpcCode.unavailable, "the server stopped responding", true)),
   );
   readonly #readyMsMax: number;
+  readonly #responseBytesMax: number | undefined;
   readonly #onEvent: ((event: ConnectionEvent) => void) | undefined;
   #lastEvent: ConnectionEvent["type"] | undefined;
   #client: Client | undefined;
@@ -103,11 +102,11 @@ export class Connection {
   constructor(
     endpoint: Endpoint,
     credentials: ChannelCredentials,
-    connectTimeoutMs: number,
-    onEvent?: (event: ConnectionEvent) => void,
+    { connectTimeoutMs, responseBytesMax, onEvent }: ResolvedOptions,
   ) {
     this.endpoint = endpoint;
     this.#onEvent = onEvent;
+    this.#responseBytesMax = responseBytesMax;
     this.#readyMsMax = Math.max(readyMsMin, connectTimeoutMs);
     this.#credentials = new ObservedCredentials(credentials);
   }
@@ -276,7 +275,11 @@ export class Connection {
       readyMsMax: this.#readyMsMax,
       onTimeout: () => this.#stopReconnecting(),
     });
-    this.#client = new Client(this.endpoint.target, this.#credentials, { ...channelOptions, ...dialOptions });
+    this.#client = new Client(this.endpoint.target, this.#credentials, {
+      ...channelOptions,
+      ...dialOptions,
+      "grpc.max_receive_message_length": this.#responseBytesMax ?? -1,
+    });
     if (this.#onEvent) this.#observe(this.#client);
     return this.#client;
   }

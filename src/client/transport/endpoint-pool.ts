@@ -24,8 +24,7 @@ const parallelDialDelayMsMax = 500;
  */
 export class EndpointPool {
   readonly #tls: TlsOptions | undefined;
-  readonly #connectTimeoutMs: number;
-  readonly #onEvent: ResolvedOptions["onEvent"];
+  readonly #options: ResolvedOptions;
   /** TLS credentials, created on first use because loading the system's CAs is slow. */
   #secure: ChannelCredentials | undefined;
   /** The connections in the order in which the endpoints were given. */
@@ -39,11 +38,10 @@ export class EndpointPool {
   #retired: readonly Connection[] = [];
   readonly #closing = new AbortController();
 
-  constructor(endpoints: readonly Endpoint[], { tls, connectTimeoutMs, onEvent }: ResolvedOptions) {
-    this.#onEvent = onEvent;
+  constructor(endpoints: readonly Endpoint[], options: ResolvedOptions) {
+    this.#options = options;
     setMaxListeners(0, this.#closing.signal);
-    this.#tls = tls;
-    this.#connectTimeoutMs = connectTimeoutMs;
+    this.#tls = options.tls;
     this.#connections = endpoints.map((endpoint) => this.#connect(endpoint));
     this.#failoverOrder = shuffled(this.#connections);
   }
@@ -150,8 +148,8 @@ export class EndpointPool {
   #connect(endpoint: Endpoint): Connection {
     const tls = this.#tls;
     if (!(endpoint.secure ?? tls !== undefined))
-      return new Connection(endpoint, credentials.createInsecure(), this.#connectTimeoutMs, this.#onEvent);
+      return new Connection(endpoint, credentials.createInsecure(), this.#options);
     this.#secure ??= tlsCredentials(tls);
-    return new Connection(endpoint, this.#secure, this.#connectTimeoutMs, this.#onEvent);
+    return new Connection(endpoint, this.#secure, this.#options);
   }
 }

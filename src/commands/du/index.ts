@@ -5,6 +5,7 @@ import { ConnectedCommand, formatSize, toJsonField, toLine, wholeNumberFlag } fr
 import { ListPrinter } from "../../cli/output/list-printer.ts";
 import { withProgress } from "../../cli/terminal/progress.ts";
 import { fromUtf8, toBytes } from "../../lib/bytes.ts";
+import { limits } from "../../lib/limits.ts";
 
 export default class Du extends ConnectedCommand {
   static override summary = "Show the number and size of keys by sub-prefix.";
@@ -32,7 +33,7 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
       separator: flags.separator,
       depth: flags.depth ?? 1,
     };
-    const { client, library } = await this.connect(flags);
+    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const listing = client.list(library.prefix(args.prefix ?? ""), { revision: flags.rev ?? 0 });
     const list = new ListPrinter(out, "prefixes");
     let revision = 0;

@@ -10,6 +10,7 @@ import {
   textFormats,
   writeDirectory,
 } from "../../cli/transfer/index.ts";
+import { limits } from "../../lib/limits.ts";
 
 export default class Export extends ConnectedCommand {
   static override summary = "Write the keys under a prefix, at one revision, in a form that import reads.";
@@ -53,7 +54,7 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
     const isStdout = file === undefined && flags.dir === undefined;
     this.exitsOnBrokenPipe = isStdout;
     const prefix = Buffer.from(flags.prefix ?? "");
-    const { client, library } = await this.connect(flags);
+    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const summary = { revision: 0, count: 0 };
     await withProgress(out, "exporting", async (progress) => {
       async function* kvs() {

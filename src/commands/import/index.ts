@@ -82,7 +82,7 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
         "add the prefix under which keys may be deleted",
       );
     }
-    const connected = await this.connect(flags);
+    const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const spool = new Spool();
     this.#spool = spool;
     const input = await withProgress(out, "reading", async (progress) => {

@@ -35,12 +35,13 @@ describe("import", function () {
   async function plan(
     records: readonly object[] | string,
     options: Partial<PlanOptions> = {},
+    using = store,
   ): Promise<Plan> {
     const text =
       typeof records === "string" ? records : records.map((each) => JSON.stringify(each)).join("\n");
     const input = new SortedInput(spool, Buffer.from("p/"));
     await readEntries(Readable.from([Buffer.from(text)]), undefined, input);
-    return makePlan(store, input, {
+    return makePlan(using, input, {
       prunes: false,
       leases: "ignore",
       recordsBefore: false,
@@ -61,6 +62,16 @@ describe("import", function () {
   it("splits its transactions to fit the server's limits on operations and bytes", async () => {
     await apply(await plan(numbered(50, "v".repeat(6_000))));
     assert.equal((await keys()).length, 50);
+  });
+
+  it("reads fewer keys at a time if a response exceeds responseBytesMax", async () => {
+    await apply(await plan(numbered(20, "v".repeat(6_000))));
+    const client = cluster.connect({ responseBytesMax: 15_000, timeoutMs: 30_000 });
+    await assert.rejects(client.kv.range(library.allKeys), { etcdCode: "responseTooLarge" });
+    const write = client.txn().do(library.op.put("q", ""), library.op.range(library.allKeys));
+    await assert.rejects(write.commit(), { etcdCode: "responseTooLarge", outcome: "unknown" });
+    const { counts } = await plan(numbered(10), { prunes: true, recordsBefore: true }, { client, library });
+    assert.deepEqual([counts.update, counts.delete], [10, 10]);
   });
 
   it("writes nothing if the last entry is too large for the server", async () => {

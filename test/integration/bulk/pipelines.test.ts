@@ -38,7 +38,7 @@ for (const kind of ["metastore", "etcd"] as const) {
 
     async function run(script: string, expectedCode = 0, folder = temporaryFolder()): Promise<string> {
       const env = { ETCDCTL_ENDPOINTS: endpoint, METASTORE_TIMEOUT: "1m" };
-      // The shell's own `metastore` is a function, which xargs cannot run.
+      // `metastore` is a shell function, so xargs can run it only through another shell, which inherits it.
       const { exitCode, stdout, stderr } = await shell(`export -f metastore; cd ${folder}; ${script}`, env);
       assert.equal(exitCode, expectedCode, stderr);
       return expectedCode === 0 ? stdout.toString() : stderr;

@@ -7,7 +7,7 @@ import { CommandError, exitCode } from "../../errors/exit-codes.ts";
 import { toLine } from "../../output/escape.ts";
 
 /** Maximum size of one entry in the input, in bytes. It bounds the memory that malformed input can take. */
-export const ENTRY_BYTES_MAX = 32 * 1024 * 1024;
+const ENTRY_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A key and its value in the input of an import. */
 export interface Entry {
