@@ -1,10 +1,10 @@
 /** Writes keys in a text format, in such a way that the output of a failed export does not look complete. */
 
-import { randomBytes } from "node:crypto";
 import { rmSync } from "node:fs";
 import { open, realpath, rename, stat } from "node:fs/promises";
 import type { KeyValue } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 import { escapeControls } from "../output/escape.ts";
 import type { Output } from "../output/output.ts";
 import { loadFormat, type TextFormat } from "./formats/index.ts";
@@ -39,7 +39,7 @@ export async function exportToFile(path: string, source: Export): Promise<void> 
   if ((await stat(target).catch(() => undefined))?.isFile() === false) {
     throw new UsageError(`${path} is not a regular file`, "omit --file to write to stdout, or use --dir");
   }
-  const partial = `${target}.${randomBytes(4).toString("hex")}.partial`;
+  const partial = `${target}.${secretBytes(4).toString("hex")}.partial`;
   const file = await open(partial, "wx", 0o600);
   // A signal ends the process without waiting for this function.
   const remove = (): void => rmSync(partial, { force: true });

@@ -1,9 +1,9 @@
 /** Temporary storage on disk, which keeps the memory of an import independent of the size of its input. */
 
-import { randomUUID } from "node:crypto";
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 
 /** Size of the write buffer, and approximate size of a block of a {@link SpooledList}. */
@@ -20,7 +20,7 @@ export class Spool {
   #sizeBytes = 0;
 
   constructor() {
-    const path = join(tmpdir(), `metastore-import-${randomUUID()}`);
+    const path = join(tmpdir(), `metastore-import-${secretBytes(16).toString("hex")}`);
     this.#descriptor = explained(() => openSync(path, "wx+", 0o600));
     unlinkSync(path);
   }

@@ -5,6 +5,7 @@ import { createCipheriv, createHash, randomInt } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, type MetaStoreClient, prefix } from "../../../src/client/index.ts";
+import { limits } from "../../../src/lib/limits.ts";
 import { cleanUp, shell, startTestServer, type TestServer, temporaryFolder } from "../support/cli-process.ts";
 
 const isFull = process.env["METASTORE_FULL"] === "1";
@@ -110,5 +111,15 @@ describe("Bulk commands on many keys", function () {
     const before = await revision();
     assert.equal(await copy(), `0 created, 0 updated, 0 deleted, ${RANDOM_KEYS} unchanged\n`);
     assert.equal(await revision(), before);
+  });
+
+  it("du reads large values that follow small ones, although one page of them exceeds the response limit", async () => {
+    const client = clients[0]!;
+    const large = Math.ceil(limits.bulkResponseBytesMax / 1_000_000) + 1;
+    for (let index = 0; index < 40; index++) await client.put(`mixed/a${index}`, "");
+    for (let index = 0; index < large; index++)
+      await client.put(`mixed/b${index}`, Buffer.alloc(1_000_000), { timeoutMs: 60_000 });
+    const { stdout, stderr } = await shell(`metastore du mixed/ --endpoints ${source.endpoint} --timeout 1m`);
+    assert.match(stdout.toString(), new RegExp(`^${large}\\d{6}\t${40 + large}\tmixed/\n$`), stderr);
   });
 });
