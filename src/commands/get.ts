@@ -16,11 +16,14 @@ import {
   toText,
   wholeNumberFlag,
 } from "../cli/index.ts";
-import type { KeyValue, RangeOptions, RangeResult } from "../client/index.ts";
+import type { KeyValue, MetaStoreError, RangeOptions, RangeResult } from "../client/index.ts";
 import { UsageError } from "../lib/errors.ts";
 
 const sortKeys = ["key", "version", "create", "mod", "value"] as const;
 type SortKey = (typeof sortKeys)[number];
+
+/** Loads the code for past states on demand, so that an ordinary read starts faster. */
+const loadPoints = () => import("../cli/history/points.ts");
 
 export default class Get extends ConnectedCommand {
   static override summary = "Read a key or a range of keys.";
@@ -34,6 +37,7 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
     "<%= config.bin %> <%= command.id %> /img/logo --raw > logo.png",
     "<%= config.bin %> <%= command.id %> /svc/ --prefix -o jsonl | jq -r .key",
     "<%= config.bin %> <%= command.id %> /config/color --rev 17",
+    "<%= config.bin %> <%= command.id %> /config/color --at '10m ago'",
   ];
   static override args = {
     key: keyArg,
@@ -45,6 +49,12 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
   static override flags = {
     ...targetFlags,
     rev: wholeNumberFlag("Read the keys as they were at this revision.", "<revision>"),
+    at: Flags.string({
+      description:
+        "Read the keys as they were at this time, such as '10m ago' or an RFC 3339 time. etcd does not support this.",
+      helpValue: "<time>",
+      exclusive: ["rev", "serializable"],
+    }),
     limit: wholeNumberFlag("Maximum number of keys to return. Default: 0 (no limit).", "<keys>"),
     keys: Flags.boolean({
       description: "Print only the keys, without values.",
@@ -81,16 +91,22 @@ Exits with code 3 if a single key does not exist. An empty range is not an error
       throw new UsageError("the key is empty", 'to read all keys, use get "" --prefix');
     }
     const sort = flags.sort === undefined ? undefined : toSort(flags.sort);
+    const at = flags.at === undefined ? undefined : (await loadPoints()).parseTime(flags.at, "--at");
     const { client, library } = await this.connect(flags);
     const target = toTarget(library, args.key, args.rangeEnd, flags);
-    const result = await client.kv.range(target, {
-      revision: flags.rev ?? 0,
+    const explain = async (error: MetaStoreError): Promise<never> => {
+      if (error.etcdCode !== "compacted") throw error;
+      return (await loadPoints()).explainCompacted(client, error);
+    };
+    const options = {
+      revision: at === undefined ? (flags.rev ?? 0) : await client.revisionAt(at).catch(explain),
       limit: flags.limit ?? 0,
       keysOnly: flags.keys,
       countOnly: flags.count,
       serializable: flags.serializable,
       ...(sort === undefined ? {} : { sort }),
-    });
+    };
+    const result = await client.kv.range(target, options).catch(explain);
     if (flags.count) {
       await (out.isJson
         ? out.json({ revision: result.header.revision, count: result.count })

@@ -1,0 +1,82 @@
+/** Parses the revisions and times that select a past state, and explains why such a state cannot be read. */
+
+import type { KeyTarget, MetaStoreError, Namespace, TimeCompactedError } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+import { parseDuration } from "../../lib/settings.ts";
+import { ExplainedError } from "../errors/explained-error.ts";
+import { parseWholeNumber } from "../input/key-range-flags.ts";
+
+const rfc3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
+
+/**
+ * Parses a time such as "10m ago" or "2026-01-31T09:00:00Z".
+ * @throws UsageError if the text is neither a duration followed by "ago" nor an RFC 3339 time.
+ */
+export function parseTime(text: string, flag: string, nowMs = Date.now()): Date {
+  const duration = /^(\S+) +ago$/.exec(text)?.[1];
+  if (duration !== undefined) return new Date(Math.max(nowMs - parseDuration(duration), 1));
+  const [, day, clock, fraction = "", zone] = rfc3339.exec(text.toUpperCase()) ?? [];
+  const time = new Date(`${day}T${clock}${fraction}${zone}`);
+  // Date turns a day that does not exist, such as February 30, into a day of the next month.
+  if (!Number.isNaN(time.getTime()) && new Date(`${day}T${clock}Z`).toISOString().startsWith(day!))
+    return time;
+  throw new UsageError(
+    `${flag} is not a valid time: ${JSON.stringify(text)}`,
+    "use a duration such as '10m ago', or an RFC 3339 time with a time zone, such as 2026-01-31T09:00:00Z",
+  );
+}
+
+/** Parses a duration that ends now, such as "1h", or any time that {@link parseTime} accepts. */
+export function parseSince(text: string, flag: string): Date {
+  return parseTime(/^[\d.a-z]+$/.test(text) ? `${text} ago` : text, flag);
+}
+
+/**
+ * Parses a revision.
+ * @throws UsageError if it is not a whole number or is 0, which a read would take for the present.
+ */
+export function parseRevision(text: string, flag: string): number {
+  const revision = parseWholeNumber(text, flag);
+  if (revision > 0) return revision;
+  throw new UsageError(`${flag} must be at least 1`, "use revision 1 for the empty store");
+}
+
+/** Parses "A..B", "A.." or "A". The last two forms leave `to` undefined. */
+export function parseRevisionRange(text: string, flag: string): { from: number; to: number | undefined } {
+  const [, from, to] = /^(\d+)(?:\.\.(\d*))?$/.exec(text) ?? [];
+  if (from === undefined)
+    throw new UsageError(
+      `${flag} is not a range of revisions: ${JSON.stringify(text)}`,
+      "use a range such as 100..200",
+    );
+  return { from: parseRevision(from, flag), to: to ? parseRevision(to, flag) : undefined };
+}
+
+/** Returns the store's revision. The user needs permission to read only `target`. */
+export async function currentRevision(store: Namespace, target: KeyTarget): Promise<number> {
+  return (await store.kv.range(target, { countOnly: true })).header.revision;
+}
+
+/** Throws `error`. If the error is about a compacted state, adds the oldest revision and time that can be read. */
+export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
+  if (error.etcdCode !== "compacted") throw error;
+  if (error.name === "TimeCompactedError") {
+    const { oldestRevision, oldestTime } = error as TimeCompactedError;
+    const earliest = oldestTime
+      ? `the earliest available time is ${oldestTime.toISOString()}`
+      : "no commit time has been recorded yet";
+    throw new ExplainedError(error, {
+      message: "the history does not reach back to that time",
+      why: `the oldest available revision is ${oldestRevision}, and ${earliest}`,
+      hint: "specify a later time, or a revision",
+    });
+  }
+  // With etcd, a user who may read only some keys cannot look up the oldest revision.
+  const oldest = await store.oldest().catch(() => undefined);
+  if (oldest === undefined) throw error;
+  const time = oldest.time ? `, committed at ${oldest.time.toISOString()}` : "";
+  throw new ExplainedError(error, {
+    why: `the oldest available revision is ${oldest.revision}${time}`,
+    hint: `specify revision ${oldest.revision} or a later one`,
+  });
+}

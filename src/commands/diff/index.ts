@@ -1,0 +1,92 @@
+/** Implements `metastore diff`, which compares the keys under a prefix at two revisions. */
+
+import { Args, Flags } from "@oclif/core";
+import {
+  currentRevision,
+  differenceRecord,
+  diffText,
+  explainCompacted,
+  parseRevisionRange,
+  parseSince,
+} from "../../cli/history/index.ts";
+import { ConnectedCommand, type Output, toLine } from "../../cli/index.ts";
+import { ListPrinter } from "../../cli/output/list-printer.ts";
+import { withProgress } from "../../cli/terminal/progress.ts";
+import type { KeyTarget, MetaStoreError, Namespace } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
+
+export default class Diff extends ConnectedCommand {
+  static override summary = "Show how the keys under a prefix have changed.";
+  static override description =
+    `Compares two states and prints a unified diff of each key whose value or lease differs. Changes between the two states that cancel out are not shown. Exits with code 0 whether or not there are differences, and with code 8 if a state has been compacted.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> /config/ --since 1h",
+    "<%= config.bin %> <%= command.id %> /config/ --rev 100..200",
+    "<%= config.bin %> <%= command.id %> --rev 100 --keys",
+  ];
+  static override args = {
+    prefix: Args.string({
+      ignoreStdin: true,
+      description: "Prefix of the keys to compare. Default: all keys.",
+    }),
+  };
+  static override flags = {
+    rev: Flags.string({
+      description: "Compare revision A with revision B, or with the present if B is omitted.",
+      helpValue: "<A[..B]>",
+      exclusive: ["since"],
+    }),
+    since: Flags.string({
+      description:
+        "Compare with the state this long ago, such as 1h, or at an RFC 3339 time. etcd does not support this.",
+      helpValue: "<time>",
+    }),
+    keys: Flags.boolean({ description: "Print only ADDED, CHANGED or REMOVED and the key." }),
+  };
+
+  protected override exitsOnBrokenPipe = true;
+
+  protected override async execute(): Promise<void> {
+    const { args, flags } = await this.parse(Diff);
+    const out = this.outputFor(flags);
+    const range = flags.rev === undefined ? undefined : parseRevisionRange(flags.rev, "--rev");
+    const start = flags.since === undefined ? range?.from : parseSince(flags.since, "--since");
+    if (start === undefined)
+      throw new UsageError("no state to compare with is specified", "add --rev 100..200 or --since 1h");
+    const { client, library } = await this.connect(flags);
+    const target = library.prefix(args.prefix ?? "");
+    try {
+      const from = typeof start === "number" ? start : await client.revisionAt(start);
+      const to = range?.to ?? (await currentRevision(client, target));
+      await printDiff(client, target, out, { from, to, isKeysOnly: flags.keys });
+    } catch (error) {
+      await explainCompacted(client, error as MetaStoreError);
+    }
+  }
+}
+
+async function printDiff(
+  store: Namespace,
+  target: KeyTarget,
+  out: Output,
+  { from, to, isKeysOnly }: { from: number; to: number; isKeysOnly: boolean },
+): Promise<void> {
+  const printer = new ListPrinter(out, "changes");
+  const counts = { added: 0, changed: 0, removed: 0 };
+  await withProgress(out, "comparing", async (progress) => {
+    for await (const each of store.diff(target, { from, to, onProgress: (keys) => progress.advance(keys) })) {
+      counts[each.type] += 1;
+      if (out.isTerminal) progress.clear();
+      if (out.isJson || isKeysOnly)
+        await printer.add(
+          differenceRecord(each, isKeysOnly),
+          `${each.type.toUpperCase()}\t${toLine(each.key)}`,
+        );
+      else await out.bytes(diffText(each, { from, to, isColored: out.isColored }));
+    }
+  });
+  await printer.end({ fromRevision: from, toRevision: to, counts });
+  out.remark(
+    `${counts.added} added, ${counts.changed} changed, ${counts.removed} removed · rev ${from}..${to}`,
+  );
+}
