@@ -124,7 +124,7 @@ async function* applyPlan(rollback: Rollback, plan: Plan): AsyncGenerator<Step, 
     else if (await rollback.applyAtomically(group)) yield* group;
     else {
       throw conflictError(
-        "another client changed the keys after the plan was made; nothing was written",
+        "a key changed or a lease ended after the plan was made; nothing was written",
         "run the command again to see a new plan",
       );
     }
@@ -135,14 +135,14 @@ async function* applyPlan(rollback: Rollback, plan: Plan): AsyncGenerator<Step, 
 function failure(error: MetaStoreError, rollback: Rollback, plan: Plan, counts: Counts): Error {
   const written = counts.put + counts.delete;
   const isUnknown = error.outcome === "unknown";
-  // The caller explains a compacted target.
-  if (error.etcdCode === "compacted" && written === 0) return error;
+  const isOversized = error.etcdCode === "tooManyOps" || isTooLarge(error);
+  if (written === 0 && !isUnknown && !isOversized) return error;
   const planned = countText(plan.counts.put + plan.counts.delete, "key");
   const unknown = isUnknown
     ? "; the outcome of the last transaction is unknown, so it may have been applied"
     : "";
   let hint = resumeHint(rollback);
-  if (error.etcdCode === "tooManyOps" || isTooLarge(error)) hint += " and a smaller --batch";
+  if (isOversized) hint += " and a smaller --batch";
   if (error.etcdCode === "compacted")
     hint = "restore the remaining keys from a backup, because the rollback cannot be resumed";
   return new ExplainedError(error, {

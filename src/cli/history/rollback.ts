@@ -131,36 +131,39 @@ export class Rollback {
 
   /**
    * Applies the only transaction of a plan. Returns false, having written nothing, if any key in the range was
-   * written since this attempt began, or if a key of the plan was deleted.
+   * written since this attempt began, if a key of the plan was deleted, or if a lease of the plan has ended.
    */
-  applyAtomically(steps: readonly Step[]): Promise<boolean> {
-    return this.#commit(steps, compare.modRevision(this.#target).lessThan(this.#start + 1));
+  async applyAtomically(steps: readonly Step[]): Promise<boolean> {
+    const isRangeUnchanged = compare.modRevision(this.#target).lessThan(this.#start + 1);
+    return (await this.#commit(steps, isRangeUnchanged)) === "applied";
   }
 
   /** Applies one of several transactions, and yields each step with the action that was taken. */
   async *apply(steps: readonly Step[]): AsyncGenerator<Step, void, undefined> {
-    const isApplied = await this.#commit(steps).catch((error: MetaStoreError) => {
-      if (error.etcdCode !== "leaseNotFound") throw error;
-    });
+    const result = await this.#commit(steps);
     const first = steps[0]!;
-    if (isApplied) yield* steps;
+    if (result === "applied") yield* steps;
     else if (steps.length > 1) for (const step of steps) yield* this.apply([step]);
-    else if (isApplied === undefined) yield { ...first, action: "leaseGone" };
-    else if (!isSameState(await this.#client.get(first.key), first.after))
-      yield { ...first, action: "conflict" };
+    else if (!isSameState(await this.#client.get(first.key), first.after)) yield { ...first, action: result };
   }
 
-  async #commit(steps: readonly Step[], ...conditions: Compare[]): Promise<boolean> {
-    const { succeeded, header } = await this.#client
-      .txn()
-      .if(
-        ...conditions,
-        ...steps.map(({ key, before }) => compare.modRevision(key).equals(before?.modRevision ?? 0)),
-      )
-      .do(...steps.map(toOperation))
-      .commit();
-    if (succeeded) this.committedRevision = header.revision;
-    return succeeded;
+  async #commit(
+    steps: readonly Step[],
+    ...conditions: Compare[]
+  ): Promise<"applied" | "conflict" | "leaseGone"> {
+    const unchanged = steps.map(({ key, before }) =>
+      compare.modRevision(key).equals(before?.modRevision ?? 0),
+    );
+    const txn = this.#client.txn().if(...conditions, ...unchanged);
+    try {
+      const { succeeded, header } = await txn.do(...steps.map(toOperation)).commit();
+      if (!succeeded) return "conflict";
+      this.committedRevision = header.revision;
+      return "applied";
+    } catch (error) {
+      if ((error as MetaStoreError).etcdCode === "leaseNotFound") return "leaseGone";
+      throw error;
+    }
   }
 
   /** Returns a function that looks up keys at a revision. It must be called with ascending keys. */

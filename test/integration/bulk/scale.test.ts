@@ -29,6 +29,16 @@ const steps: readonly (readonly [name: string, script: string, output: RegExp])[
     "metastore export --prefix many/ --format json | metastore import - --prefix many/ --prune",
     new RegExp(`^0 created, 0 updated, 0 deleted, ${MANY_KEYS} unchanged`),
   ],
+  [
+    "diff with the empty store",
+    "metastore diff many/ --rev 1 | grep -c '^+0'",
+    new RegExp(`^${MANY_KEYS}\n`),
+  ],
+  [
+    "diff of two full states",
+    "REV=$(metastore put many/new 1 -o json | grep -o '\"revision\":[0-9]*' | cut -d: -f2); metastore diff many/ --rev $((REV - 1)) --keys",
+    /^ADDED\tmany\/new\n$/,
+  ],
 ];
 
 /** Returns keys and values that are binary, empty, multi-line, 1 MB long or shaped like paths. */

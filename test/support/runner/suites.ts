@@ -94,6 +94,15 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     name: "Bulk commands with a million keys",
     command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/bulk/scale.test.ts")],
   },
+  {
+    name: "history, diff and rollback on 200 random histories",
+    command: [
+      "env",
+      "METASTORE_FULL=1",
+      `METASTORE_SEED=${seed}`,
+      ...mocha("test/integration/history/model.test.ts"),
+    ],
+  },
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {

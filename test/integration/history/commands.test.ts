@@ -1,0 +1,103 @@
+/** Runs `history`, `get --at`, `diff` and `rollback` as real processes in a shell, against MetaStore and etcd. */
+
+import assert from "node:assert/strict";
+import { connect, type MetaStoreClient } from "../../../src/client/index.ts";
+import { findProgram, ServerProcess } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { cleanUp, shell, startTestServer, temporaryFolder } from "../support/cli-process.ts";
+
+for (const kind of ["metastore", "etcd"] as const) {
+  describe(`Commands for past states, against ${kind}`, function () {
+    this.timeout(120_000);
+    const hasTimes = kind === "metastore";
+    let etcd: ServerProcess | undefined;
+    let endpoint: string;
+    let client: MetaStoreClient;
+
+    before(async function () {
+      if (kind === "etcd") {
+        skipIf(this, findProgram("etcd") === undefined && "etcd is not on the PATH");
+        etcd = await ServerProcess.start({ kind, folder: temporaryFolder() });
+      }
+      ({ endpoint } = etcd ?? (await startTestServer()));
+      client = connect({ endpoints: endpoint, timeoutMs: 60_000 });
+      await client.put("/cfg/a", "1"); // Revision 2.
+      await client.put("/cfg/a", "2");
+      await client.put("/cfg/b", "x");
+      await client.delete("/cfg/a"); // Revision 5.
+    });
+
+    after(async () => {
+      client?.destroy();
+      await etcd?.kill();
+      cleanUp();
+    });
+
+    async function run(script: string, expectedCode = 0): Promise<{ stdout: string; stderr: string }> {
+      const { exitCode, stdout, stderr } = await shell(script, {
+        METASTORE_ENDPOINTS: endpoint,
+        METASTORE_TIMEOUT: "1m",
+      });
+      assert.equal(exitCode, expectedCode, stderr);
+      return { stdout: stdout.toString(), stderr };
+    }
+
+    it("diff and rollback --dry-run print opposite diffs and write nothing", async () => {
+      const { stdout } = await run(
+        "metastore diff --rev 2..4 /cfg/ ; metastore rollback --prefix /cfg/ --to-rev 2 --dry-run",
+      );
+      assert.deepEqual(stdout.split("\n"), [
+        ...["--- /cfg/a\trevision 2", "+++ /cfg/a\trevision 4", "@@ -1 +1 @@", "-1", "+2"],
+        ...["--- /dev/null\trevision 2", "+++ /cfg/b\trevision 4", "@@ -0,0 +1 @@", "+x"],
+        ...["--- /dev/null\trevision 5", "+++ /cfg/a\trevision 2", "@@ -0,0 +1 @@", "+1"],
+        ...["--- /cfg/b\trevision 5", "+++ /dev/null\trevision 2", "@@ -1 +0,0 @@", "-x", ""],
+      ]);
+      assert.equal((await client.kv.range("/")).header.revision, 5);
+    });
+
+    it("history --limit prints the newest changes of a deleted key, with times if the server records them", async () => {
+      const { stdout } = await run("metastore history /cfg/a --limit 2");
+      const time = hasTimes ? "\\d{4}-\\S+Z" : "-";
+      assert.match(stdout, new RegExp(`^5\t${time}\tDELETE\n3\t${time}\tPUT\t2\n$`));
+    });
+
+    it(`get --at ${hasTimes ? "reads at a time, and exits with 8 before the history" : "says that etcd has no commit times"}`, async () => {
+      const { stdout, stderr } = await run(
+        "metastore get /cfg/b --at 2999-01-01T00:00:00+01:00 && metastore get /cfg/b --at '1d ago'",
+        hasTimes ? 8 : 1,
+      );
+      assert.equal(stdout, hasTimes ? "x" : "");
+      assert.match(
+        stderr,
+        hasTimes
+          ? /revision is 1, and the earliest available time is \d{4}-/
+          : /does not record commit times/,
+      );
+    });
+
+    it("rollback needs --yes in a script, and then restores the prefix in one new revision", async () => {
+      const command = "metastore rollback --prefix /cfg/ --to-rev 2";
+      const { stdout, stderr } = await run(`${command}; test $? = 2 && ${command} --yes -o json`);
+      assert.match(stderr, /would restore 1 key from revision 2 and delete 1 key/);
+      const { changes, atomic, revision } = JSON.parse(stdout);
+      const expected = [
+        { action: "put", key: "/cfg/a" },
+        { action: "delete", key: "/cfg/b" },
+      ];
+      assert.deepEqual([changes, atomic, revision], [expected, true, 6]);
+    });
+
+    it("a compacted revision exits with 8 and names the oldest one, and history says that it is incomplete", async () => {
+      await client.kv.compact(4);
+      const oldest = new RegExp(
+        `oldest available revision is 4${hasTimes ? ", committed at \\d{4}-" : "\n"}`,
+      );
+      for (const command of ["get /cfg/a --rev 2", "diff --rev 2", "rollback /cfg/a --to-rev 2 --yes"])
+        assert.match((await run(`metastore ${command}`, 8)).stderr, oldest);
+      assert.match(
+        (await run("metastore history /cfg/a")).stderr,
+        /changes before revision 4 may be missing/,
+      );
+    });
+  });
+}
