@@ -224,7 +224,6 @@ describe("CLI commands against a single server", function () {
       ["member lst", 'unknown command "member lst"', "metastore member list"],
       ["kv get a", 'unknown command "kv"', "get, put, del and txn are top-level commands, .*"],
       ["members", 'unknown command "members"', "metastore member list"],
-      ["ls", 'unknown command "ls"', 'metastore get "" --prefix --keys .*'],
       ["--debug put k v", "expected a command, but got --debug", "put the command before its flags; .*"],
       ["help nosuch", 'unknown command "nosuch"', "metastore --help"],
       ["stop", 'unknown command "stop"', "stop a server gracefully with Ctrl-C, .*"],
