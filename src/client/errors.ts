@@ -117,7 +117,8 @@ export class MetaStoreError extends Error {
    */
   constructor(fields: MetaStoreErrorFields) {
     const subject = fields.key ? `${fields.operation} ${JSON.stringify(fields.key)}` : fields.operation;
-    const message = fields.operation === undefined ? fields.message : `${subject}: ${fields.message}`;
+    const place = fields.endpoint && isMemberUnavailable(fields.grpc) ? ` (endpoint ${fields.endpoint})` : "";
+    const message = fields.operation === undefined ? fields.message : `${subject}: ${fields.message}${place}`;
     super(message, fields.cause === undefined ? undefined : { cause: fields.cause });
     this.#fields = fields;
     this.operation = fields.operation;

@@ -122,7 +122,9 @@ class Waiter {
   async #queueUp(stop: AbortSignal): Promise<QueueEntry | undefined> {
     const { scope, name, operation } = this.#queue;
     const shared = this.#options.lease;
-    const policy: RetryPolicy = this.#hasJoined ? whileTemporary : duringElection();
+    // A leader that was cut off campaigns again immediately, so a campaign has to outlast the outage.
+    const policy: RetryPolicy =
+      this.#hasJoined || operation === "campaign" ? whileTemporary : duringElection();
     const signal = this.#hasJoined ? stop : this.#cancel;
     signal.throwIfAborted();
     const lease = shared ?? (await retry(policy, stop, () => grantLease(scope, this.#options, signal)));

@@ -41,7 +41,9 @@ export class Election {
   }
 
   /**
-   * Waits until this candidate is the leader. Waiting works as for {@link Namespace.lock}.
+   * Waits until this candidate is the leader. Waiting works as for {@link Namespace.lock}, except that a
+   * campaign also waits if the cluster is unreachable when it begins. To detect a wrong address at startup, call
+   * {@link MetaStoreClient.ready} first.
    *
    * @param value - The value that other clients see while this candidate leads, such as its address.
    * @param options - The lease, the maximum time to wait, and cancellation.

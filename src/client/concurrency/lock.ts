@@ -41,10 +41,13 @@ export class Lock implements AsyncDisposable {
    */
   readonly signal: AbortSignal;
   readonly #entry: QueueEntry;
+  /** The name of this object in error messages. */
+  readonly #kind: "lock" | "leadership";
 
   /** @internal */
   constructor(entry: QueueEntry) {
     this.#entry = entry;
+    this.#kind = entry.queue.operation === "lock" ? "lock" : "leadership";
     this.key = entry.key;
     this.revision = entry.revision;
     this.signal = entry.signal;
@@ -72,9 +75,9 @@ export class Lock implements AsyncDisposable {
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
   async put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
-    checkKey("lock.put", key);
-    checkBytes("lock.put", "the value", value);
-    return this.#fenced<PutResult>("lock.put", key, op.put(key, value, options), options);
+    checkKey(`${this.#kind}.put`, key);
+    checkBytes(`${this.#kind}.put`, "the value", value);
+    return this.#fenced<PutResult>(`${this.#kind}.put`, key, op.put(key, value, options), options);
   }
 
   /**
@@ -88,8 +91,8 @@ export class Lock implements AsyncDisposable {
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
   async delete(target: KeyTarget, options: DeleteOptions & CallOptions = {}): Promise<DeleteResult> {
-    checkTarget("lock.delete", target);
-    return this.#fenced<DeleteResult>("lock.delete", target, op.delete(target, options), options);
+    checkTarget(`${this.#kind}.delete`, target);
+    return this.#fenced<DeleteResult>(`${this.#kind}.delete`, target, op.delete(target, options), options);
   }
 
   /**
@@ -101,9 +104,9 @@ export class Lock implements AsyncDisposable {
    * @throws TypeError if an option is unknown or has the wrong type.
    */
   txn(options: CallOptions = {}): TxnBuilder {
-    checkOptions("lock.txn", options, callOptionKinds);
+    checkOptions(`${this.#kind}.txn`, options, callOptionKinds);
     return new TxnBuilder((request) =>
-      this.#fenced<TxnResult>("lock.txn", this.#entry.queue.name, { case: "txn", request }, options),
+      this.#fenced<TxnResult>(`${this.#kind}.txn`, this.#entry.queue.name, { case: "txn", request }, options),
     );
   }
 

@@ -7,6 +7,7 @@
  */
 
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
+import { grpcCode } from "../../lib/errors.ts";
 import { CompactedError, closedText, inContext, MetaStoreError } from "../errors.ts";
 import { type Bytes, type KeyTarget, prefix } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
@@ -102,8 +103,8 @@ export class QueueEntry {
     const readPredecessor = op.range(prefix(`${name}/`), {
       sort: { by: "create", order: "descend" },
       maxCreateRevision: this.revision - 1,
+      // The value is read too, because etcd omits the lease from the response to a keys-only read.
       limit: 1,
-      keysOnly: true,
     });
     return withAnySignal([cancel, this.signal], async (signal) => {
       for (;;) {
@@ -114,6 +115,10 @@ export class QueueEntry {
         this.signal.throwIfAborted();
         const predecessor = firstOf(result, 0);
         if (predecessor === undefined) return;
+        if (predecessor.lease === 0n) {
+          const message = `the key ${JSON.stringify(scope.fullKey(predecessor.key))} has no lease, so it would block the queue forever; use a name under which no other keys are stored`;
+          throw new MetaStoreError({ grpc: grpcCode.failedPrecondition, message, endpoint: "" });
+        }
         // Each waiter watches only its predecessor, so that a release wakes one waiter and not all.
         await this.#untilDeleted(predecessor.key, predecessor.createRevision, result.header.revision, signal);
       }

@@ -2,12 +2,32 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { LockLostError, LockTimeoutError } from "../../../src/client/index.ts";
+import { LockLostError, LockTimeoutError, prefix } from "../../../src/client/index.ts";
 import { findProgram } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { forEachServer, user } from "./servers.ts";
 
 forEachServer("An election", (server) => {
+  it("rejects a campaign that would wait forever for an ordinary key under the election's name", async () => {
+    const store = server.connect();
+    await store.put("billing/currency", "EUR");
+    const expected = { code: "FAILED_PRECONDITION", message: /billing\/currency" has no lease/ };
+    await assert.rejects(store.election("billing").campaign("a"), expected);
+    assert.equal((await store.kv.range(prefix("billing/"))).count, 1);
+  });
+
+  it("waits for the server to return if a campaign begins during an outage", async () => {
+    const store = server.connect({ timeoutMs: 500 });
+    await server.process.kill();
+    const campaign = store.election("scheduler").campaign("a", { ttl: 60 });
+    campaign.catch(() => undefined);
+    for (let count = 0; count < 2; count++)
+      await assert.rejects(store.get("a"), { message: new RegExp(`endpoint ${server.process.endpoint}`) });
+    server.process.spawn();
+    await server.process.ready(60_000);
+    assert.equal((await campaign).signal.aborted, false);
+  });
+
   it("reports each leader and each proclaimed value, and undefined while there is none", async () => {
     const election = server.connect().election("scheduler");
     const observer = server.connect().election("scheduler").observe();
@@ -26,7 +46,7 @@ forEachServer("An election", (server) => {
     const second = await campaign;
     assert.equal(await observed(), "c");
     await assert.rejects(first.proclaim("a3"), LockLostError);
-    await assert.rejects(first.put("plan", "old"), LockLostError);
+    await assert.rejects(first.put("plan", "old"), { name: "LockLostError", operation: "leadership.put" });
     await second.put("plan", "new");
     await second[Symbol.asyncDispose]();
     assert.deepEqual(await observer.next(), { done: false, value: undefined });
