@@ -51,6 +51,13 @@ const waitingNoteMs = 500;
 
 /** Base class of the commands that hold a lock until a command exits or a signal arrives. */
 export abstract class HolderCommand extends ConnectedCommand {
+  readonly #removeListeners: (() => void)[] = [];
+
+  protected override async dispose(): Promise<void> {
+    for (const remove of this.#removeListeners) remove();
+    await super.dispose();
+  }
+
   protected async hold(flags: HolderFlagValues, holding: Holding): Promise<void> {
     const out = this.outputFor(flags);
     const ttlMs = parseTtlMs(flags.ttl ?? "10s");
@@ -82,7 +89,11 @@ export abstract class HolderCommand extends ConnectedCommand {
   #takeOverSignals(): AbortSignal {
     const controller = new AbortController();
     this.handlesSignals = true;
-    for (const [name, code] of exitSignals) process.on(name, () => controller.abort(new ExitWith(code)));
+    for (const [name, code] of exitSignals) {
+      const onSignal = (): void => controller.abort(new ExitWith(code));
+      process.on(name, onSignal);
+      this.#removeListeners.push(() => process.off(name, onSignal));
+    }
     return controller.signal;
   }
 }

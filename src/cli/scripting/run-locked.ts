@@ -1,8 +1,10 @@
 /** Runs a command while a lock is held, and terminates its processes before the lock can pass on. */
 
 import { once } from "node:events";
+import { isatty } from "node:tty";
 import type { Lock } from "../../client/index.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { openedStdin } from "../input/stdin.ts";
 import type { Output } from "../output/output.ts";
 import { type CommandExit, describeExit, Job, monotonicMs } from "./job.ts";
 import type { CommandLine } from "./split-command.ts";
@@ -63,7 +65,9 @@ export async function runLocked({ lock, ttlMs, command, watchdog, out }: LockedR
   const timer = setInterval(() => watchdog.report(report(), { isPeriodic: true }), reportIntervalMs);
   try {
     watchdog.report(report());
-    const exit = job.run(command, { ...process.env, ...lockVariables(lock) });
+    // If the CLI itself reads a pipe or a file on stdin, as in a batch, the command must not consume that input.
+    const input = openedStdin() === undefined || isatty(0) ? undefined : Buffer.alloc(0);
+    const exit = job.run(command, { ...process.env, ...lockVariables(lock) }, input);
     watchdog.report(report());
     await Promise.race([exit, lost]);
     const wasLost = lock.signal.aborted;

@@ -130,6 +130,14 @@ echo running; while :; do sleep 60 & wait $!; done`;
     assert.equal(await contenders("missing"), 0);
   });
 
+  it("does not let the command read the following lines of a batch", async () => {
+    const batch = new Background([...cli, "batch"], env, temporaryFolder());
+    batch.process.stdin!.write("lock batch -- sh -c 'cat; echo finished'\n");
+    await batch.prints("finished");
+    batch.process.stdin!.end("put after-lock 1\n");
+    assert.deepEqual([await batch.ended, batch.stdout], [0, "finished\nOK\n"]);
+  });
+
   it("lets the command use /dev/tty, passes on Ctrl-C, and terminates the background processes", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
     const folder = temporaryFolder();

@@ -82,6 +82,19 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       assert.match(watch.stderr, new RegExp(`save exited with code 9 for revision ${revisions[0]}`));
     });
 
+    it("terminates the running command when the watch receives SIGTERM", async () => {
+      await put("/slow", "1");
+      writeScript(
+        "slow",
+        "trap 'echo stopped; exit' TERM; echo started; for _ in $(seq 30); do sleep 1; done",
+      );
+      const watch = sh("exec metastore watch /slow --initial -- slow");
+      await watch.prints("started");
+      watch.process.kill("SIGTERM");
+      assert.equal(await watch.ended, "SIGTERM");
+      assert.match(watch.stdout, /stopped/);
+    });
+
     it("runs a script under a lock and then as the leader, which elect --listen reports", async () => {
       writeScript("deploy.sh", "echo deployed");
       writeScript("run-as-leader.sh", 'echo "fence $METASTORE_FENCE"; read -r _');
