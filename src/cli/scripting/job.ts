@@ -1,11 +1,11 @@
 /** Starts the user's command, and finds, signals and terminates the processes that belong to it. */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
+import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { hasVariable, listProcesses, type ProcessInfo, readProcess } from "./process-table.ts";
 import type { CommandLine } from "./split-command.ts";
@@ -152,7 +152,7 @@ function newAddress(): JobAddress {
   const self = readProcess("self");
   const hasTerminal = isatty(0) && self?.pid === process.pid && self.isForeground;
   return {
-    marker: `METASTORE_JOB_${randomBytes(8).toString("hex")}`,
+    marker: `METASTORE_JOB_${secretBytes(8).toString("hex")}`,
     sharedSession: hasTerminal ? self.session : undefined,
     pid: undefined,
   };
