@@ -37,8 +37,11 @@ type Fields = Record<string, unknown>;
 export interface DumpedEntry {
   readonly index: number;
   readonly term: number;
-  /** Whether the log records the entry as committed. The recorded commit index can lag behind that of the cluster. */
-  readonly committed: boolean;
+  /**
+   * True if the log records the entry as committed. Otherwise null, for unknown, because the recorded commit
+   * index can lag behind that of the cluster.
+   */
+  readonly committed: true | null;
   /**
    * What the log entry contains: the name of a command such as "put", or else "memberChange", "empty" or
    * "invalid".
@@ -105,7 +108,7 @@ export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
       *[Symbol.iterator]() {
         for (const entry of entries) {
           const { index, term } = entry;
-          const committed = index <= Math.max(hardState.commit, snapshots.at(-1)?.index ?? 0);
+          const committed = index <= Math.max(hardState.commit, snapshots.at(-1)?.index ?? 0) || null;
           yield { index, term, committed, ...describeEntry(entry, state.skipped.get(index)) };
         }
       },

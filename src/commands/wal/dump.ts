@@ -10,7 +10,7 @@ export default class WalDumpCommand extends BaseCommand {
   static override description =
     `Prints one line for each entry that the log files still contain: index, term, status, kind and arguments. It does not lock or change the directory, and contacts no server. Stop the member first, or use a copy: a log that is being written can appear corrupt. Exits with code 74 if the log is corrupt.
 
-The status is "committed", "uncommitted" (as far as this log records), "skipped:repeated" (a second copy of a command) or "skipped:outdated" (proposed by a member that has since restarted or been removed). The state machine does not execute skipped commands. A committed command may still have failed, for example because its lease did not exist. If earlier entries are missing from the log, skips that depend on them are not detected, and a notice says so.
+The status is "committed", "unknown", "skipped:repeated" (a second copy of a command) or "skipped:outdated" (proposed by a member that has since restarted or been removed). A member records a commit only with a later write to its log, so the last entries are usually "unknown" (in JSON, committed is null) even if they were committed and acknowledged. The state machine does not execute skipped commands. A committed command may still have failed, for example because its lease did not exist. If earlier entries are missing from the log, skips that depend on them are not detected, and a notice says so.
 
 Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requests in the format of etcd's JSON gateway, with keys and values in base64. Password hashes and token signing keys are never printed, but stored values are.`;
   static override examples = [
@@ -71,6 +71,6 @@ async function printYaml(out: Output, { entries, ...header }: WalDump): Promise<
 }
 
 function entryLine({ index, term, committed, skipped, kind, user, request }: DumpedEntry): string {
-  const status = committed ? (skipped === undefined ? "committed" : `skipped:${skipped}`) : "uncommitted";
+  const status = committed ? (skipped === undefined ? "committed" : `skipped:${skipped}`) : "unknown";
   return [index, term, status, kind, requestText({ ...request, user })].join("\t").trimEnd();
 }

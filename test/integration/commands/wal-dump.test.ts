@@ -27,7 +27,7 @@ describe("metastore wal dump", function () {
       return stdout.toString("utf8").trimEnd();
     };
     const [text, json, lines] = await Promise.all([dump(), dump("-o", "json"), dump("-o", "jsonl")]);
-    assert.match(text, /^\d+\t\d+\t\w+\tput\tkey=\/greeting value="hello world"$/m);
+    assert.match(text, /^\d+\t\d+\t(committed|unknown)\tput\tkey=\/greeting value="hello world"$/m);
     const entries = lines.split("\n").map((line) => JSON.parse(line));
     assert.deepEqual(JSON.parse(json).entries, entries);
     assert.equal(entries.length, text.split("\n").length);

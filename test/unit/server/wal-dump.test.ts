@@ -97,7 +97,7 @@ describe("The dump of a member's write-ahead log", () => {
         {
           index: 4,
           term: 2,
-          committed: false,
+          committed: null,
           kind: "put",
           id: { member: "a", incarnation: 1, sequence: 7 },
           request: { key: "aw==", value: "dg==" },
