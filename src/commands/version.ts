@@ -1,7 +1,7 @@
 /** Implements `metastore version`, which prints the client and server versions. */
 
-import { ConnectedCommand } from "../cli/index.ts";
-import type { MetaStoreError } from "../client/index.ts";
+import { type Connected, ConnectedCommand } from "../cli/index.ts";
+import { MetricsRequester } from "../monitor/index.ts";
 
 /** Maximum wait for the server, so that `version` stays fast if no server is running. */
 const serverTimeoutMsMax = 1_000;
@@ -9,7 +9,7 @@ const serverTimeoutMsMax = 1_000;
 export default class Version extends ConnectedCommand {
   static override summary = "Print the client and server versions.";
   static override description =
-    "The server version is the version of the etcd API that it serves. The exit code is 0 even if no server is reachable.";
+    "Shows the first of the --endpoints that responds: its MetaStore release and the version of the etcd API that it serves. The release is missing if the server is etcd, or does not serve /metrics on its client address. The exit code is 0 even if no server is reachable.";
   static override examples = [
     "<%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> -o json",
@@ -19,22 +19,39 @@ export default class Version extends ConnectedCommand {
     const { flags } = await this.parse(Version);
     const out = this.outputFor(flags);
     const connected = await this.connect(flags);
-    const { client, timeoutMs } = connected;
-    const ownVersion = this.config.version;
-    const endpoint = client.endpoints[0]!;
-    const status = await client.maintenance
-      .status({ timeoutMs: Math.min(timeoutMs, serverTimeoutMsMax) })
-      .catch((error: MetaStoreError) => error);
+    const timeoutMs = Math.min(connected.timeoutMs, serverTimeoutMsMax);
+    const client = this.config.version;
+    const results = await connected.client.maintenance.endpointStatus({ timeoutMs });
+    const { endpoint, endpointIndex, status, error } = results.find((each) => each.status) ?? results[0]!;
+    const release = status && (await releaseAt(endpointIndex, connected, timeoutMs));
     if (this.isOver) return;
-    const server = status instanceof Error ? undefined : status.version;
     if (out.isJson) {
-      await out.json({ client: ownVersion, node: process.versions.node, server: server ?? null, endpoint });
+      const server = { server: status?.version ?? null, metastoreVersion: release ?? null, endpoint };
+      await out.json({ client, node: process.versions.node, ...server });
       return;
     }
-    await out.line(`metastore ${ownVersion}`);
-    if (status instanceof Error) {
+    await out.line(`metastore ${client}`);
+    if (status !== undefined) {
+      const product = release === undefined ? "" : `MetaStore ${release}, `;
+      await out.line(`server    ${product}etcd API ${status.version} (${endpoint})`);
+    } else if (error !== undefined) {
       const { causeText } = await import("../cli/errors/connection-diagnosis.ts");
-      out.notice(`cannot get the server version from ${endpoint}: ${await causeText(status, connected)}`);
-    } else await out.line(`server    ${status.version} (${endpoint})`);
+      out.notice(`cannot get the server version from ${endpoint}: ${await causeText(error, connected)}`);
+    }
+  }
+}
+
+/** Returns the MetaStore release of the server at one of the endpoints, or undefined if it reports none. */
+async function releaseAt(
+  endpointIndex: number,
+  { client, library, options }: Connected,
+  timeoutMs: number,
+): Promise<string | undefined> {
+  const endpoint = library.parseEndpoints(options.endpoints ?? client.endpoints)[endpointIndex]!;
+  const requester = new MetricsRequester(options.tls);
+  try {
+    return (await requester.metrics(endpoint, timeoutMs))?.metastoreVersion;
+  } finally {
+    requester.close();
   }
 }

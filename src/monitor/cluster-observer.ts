@@ -3,7 +3,7 @@
  */
 
 import { toHexId } from "../cli/index.ts";
-import type { ConnectOptions, Member } from "../client/index.ts";
+import type { ConnectOptions, Endpoint, Member, MetaStoreClient } from "../client/index.ts";
 import type { ClusterSample, MemberSample } from "./cluster-sample.ts";
 import { failureText, lateText } from "./failure-text.ts";
 import { MemberPoller, type PollResult, type PollTimeouts } from "./member-poller.ts";
@@ -86,6 +86,15 @@ export class ClusterObserver {
    */
   #leader(): MemberPoller | undefined {
     return this.#pollers().find((poller) => poller.memberId === this.#leaderId && poller.isResponding);
+  }
+
+  /**
+   * Returns the client and the address with which a member of the latest sample was polled, or undefined if the
+   * member has no usable address. The client is closed with the observer.
+   */
+  connectionTo({ endpoint }: MemberSample): { client: MetaStoreClient; address: Endpoint } | undefined {
+    const poller = this.#pollers().find(({ endpoints }) => endpoints[0]?.name === endpoint);
+    return poller && { client: poller.client, address: poller.endpoints[0]! };
   }
 
   close(): void {

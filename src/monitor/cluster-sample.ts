@@ -2,6 +2,7 @@
 
 /** A member's response to Maintenance.Status, with ids in hexadecimal. */
 export interface MemberStatus {
+  /** The version of the etcd API that the member serves. */
   readonly version: string;
   /**
    * The cluster version that this member reports in its status. It is "" if the member runs an etcd release
@@ -44,6 +45,19 @@ export interface MemberMetrics {
   readonly watchers: number | undefined;
   readonly slowWatchers: number | undefined;
   readonly quotaBytes: number | undefined;
+  readonly quotaUsedRatio: number | undefined;
+  readonly heapUsedBytes: number | undefined;
+  readonly heapLimitBytes: number | undefined;
+  /** 1 if the member knows a leader, otherwise 0. */
+  readonly hasLeader: number | undefined;
+  /** 1 if the member compacts the history automatically, otherwise 0. etcd does not report it. */
+  readonly autoCompaction: number | undefined;
+  /** Unix time of the latest compaction, or 0 if there was none since the process started. */
+  readonly compactedAtSeconds: number | undefined;
+  /** Unix time at which the process started. */
+  readonly startedAtSeconds: number | undefined;
+  /** The MetaStore release that the member runs. Undefined for etcd. */
+  readonly metastoreVersion: string | undefined;
   readonly fsync: Histogram | undefined;
   readonly peerRoundTrip: Histogram | undefined;
 }

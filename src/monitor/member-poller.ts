@@ -4,7 +4,6 @@ import { toHexId } from "../cli/index.ts";
 import type { ConnectOptions, Endpoint, MetaStoreClient, StatusResponse } from "../client/index.ts";
 import type { MemberMetrics, MemberStatus } from "./cluster-sample.ts";
 import { failureText, isLateText, lateText } from "./failure-text.ts";
-import { parseMetrics } from "./metrics-parser.ts";
 import type { MetricsRequester } from "./metrics-request.ts";
 import { plainText } from "./model/format.ts";
 import { withTimeout } from "./timeout.ts";
@@ -61,7 +60,6 @@ export class MemberPoller {
   memberId: string | undefined;
   isResponding = false;
   readonly #requester: MetricsRequester;
-  readonly #isTls: boolean;
   #pending: Promise<PollResult> | undefined;
   #lastResult: PollResult | undefined;
   #respondedAtMs = Number.NEGATIVE_INFINITY;
@@ -83,7 +81,6 @@ export class MemberPoller {
     this.endpoints = library.parseEndpoints(addresses);
     this.client = library.connect({ ...options, endpoints: addresses, retryRoundsMax: 1 });
     this.#requester = requester;
-    this.#isTls = options.tls !== undefined;
   }
 
   /**
@@ -165,19 +162,12 @@ export class MemberPoller {
   }
 
   async #requestMetrics(timeoutMs: number): Promise<MemberMetrics | undefined> {
-    const url = metricsUrl(this.endpoints[0]!, this.#isTls);
     const nowMs = performance.now();
-    if (url === undefined || nowMs < this.#metricsDueMs) return this.#metrics;
-    const text = await this.#requester.request(url, timeoutMs);
-    this.#metrics = text === undefined ? undefined : parseMetrics(text);
-    this.#metricsDueMs = nowMs + (text === undefined ? metricsRetryMs : metricsIntervalMsMin);
+    if (nowMs < this.#metricsDueMs) return this.#metrics;
+    this.#metrics = await this.#requester.metrics(this.endpoints[0]!, timeoutMs);
+    this.#metricsDueMs = nowMs + (this.#metrics === undefined ? metricsRetryMs : metricsIntervalMsMin);
     return this.#metrics;
   }
-}
-
-function metricsUrl({ name, target, secure }: Endpoint, isTls: boolean): string | undefined {
-  if (target.startsWith("unix:")) return undefined;
-  return `${(secure ?? isTls) ? "https" : "http"}://${name}/metrics`;
 }
 
 function toStatus(response: StatusResponse): MemberStatus {

@@ -1,9 +1,10 @@
-/** Extracts the metrics that the dashboard shows from a member's /metrics response. */
+/** Extracts the metrics that the dashboard and `doctor` use from a member's /metrics response. */
 
 import type { Histogram, MemberMetrics } from "./cluster-sample.ts";
+import { plainText } from "./model/format.ts";
 
 /**
- * The Prometheus names of the counters and gauges that the dashboard reads. The name in etcd 3.4 and later
+ * The Prometheus names of the counters and gauges that the monitor reads. The name in etcd 3.4 and later
  * comes first, followed by any older name.
  */
 const families = {
@@ -16,6 +17,13 @@ const families = {
   watchers: ["etcd_debugging_mvcc_watcher_total"],
   slowWatchers: ["etcd_debugging_mvcc_slow_watcher_total"],
   quotaBytes: ["etcd_server_quota_backend_bytes"],
+  quotaUsedRatio: ["metastore_quota_used_ratio"],
+  heapUsedBytes: ["metastore_heap_used_bytes"],
+  heapLimitBytes: ["metastore_heap_limit_bytes"],
+  hasLeader: ["etcd_server_has_leader"],
+  autoCompaction: ["metastore_auto_compaction_enabled"],
+  compactedAtSeconds: ["etcd_debugging_mvcc_db_compaction_last"],
+  startedAtSeconds: ["process_start_time_seconds"],
 } as const;
 
 const histograms = {
@@ -28,6 +36,8 @@ const bucketNames = new Set<string>(Object.values(histograms).map((name) => `${n
 
 const linePattern = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? +(\S+)/;
 const boundPattern = /(?:^|,) *le="([^"]*)"/;
+const versionPattern = /^metastore_build_info\{(?:[^}\n]*,)?version="([^"\n]{1,64})"/m;
+const prefixes = ["etcd_", "metastore_", "process_"];
 
 /** Parses the Prometheus text format (version 0.0.4). Series that differ only in their labels are summed. */
 export function parseMetrics(text: string): MemberMetrics {
@@ -35,7 +45,7 @@ export function parseMetrics(text: string): MemberMetrics {
   const buckets = new Map<string, Map<number, number>>();
   for (const line of text.split("\n")) {
     // Skip unrelated lines by their prefix before running the regular expression.
-    if (!line.startsWith("etcd_")) continue;
+    if (!prefixes.some((prefix) => line.startsWith(prefix))) continue;
     const [, name, labels, number] = linePattern.exec(line) ?? [];
     const value = Number(number);
     if (name === undefined || !Number.isFinite(value)) continue;
@@ -44,6 +54,7 @@ export function parseMetrics(text: string): MemberMetrics {
   }
   const scalar = (names: readonly string[]): number | undefined =>
     names.map((name) => scalars.get(name)).find((value) => value !== undefined);
+  const version = versionPattern.exec(text)?.[1];
   return {
     puts: scalar(families.puts),
     ranges: scalar(families.ranges),
@@ -54,6 +65,14 @@ export function parseMetrics(text: string): MemberMetrics {
     watchers: scalar(families.watchers),
     slowWatchers: scalar(families.slowWatchers),
     quotaBytes: scalar(families.quotaBytes),
+    quotaUsedRatio: scalar(families.quotaUsedRatio),
+    heapUsedBytes: scalar(families.heapUsedBytes),
+    heapLimitBytes: scalar(families.heapLimitBytes),
+    hasLeader: scalar(families.hasLeader),
+    autoCompaction: scalar(families.autoCompaction),
+    compactedAtSeconds: scalar(families.compactedAtSeconds),
+    startedAtSeconds: scalar(families.startedAtSeconds),
+    metastoreVersion: version === undefined ? undefined : plainText(version),
     fsync: toHistogram(buckets.get(`${histograms.fsync}_bucket`)),
     peerRoundTrip: toHistogram(buckets.get(`${histograms.peerRoundTrip}_bucket`)),
   };

@@ -19,7 +19,8 @@ export const statusColumns = [
   "DB SIZE",
   "IN USE",
   "FSYNC P99",
-  "VERSION",
+  "METASTORE",
+  "ETCD API",
   "CLUSTER",
 ] as const;
 
@@ -90,6 +91,7 @@ function memberRecord(member: MemberModel, model: ClusterModel): Record<string, 
           dbSizeInUseBytes: status.inUseBytes,
           quotaBytes: status.quotaBytes,
           ...(fsyncMs === undefined ? {} : { fsyncP99Ms: Math.round(fsyncMs * 1_000) / 1_000 }),
+          ...(member.metastoreVersion === undefined ? {} : { metastoreVersion: member.metastoreVersion }),
           version: status.version,
           clusterVersion: status.clusterVersion,
         }),
@@ -119,6 +121,7 @@ export function statusRow(member: MemberModel, model: ClusterModel): string[] {
     formatSize(status.dbSizeBytes),
     formatSize(status.inUseBytes),
     fsyncMs === undefined ? "-" : formatMs(fsyncMs),
+    member.metastoreVersion ?? "-",
     status.version,
     status.clusterVersion || "-",
   ];

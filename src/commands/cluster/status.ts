@@ -40,7 +40,7 @@ export default class ClusterStatus extends ConnectedCommand {
   static override description =
     `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
 
-Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. FSYNC P99 requires /metrics on the client address.
+Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. FSYNC P99 and METASTORE require /metrics on the client address.
 
 Exits with code 9 if some members are unhealthy, and with code 4 if none responds. Quitting the dashboard with q exits with code 0.`;
   static override hiddenAliases = ["endpoint:status", "status", "top"];

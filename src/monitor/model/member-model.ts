@@ -39,6 +39,8 @@ export interface MemberModel {
    */
   readonly isCurrent: boolean;
   readonly failure: string | undefined;
+  /** The MetaStore release that the member runs. Undefined for etcd, and if its metrics could not be read. */
+  readonly metastoreVersion: string | undefined;
   /** Names of the alarms in the member's status, such as NOSPACE. */
   readonly alarms: readonly string[];
   /**

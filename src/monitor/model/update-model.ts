@@ -209,6 +209,7 @@ function toModel(sample: MemberSample, history: MemberHistory, context: Context)
     stateSinceMs: history.stateSinceMs,
     status: history.status,
     isCurrent: sample.status !== undefined,
+    metastoreVersion: sample.metrics?.metastoreVersion,
     failure: sample.failure,
     alarms: sample.status === undefined ? [] : alarmsIn(sample.status).map(({ name }) => name),
     lag: history.lag,

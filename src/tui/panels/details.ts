@@ -31,7 +31,7 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
   ];
   if (status !== undefined) {
     lines.push(
-      field("version", text(versionsOf(status))),
+      field("version", text(versionsOf(status, member.metastoreVersion))),
       field("term", text(`${status.term}, leader ${status.leaderId ?? "unknown"}`)),
       field("log", text(`index ${formatCount(status.index)}, applied ${formatCount(status.applied)}`)),
       field("revision", text(formatCount(status.revision))),
@@ -58,8 +58,9 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
   return lines;
 }
 
-/** Formats the member's version, adding the cluster version if it differs, as it does during an upgrade. */
-function versionsOf({ version, clusterVersion }: MemberStatus): string {
+/** Formats the member's versions, adding the cluster version if it differs, as it does during an upgrade. */
+function versionsOf({ version, clusterVersion }: MemberStatus, metastoreVersion: string | undefined): string {
+  const own = metastoreVersion === undefined ? version : `MetaStore ${metastoreVersion}, etcd API ${version}`;
   const isSame = clusterVersion === "" || clusterVersion === version;
-  return isSame ? version : `${version}, cluster ${clusterVersion}`;
+  return isSame ? own : `${own}, cluster ${clusterVersion}`;
 }

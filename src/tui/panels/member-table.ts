@@ -81,7 +81,13 @@ const allColumns: readonly Column[] = [
     cell: ({ status }) => number(status && formatSize(status.dbSizeBytes)),
   },
   { name: "fsync", head: "FSYNC p99", align: "right", cell: fsyncCell },
-  { name: "version", head: "VERSION", align: "left", cell: ({ status }) => number(status?.version) },
+  {
+    name: "version",
+    head: "VERSION",
+    align: "left",
+    cell: ({ status, metastoreVersion }) =>
+      number(status && metastoreVersion ? `${metastoreVersion} (API ${status.version})` : status?.version),
+  },
 ];
 
 /**

@@ -422,6 +422,15 @@ describe("CLI commands against a single server", function () {
     const version = JSON.parse(await text(["version", "-w", "json"]));
     assert.match(version.client, /^\d+\.\d+\.\d+/);
     assert.match(version.server, /^3\./);
+    assert.equal(version.metastoreVersion, version.client);
+    const [member] = JSON.parse(await text(["cluster", "status", "-o", "json"])).members;
+    assert.deepEqual([member.metastoreVersion, member.version], [version.client, version.server]);
+  });
+
+  it("version names the endpoint that responded if the first endpoint is down", async () => {
+    const { endpoint } = JSON.parse(await text(["version", "-w", "json"]));
+    const printed = await text(["version", "--endpoints", `127.0.0.1:1,${endpoint}`]);
+    assert.match(printed, new RegExp(`^server +MetaStore \\S+, etcd API 3\\S+ \\(${endpoint}\\)$`, "m"));
   });
 
   it('shows commands as "npx metastore-kv ..." in help and hints when started by npx', async () => {

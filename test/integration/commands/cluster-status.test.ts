@@ -55,7 +55,7 @@ describe("metastore cluster status with three members", function () {
     const [head, ...rows] = stdout.toString("utf8").trimEnd().split("\n");
     assert.match(
       head!,
-      /^NAME +ID +ENDPOINT +ROLE +HEALTH +TERM +INDEX +APPLIED +LAG +DB SIZE +IN USE +FSYNC P99 +VERSION +CLUSTER$/,
+      /^NAME +ID +ENDPOINT +ROLE +HEALTH +TERM +INDEX +APPLIED +LAG +DB SIZE +IN USE +FSYNC P99 +METASTORE +ETCD API +CLUSTER$/,
     );
     assert.deepEqual(
       rows.map((row) => row.split(/ +/)[0]),

@@ -230,16 +230,18 @@ describe("The HTTP client that fetches a member's /metrics page", () => {
     server.close();
   });
 
-  it("returns the response body on success, and undefined on an error status, a timeout or a refused connection", async () => {
+  it("returns the metrics on success, and undefined on an error status, a timeout or a refused connection", async () => {
     const requester = new MetricsRequester(undefined);
+    const request = (address: string, timeoutMs: number) =>
+      requester.metrics(library.parseEndpoints(new URL(address).host)[0]!, timeoutMs);
     try {
       reply = { status: 200, body: "etcd_mvcc_put_total 1" };
-      assert.equal(await requester.request(url, 1_000), "etcd_mvcc_put_total 1");
+      assert.equal((await request(url, 1_000))?.puts, 1);
       reply = { status: 404, body: "not here" };
-      assert.equal(await requester.request(url, 1_000), undefined);
+      assert.equal(await request(url, 1_000), undefined);
       reply = { status: 200, body: undefined };
-      assert.equal(await requester.request(url, 100), undefined);
-      assert.equal(await requester.request("http://127.0.0.1:1/metrics", 1_000), undefined);
+      assert.equal(await request(url, 100), undefined);
+      assert.equal(await request("http://127.0.0.1:1/metrics", 1_000), undefined);
     } finally {
       requester.close();
     }
