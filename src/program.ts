@@ -28,6 +28,7 @@ export const commands: CommandTable = {
   edit: () => import("./commands/edit/index.ts"),
   elect: () => import("./commands/elect/index.ts"),
   export: () => import("./commands/export/index.ts"),
+  doctor: () => import("./commands/doctor/index.ts"),
   gateway: () => import("./commands/gateway.ts"),
   get: () => import("./commands/get.ts"),
   "grpc-proxy": () => import("./commands/grpc-proxy.ts"),

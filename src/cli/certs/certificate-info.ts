@@ -60,17 +60,22 @@ async function readCertificates(path: string): Promise<CertificateInfo[]> {
       "check that it is a file that this user may read",
     );
   });
-  return certificatesIn(contents).map((pem) => {
-    const { subject, subjectAltName, validTo } = parse(pem, path);
-    return {
-      path,
-      name: /^CN=(.*)$/m.exec(subject)?.[1] ?? subject.replaceAll("\n", ", "),
-      hosts: (subjectAltName ?? "")
-        .split(", ")
-        .flatMap((name) => name.match(/(?<=^(DNS|IP Address):).+/)?.[0] ?? []),
-      expiresWallMs: Date.parse(validTo),
-    };
-  });
+  return certificatesIn(contents).map((pem) => ({ path, ...summarize(parse(pem, path)) }));
+}
+
+/** Returns the name, the hosts and the expiry time of a certificate. */
+export function summarize({
+  subject,
+  subjectAltName,
+  validTo,
+}: X509Certificate): Omit<CertificateInfo, "path"> {
+  return {
+    name: /^CN=(.*)$/m.exec(subject)?.[1] ?? subject.replaceAll("\n", ", "),
+    hosts: (subjectAltName ?? "")
+      .split(", ")
+      .flatMap((name) => name.match(/(?<=^(DNS|IP Address):).+/)?.[0] ?? []),
+    expiresWallMs: Date.parse(validTo),
+  };
 }
 
 function parse(pem: string, path: string): X509Certificate {

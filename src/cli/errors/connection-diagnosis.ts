@@ -84,7 +84,8 @@ function endpointOf(
   return named ?? parseEndpoints(name)[0]!;
 }
 
-function addressOf({ name, target }: Endpoint): Address {
+/** Returns the host and port, or the socket path, of an endpoint. */
+export function addressOf({ name, target }: Endpoint): Address {
   if (target.startsWith("unix:")) return { path: target.slice("unix:".length) };
   const colon = name.lastIndexOf(":");
   return { host: name.slice(0, colon).replace(/^\[|\]$/g, ""), port: Number(name.slice(colon + 1)) };
@@ -119,7 +120,8 @@ function wrongPort(clientUrls: readonly string[] | undefined, protocol: "plain H
   };
 }
 
-function diagnoseHandshake(
+/** Explains why a TLS connection cannot be used, or returns undefined if the handshake shows no problem. */
+export function diagnoseHandshake(
   { certificate, verifyError, rejects }: Handshake,
   tls: TlsOptions | undefined,
 ): Diagnosis | undefined {

@@ -75,8 +75,13 @@ export function probeProtocol(address: Address): Promise<ProbedProtocol> {
 /**
  * Attempts a TLS handshake. Returns undefined if the handshake times out or fails without a TLS alert, for
  * example because the server does not speak TLS.
+ * @param protocol - The application protocol to offer. Peer ports accept only HTTP/1.1.
  */
-export function probeTls(address: Address, tls: TlsOptions | undefined): Promise<Handshake | undefined> {
+export function probeTls(
+  address: Address,
+  tls: TlsOptions | undefined,
+  protocol: "h2" | "http/1.1" = "h2",
+): Promise<Handshake | undefined> {
   const { ca, cert, key, insecureSkipVerify } = tls ?? {};
   const servername = "host" in address && isIP(address.host) === 0 ? address.host : undefined;
   return new Promise((resolve) => {
@@ -84,7 +89,7 @@ export function probeTls(address: Address, tls: TlsOptions | undefined): Promise
     const socket = connectTls({
       ...address,
       ...trustAnchorOptions(ca),
-      ...{ cert, key, ALPNProtocols: ["h2"], rejectUnauthorized: false },
+      ...{ cert, key, ALPNProtocols: [protocol], rejectUnauthorized: false },
       ...(servername === undefined ? {} : { servername }),
     });
     const end = (): void => {

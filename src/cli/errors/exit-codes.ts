@@ -37,7 +37,7 @@ export const exitCodeMeanings: readonly (readonly [ExitCode, string])[] = [
   ],
   [exitCode.noSpace, "the storage quota is exceeded or an alarm is active"],
   [exitCode.compacted, "the requested revision has been compacted"],
-  [exitCode.partial, "partial failure: some members are unreachable or unhealthy"],
+  [exitCode.partial, "partial failure: some members are unreachable or unhealthy, or doctor found a problem"],
   [exitCode.expiring, "a certificate has expired or expires soon"],
   [exitCode.lockLost, "the lock or the leadership was lost"],
   [exitCode.assertion, "internal error (a bug in MetaStore)"],

@@ -68,6 +68,7 @@ export async function createStartContext(
     methods: rpcTable,
     isExtensive: config.isMetricsExtensive,
     isEmbedded: embedding !== undefined,
+    hasAutoCompaction: config.autoCompaction.kind !== "off",
   });
   const tracing = config.tracing && (await openTracing(config.tracing, clock, log.forModule("tracing")));
   const prng = createPrng(secretUint32());

@@ -29,6 +29,8 @@ export interface ServerMetricsOptions {
    * because their collectors can never be stopped.
    */
   readonly isEmbedded?: boolean;
+  /** Whether `--auto-compaction-retention` is set. Default: false. */
+  readonly hasAutoCompaction?: boolean;
 }
 
 /**
@@ -51,13 +53,27 @@ export class ServerMetrics implements MetricsPage {
   readonly #scrapes: CounterFamily;
   #scrapesInFlight = 0;
 
-  constructor({ clock, versions, methods, isExtensive, isEmbedded }: ServerMetricsOptions) {
+  constructor({
+    clock,
+    versions,
+    methods,
+    isExtensive,
+    isEmbedded,
+    hasAutoCompaction,
+  }: ServerMetricsOptions) {
     this.#versions = versions;
     this.timings = registerTimings(this.#registry, clock);
     this.transport = new TransportMetrics(this.#registry, methods, isExtensive);
     this.health = registerHealth(this.#registry);
     if (isEmbedded !== true) this.#registry.collectProcessMetrics();
     registerMemoryMetrics(this.#registry);
+    this.#registry.pulledGauge(
+      {
+        name: "metastore_auto_compaction_enabled",
+        help: "1 if --auto-compaction-retention is set on this member, otherwise 0.",
+      },
+      () => (hasAutoCompaction === true ? 1 : 0),
+    );
     this.#lag = new EventLoopLag(clock);
     this.#registry.pulledGauge(
       {

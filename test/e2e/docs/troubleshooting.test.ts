@@ -2,9 +2,8 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { DiskOperation } from "../../../src/server/storage/disk/database.ts";
-import { openRocksDatabase } from "../../../src/server/storage/disk/rocks/rocks-database.ts";
 import { rocksSkipReason } from "../../contract/rocks-module.ts";
+import { replaceOnDisk } from "../../support/harness/replace-on-disk.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Hosts, runbook } from "../cluster/harness/index.ts";
 
@@ -26,6 +25,7 @@ const flows: Record<string, (situation: FlowContext) => Promise<void>> = {
   "Check the cluster": async ({ hosts, runNextBlock }) => {
     await hosts.kill("n3");
     const output = await runNextBlock();
+    assert.match(output, /Member n3 does not respond/);
     assert.match(output, /n3 .*unreachable|n3 .*down|is unhealthy/);
   },
   "One member is permanently lost": async ({ hosts, runNextBlock }) => {
@@ -130,25 +130,6 @@ const dataFlows = new Set(["A majority is permanently lost", "All members are lo
  * checksum.
  */
 const diskFlows = new Set(["Members have inconsistent data"]);
-
-/**
- * Replaces text in the stored values through RocksDB, so that all checksums stay valid, as after a memory
- * fault or a bug.
- */
-async function replaceOnDisk(path: string, from: string, to: string): Promise<void> {
-  const database = await openRocksDatabase({ path, cacheSizeBytes: 1 << 20, writeBufferSizeBytes: 1 << 20 });
-  const all = database.iterate({ start: Buffer.alloc(1), end: Buffer.alloc(8, 0xff) });
-  const changed: DiskOperation[] = [];
-  for (let pairs = await all.next(1_000); pairs.length > 0; pairs = await all.next(1_000)) {
-    for (const { key, value } of pairs) {
-      const text = value.toString("latin1");
-      if (text.includes(from)) changed.push({ key, value: Buffer.from(text.replace(from, to), "latin1") });
-    }
-  }
-  assert.ok(changed.length > 0, "the database must contain the value to replace");
-  await database.write(changed, { isSynced: true });
-  await database.close();
-}
 
 async function putUntilRejected(hosts: Hosts): Promise<string> {
   for (;;) {

@@ -24,6 +24,11 @@ export function buildNextVersion(folder: string): string {
     /(?<=const dataDirFormats = .*last: )\d+/,
     (last) => String(Number(last) + 1),
   );
+  replaceInFile(
+    join(root, "src/server/api/version.ts"),
+    /(?<=const PRODUCT_VERSION = ")[^"]+/,
+    () => "99.0.0",
+  );
   build(root);
   return join(root, "bin", "run.js");
 }

@@ -60,7 +60,7 @@ export class Hosts {
     let output = "";
     const check = (line: string, result: CommandResult): void => {
       output += result.output;
-      const isReport = /^metastore cluster (status|health)/.test(line) && result.exitCode === 9;
+      const isReport = /^metastore (doctor|cluster (status|health))/.test(line) && result.exitCode === 9;
       if (result.exitCode !== 0 && !isReport)
         throw new Error(`${line}\nexited with code ${result.exitCode}: ${result.output.slice(-1_000)}`);
     };

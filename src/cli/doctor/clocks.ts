@@ -1,0 +1,80 @@
+/**
+ * The check of `metastore doctor` for clock skew. It reads the Date header of HTTP responses, which both
+ * MetaStore and etcd send.
+ */
+
+import { formatAge } from "../../monitor/index.ts";
+import { type Examination, type LiveMember, silentMembers } from "./examination.ts";
+import type { Outcome } from "./finding.ts";
+
+/** The difference between two clocks at which etcd also logs a warning, in milliseconds. */
+const skewMsMax = 1_000;
+const dateResolutionMs = 1_000;
+
+/** The range in which a clock's offset from this host's clock must lie. */
+export interface Offset {
+  readonly minMs: number;
+  readonly maxMs: number;
+}
+
+interface Clock extends Offset {
+  /** The member's label, or undefined for this host. */
+  readonly member?: string;
+}
+
+/** Returns the offsets that can explain a Date header, which was written between the two local times. */
+export function offsetOf(dateMs: number, sentMs: number, receivedMs: number): Offset {
+  return { minMs: dateMs - receivedMs, maxMs: dateMs + dateResolutionMs - sentMs };
+}
+
+/** Returns whether two clocks certainly differ by more than the limit. */
+export function isSkewed(one: Offset, other: Offset): boolean {
+  return Math.max(one.minMs - other.maxMs, other.minMs - one.maxMs) > skewMsMax;
+}
+
+async function readClock(
+  { label, address }: LiveMember,
+  { http, deadline }: Examination,
+): Promise<Clock | undefined> {
+  const read = async (): Promise<Offset | undefined> => {
+    const sentMs = Date.now();
+    const dateMs = await http.wallMs(address, deadline.timeoutMs);
+    return dateMs === undefined ? undefined : offsetOf(dateMs, sentMs, Date.now());
+  };
+  // Node caches the Date header, so the first response after a stall of the member can have an old one.
+  await read();
+  const offset = await read();
+  return offset && { ...offset, member: label };
+}
+
+export async function checkClocks(examination: Examination): Promise<Outcome[]> {
+  const { live } = examination;
+  const readings = await Promise.all(live.map((member) => readClock(member, examination)));
+  const clocks: Clock[] = [{ minMs: 0, maxMs: 0 }, ...readings.filter((clock) => clock !== undefined)];
+  // The reference is the clock that the fewest others contradict. This host wins a tie.
+  const contradictions = (clock: Clock): number => clocks.filter((other) => isSkewed(clock, other)).length;
+  const reference = clocks.reduce((best, clock) =>
+    contradictions(clock) < contradictions(best) ? clock : best,
+  );
+  const nameOf = ({ member }: Clock): string => (member === undefined ? "this host" : `member ${member}`);
+  const findings = clocks.flatMap((clock): Outcome[] => {
+    // Two clocks can both be close to the reference and still be too far apart.
+    const other = isSkewed(clock, reference)
+      ? reference
+      : clocks.find(
+          (each) => !isSkewed(each, reference) && each.maxMs < clock.minMs && isSkewed(each, clock),
+        );
+    if (other === undefined) return [];
+    const skewMs = (clock.minMs + clock.maxMs - other.minMs - other.maxMs) / 2;
+    const message = `The clock of ${nameOf(clock)} is about ${formatAge(Math.abs(skewMs))} ${skewMs > 0 ? "ahead of" : "behind"} that of ${nameOf(other)}. Times in logs and in the history are then wrong, and certificates and tokens can be rejected.`;
+    const text =
+      'Synchronize the clocks of both with NTP. On a host with systemd, "timedatectl" shows whether NTP is active.';
+    return [{ id: "clock-skew", member: clock.member, message, fix: [{ text }] }];
+  });
+  const unread = live
+    .filter((_, index) => readings[index] === undefined)
+    .map(({ label, endpoint }) => ({
+      notChecked: `the time of ${label} could not be read over HTTP at ${endpoint}`,
+    }));
+  return [...findings, ...unread, ...silentMembers(examination)];
+}

@@ -1,0 +1,65 @@
+/** Builds the commands that `metastore doctor` suggests, so that they reach the cluster that it examined. */
+
+import { dirname } from "node:path";
+import { type Environment, environmentSetting } from "../../lib/settings.ts";
+import { shellWord } from "../cluster/join-instructions.ts";
+import { selectContext } from "../contexts/selection.ts";
+import type { ConnectionFlagValues } from "../flags.ts";
+import { programName } from "../program-name.ts";
+
+export interface CommandLines {
+  /** Returns a command that needs no connection. */
+  local(words: readonly string[]): string;
+  /**
+   * Returns a command with the user's connection flags, but without a password.
+   * @param changes - Values that replace those of the user's flags.
+   */
+  connected(words: readonly string[], changes?: Pick<ConnectionFlagValues, "endpoints" | "timeout">): string;
+  /** The directory of the CA file with which the user connects, if there is one. */
+  readonly caDirectory: string | undefined;
+}
+
+/** Returns the builder for a run of `doctor` with the given flags and environment variables. */
+export async function commandLines(
+  flags: ConnectionFlagValues,
+  variables: Environment,
+): Promise<CommandLines> {
+  const { context, environment } = await selectContext(flags, variables);
+  const setting = (name: string): string | undefined => environmentSetting(environment, name);
+  const caPath = flags.cacert ?? setting("CACERT") ?? context.tls?.ca;
+  const given = { ...flags, "force-write": context.readOnly };
+  // A context's credentials do not apply together with --endpoints, so such a command has to name them.
+  const credentials = {
+    cacert: caPath,
+    cert: flags.cert ?? setting("CERT") ?? context.tls?.cert,
+    key: flags.key ?? setting("KEY") ?? context.tls?.key,
+    user: flags.user ?? (setting("USER") === undefined ? context.user : undefined),
+    "insecure-skip-tls-verify":
+      flags["insecure-skip-tls-verify"] ?? (context.tls?.insecureSkipVerify || undefined),
+  };
+  const local = (words: readonly string[]): string =>
+    [programName(variables), ...words.map(shellWord)].join(" ");
+  return {
+    local,
+    connected: (words, changes) =>
+      local([...words, ...flagWords({ ...given, ...(changes?.endpoints && credentials), ...changes })]),
+    caDirectory: caPath === undefined ? undefined : dirname(caPath),
+  };
+}
+
+function flagWords(flags: ConnectionFlagValues): string[] {
+  const { context, config, cacert, cert, key, timeout } = flags;
+  const values = {
+    ...{ context, config, endpoints: flags.endpoints?.join(","), cacert, cert, key },
+    user: flags.user?.split(":")[0],
+    // `doctor` has consumed stdin, and the suggested command would wait for it without a prompt.
+    "password-file": flags["password-file"] === "-" ? undefined : flags["password-file"],
+    timeout,
+  };
+  const skipVerify = flags["insecure-skip-tls-verify"];
+  return [
+    ...Object.entries(values).flatMap(([name, value]) => (value ? [`--${name}`, value] : [])),
+    ...(skipVerify === undefined ? [] : [`--${skipVerify ? "" : "no-"}insecure-skip-tls-verify`]),
+    ...(flags["force-write"] ? ["--force-write"] : []),
+  ];
+}

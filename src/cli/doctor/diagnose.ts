@@ -1,0 +1,155 @@
+/** Polls the cluster with the cluster monitor, and runs all checks of `metastore doctor` concurrently. */
+
+import type { EndpointStatus, MetaStoreError } from "../../client/index.ts";
+import {
+  ClusterObserver,
+  type ClusterSample,
+  failureText,
+  isLateText,
+  MetricsRequester,
+} from "../../monitor/index.ts";
+import type { Connected } from "../base-command.ts";
+import { causeText } from "../errors/connection-diagnosis.ts";
+import { checkAuthentication } from "./authentication.ts";
+import { checkCertificates } from "./certificates.ts";
+import { checkClocks } from "./clocks.ts";
+import type { CommandLines } from "./command-lines.ts";
+import { checkHashes, checkVersions } from "./consistency.ts";
+import {
+  awaitProgress,
+  confirmQuorum,
+  Deadline,
+  type Examination,
+  isDenied,
+  type ListedMember,
+  type LiveMember,
+  type Tools,
+} from "./examination.ts";
+import { type Finding, listText, type Outcome } from "./finding.ts";
+import { checkLag, checkMembers, checkQuorum, noQuorumFix } from "./members.ts";
+import { type Report, toReport } from "./report.ts";
+import { checkFsync, checkHeap } from "./resources.ts";
+import { checkAlarms, checkCompaction, checkQuota } from "./storage.ts";
+
+const checks: Record<string, (examination: Examination) => Outcome[] | Promise<Outcome[]>> = {
+  quorum: checkQuorum,
+  members: checkMembers,
+  lag: checkLag,
+  alarms: checkAlarms,
+  quota: checkQuota,
+  compaction: checkCompaction,
+  heap: checkHeap,
+  fsync: checkFsync,
+  clocks: checkClocks,
+  certificates: (examination) => checkCertificates(examination, examination.members),
+  versions: checkVersions,
+  hashes: checkHashes,
+  authentication: checkAuthentication,
+};
+
+/**
+ * The share of the timeout for which one poll waits for a member. A member that does not respond is usually
+ * waited for three times: at the user's endpoints, at its advertised address, and in a second poll.
+ */
+const pollShare = 0.2;
+
+/**
+ * Examines the cluster within the client's timeout, without changing anything.
+ * @throws MetaStoreError if the cluster rejects the credentials.
+ */
+export async function diagnose(connected: Connected, commands: CommandLines): Promise<Report> {
+  const { client, library, options, timeoutMs } = connected;
+  const deadline = new Deadline(timeoutMs * 0.95);
+  const endpoints = library.parseEndpoints(options.endpoints ?? client.endpoints);
+  const tools = { commands, deadline, endpoints, tls: options.tls, http: new MetricsRequester(options.tls) };
+  const observer = new ClusterObserver({
+    library,
+    connect: options,
+    timeoutMs,
+    sampleWaitMs: timeoutMs * pollShare,
+  });
+  try {
+    let sample = await observer.sample();
+    if ([sample, ...sample.members].some(({ failure }) => isLateText(failure)))
+      sample = (await deadline.race(observer.sample())) ?? sample;
+    const members = listedMembers(sample, observer);
+    const live = members.filter((member): member is LiveMember => !!member.status && !!member.client);
+    if (live.length === 0) return await diagnoseUnreachable(connected, tools);
+    const [hasQuorum, progress] = [confirmQuorum(live, deadline), awaitProgress(live, deadline)];
+    const examination = { ...tools, members, live, hasQuorum, progress };
+    const results = Object.entries(checks).map(
+      async ([name, check]) => [name, await check(examination)] as const,
+    );
+    return toReport(await Promise.all(results));
+  } finally {
+    observer.close();
+    tools.http.close();
+  }
+}
+
+function listedMembers({ members }: ClusterSample, observer: ClusterObserver): ListedMember[] {
+  return members.map((member) => {
+    const { id, name } = member;
+    const isUsable =
+      /^\w[\w.-]*$/.test(name) && members.every((other) => other.id === id || other.name !== name);
+    const connection = observer.connectionTo(member);
+    return {
+      ...member,
+      label: isUsable ? name : id,
+      address: connection?.address,
+      client: connection?.client,
+    };
+  });
+}
+
+/** Finds out why no member has responded. Only the certificates can be checked in addition. */
+async function diagnoseUnreachable(connected: Connected, tools: Tools): Promise<Report> {
+  const { cluster, maintenance } = connected.client;
+  const { endpoints, http, deadline } = tools;
+  const { timeoutMs } = deadline;
+  const [statuses, listError, metrics, certificates] = await Promise.all([
+    maintenance.endpointStatus({ timeoutMs }),
+    cluster.memberList({ serializable: true, timeoutMs }).then(
+      () => undefined,
+      (error: MetaStoreError) => error,
+    ),
+    Promise.all(endpoints.map((endpoint) => http.metrics(endpoint, timeoutMs))),
+    checkCertificates(tools, []),
+  ]);
+  const denial = [listError, ...statuses.map(({ error }) => error)].find((error) => error && isDenied(error));
+  if (denial !== undefined) throw denial;
+  // A password cannot be verified without a quorum, but /metrics needs no password.
+  const leaderless = endpoints.filter((_, index) => metrics[index]?.hasLeader === 0).map(({ name }) => name);
+  const finding: Finding =
+    leaderless.length > 0 && metrics.every((each) => each?.hasLeader !== 1)
+      ? {
+          id: "no-quorum",
+          message: `The cluster has no quorum: no leader is known at ${listText(leaderless)}. Writes, linearizable reads and logins fail.`,
+          fix: noQuorumFix,
+        }
+      : await unreachable(statuses, connected, tools);
+  const outcomes: Record<string, Outcome[]> = { quorum: [finding], certificates };
+  const notChecked = "no member reported its status";
+  return toReport(Object.keys(checks).map((name) => [name, outcomes[name] ?? [{ notChecked }]]));
+}
+
+async function unreachable(
+  statuses: EndpointStatus[],
+  connected: Connected,
+  { deadline }: Tools,
+): Promise<Finding> {
+  const causes = statuses.map(async ({ endpoint, error }) => {
+    if (error === undefined) return `${endpoint} (it responded too late, or without the member list)`;
+    return `${endpoint} (${(await deadline.race(causeText(error, connected))) ?? failureText(error)})`;
+  });
+  return {
+    id: "cluster-unreachable",
+    message: `No member could be examined at ${listText(await Promise.all(causes))}.`,
+    fix: [
+      { text: "Check --endpoints and the TLS flags. On a slow network, raise --timeout." },
+      {
+        text: "Check that the members are running, and read their logs. A restarted member does not respond to clients until a majority of the members is running.",
+      },
+    ],
+  };
+}

@@ -1,0 +1,171 @@
+/** The view of the cluster that all checks of `metastore doctor` share, and the deadline that they keep. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Endpoint, MetaStoreClient, MetaStoreError, TlsOptions } from "../../client/index.ts";
+import type { MemberMetrics, MemberSample, MemberStatus, MetricsRequester } from "../../monitor/index.ts";
+import type { CommandLines } from "./command-lines.ts";
+import type { Outcome } from "./finding.ts";
+
+/** A member of the cluster, whether or not it responds. */
+export interface ListedMember extends MemberSample {
+  /** The member's name, or its id if the name is empty, ambiguous or unsuitable as a command's argument. */
+  readonly label: string;
+  /** The client address that was polled. Undefined if the member has no usable one. */
+  readonly address: Endpoint | undefined;
+  readonly client: MetaStoreClient | undefined;
+}
+
+/** A member that has responded to a status request. */
+export interface LiveMember extends ListedMember {
+  readonly status: MemberStatus;
+  readonly address: Endpoint;
+  readonly client: MetaStoreClient;
+}
+
+/** What is available even if the member list is unknown. */
+export interface Tools {
+  readonly commands: CommandLines;
+  readonly http: MetricsRequester;
+  readonly tls: TlsOptions | undefined;
+  /** The endpoints that the user specified. */
+  readonly endpoints: readonly Endpoint[];
+  readonly deadline: Deadline;
+}
+
+export interface Examination extends Tools {
+  readonly members: readonly ListedMember[];
+  readonly live: readonly LiveMember[];
+  /** Resolves with true once a member has served a linearizable read, or with false at the deadline. */
+  readonly hasQuorum: Promise<boolean>;
+  /** The result of waiting for each live member to catch up. */
+  readonly progress: Promise<readonly Progress[]>;
+}
+
+/** The time by which all requests must have finished. */
+export class Deadline {
+  readonly #atMs: number;
+
+  constructor(durationMs: number) {
+    this.#atMs = performance.now() + durationMs;
+  }
+
+  /** The remaining time. It is at least 1 ms, so that it is always a valid timeout. */
+  get timeoutMs(): number {
+    return Math.max(1, this.#atMs - performance.now());
+  }
+
+  /** Returns the result of `work`, or undefined if the deadline passes first. */
+  async race<T>(work: Promise<T>): Promise<T | undefined> {
+    const isOver = new AbortController();
+    try {
+      return await Promise.race([work, sleep(this.timeoutMs, undefined, { signal: isOver.signal })]);
+    } finally {
+      isOver.abort();
+    }
+  }
+}
+
+const retryMs = 100;
+/** How long a member may take to apply a committed entry before it counts as lagging, in milliseconds. */
+const lagMsMax = 2_000;
+
+/**
+ * Returns whether a member serves a linearizable read before the deadline. A failed read is repeated, so that
+ * an election is not mistaken for the loss of the quorum.
+ */
+export async function confirmQuorum(live: readonly LiveMember[], deadline: Deadline): Promise<boolean> {
+  let isConfirmed = false;
+  const read = async ({ client }: LiveMember): Promise<void> => {
+    while (!isConfirmed) {
+      const error = await client.kv.range("health", { countOnly: true, timeoutMs: deadline.timeoutMs }).then(
+        () => undefined,
+        (failure: MetaStoreError) => failure,
+      );
+      if (error === undefined || isDenied(error) || error.etcdCode === "corrupt") isConfirmed = true;
+      else if (deadline.timeoutMs <= retryMs) throw error;
+      else await sleep(retryMs);
+    }
+  };
+  await Promise.any(live.map(read)).catch(() => undefined);
+  return isConfirmed;
+}
+
+/** Returns whether the server rejected a request because of its credentials. */
+export function isDenied({ code, etcdCode }: MetaStoreError): boolean {
+  return (
+    code === "PERMISSION_DENIED" ||
+    code === "UNAUTHENTICATED" ||
+    etcdCode === "userEmpty" ||
+    etcdCode === "authFailed"
+  );
+}
+
+/** The state of a member after it was given time to catch up. */
+export interface Progress {
+  readonly member: LiveMember;
+  readonly hasLeader: boolean;
+  readonly revision: number;
+  /** The number of entries that were committed when the wait began and that the member has not applied. */
+  readonly missing: number;
+  /** The time from the start of the wait until the last successful status request was sent. */
+  readonly waitedMs: number;
+}
+
+/**
+ * Waits until each member knows a leader and has applied what was committed at the first poll. The target is
+ * fixed, so that neither new writes nor the round-trip time make a member appear to lag.
+ */
+export function awaitProgress(live: readonly LiveMember[], deadline: Deadline): Promise<Progress[]> {
+  const target = Math.max(0, ...live.map(({ status }) => status.index));
+  const startedMs = performance.now();
+  // Half of the remaining time is left for the comparison of hashes, which follows.
+  const limitMs = Math.min(lagMsMax, deadline.timeoutMs / 2);
+  const follow = async (member: LiveMember): Promise<Progress> => {
+    const { leaderId, revision, applied } = member.status;
+    let last = {
+      member,
+      hasLeader: leaderId !== undefined,
+      revision,
+      missing: target - applied,
+      waitedMs: 0,
+    };
+    while (!isInSync(last) && last.waitedMs < limitMs) {
+      if (last.waitedMs > 0) await sleep(Math.min(retryMs, limitMs - last.waitedMs));
+      const waitedMs = performance.now() - startedMs;
+      const status = await member.client.maintenance
+        .status({ timeoutMs: deadline.timeoutMs })
+        .catch(() => undefined);
+      if (status === undefined) break;
+      const [hasLeader, missing] = [status.leader !== 0n, target - status.raftAppliedIndex];
+      last = { member, hasLeader, revision: status.header?.revision ?? 0, missing, waitedMs };
+    }
+    return last;
+  };
+  return Promise.all(live.map(follow));
+}
+
+export function isInSync({ hasLeader, missing }: Progress): boolean {
+  return hasLeader && missing <= 0;
+}
+
+/** Returns a `NotChecked` for each member that has started but does not respond. */
+export function silentMembers({ members }: Examination): Outcome[] {
+  return members
+    .filter(({ status, clientUrls }) => status === undefined && clientUrls.length > 0)
+    .map(({ label }) => ({ notChecked: `${label} does not respond` }));
+}
+
+/** Runs `check` on the metrics of every member, and reports the members whose metrics are unavailable. */
+export async function checkMetrics(
+  examination: Examination,
+  check: (member: LiveMember, metrics: MemberMetrics) => Outcome[] | Promise<Outcome[]>,
+): Promise<Outcome[]> {
+  const outcomes = await Promise.all(
+    examination.live.map((member) => (member.metrics ? check(member, member.metrics) : [noMetrics(member)])),
+  );
+  return [...outcomes.flat(), ...silentMembers(examination)];
+}
+
+export function noMetrics({ label, endpoint }: LiveMember): Outcome {
+  return { notChecked: `/metrics of ${label} could not be read at ${endpoint}` };
+}

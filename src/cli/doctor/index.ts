@@ -1,0 +1,5 @@
+/** The logic of `metastore doctor`, which examines a cluster and reports its problems with their fixes. */
+
+export { commandLines } from "./command-lines.ts";
+export { diagnose } from "./diagnose.ts";
+export { exitCodeOf, type Report, reportRecord, reportText } from "./report.ts";

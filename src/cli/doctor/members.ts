@@ -1,0 +1,182 @@
+/** The checks of `metastore doctor` for the quorum, fault tolerance, and members that are down or lagging. */
+
+import { formatCount, formatMs } from "../../monitor/index.ts";
+import { countText } from "../output/pluralize.ts";
+import { type Examination, isInSync, type ListedMember, silentMembers } from "./examination.ts";
+import { type Finding, listText, type Outcome, type Step } from "./finding.ts";
+
+/** The shortest wait that allows a conclusion about lag, in milliseconds. */
+const lagMsMin = 500;
+/** Maximum wait for /metrics of a member that has not reported its status, in milliseconds. */
+const probeMsMax = 2_000;
+
+export const noQuorumFix: readonly Step[] = [
+  {
+    text: "Start the members that are down, with their data directories. If they are running, repair the network and the certificates between their peer URLs. The cluster then recovers without losing data.",
+  },
+  {
+    text: 'Only if a majority cannot come back, follow "A majority is permanently lost" in docs/operations/troubleshooting.md.',
+  },
+];
+
+/** Checks that the cluster has a quorum, and how many more failures it can survive. */
+export async function checkQuorum(examination: Examination): Promise<Outcome[]> {
+  const voters = examination.members.filter(({ isLearner }) => !isLearner);
+  const quorum = Math.floor(voters.length / 2) + 1;
+  if (!(await examination.hasQuorum)) {
+    const silent = voters.filter(({ status }) => status === undefined).map(({ label }) => label);
+    const cause =
+      silent.length === 0
+        ? "All of them respond to this host, so they probably cannot reach each other."
+        : `There is no response from ${listText(silent)}.`;
+    const message = `The cluster has no quorum: no member served a linearizable read in time, which needs ${quorum} of ${countText(voters.length, "voting member")}. ${cause}`;
+    return [{ id: "no-quorum", message, fix: noQuorumFix }];
+  }
+  const ready = (await examination.progress).filter(
+    ({ member, hasLeader }) => hasLeader && !member.isLearner,
+  );
+  const missing = voters
+    .filter((voter) => !ready.some(({ member }) => member === voter))
+    .map(({ label }) => label);
+  const outcomes: Outcome[] = await checkSize(examination, voters.length, quorum);
+  if (ready.length < quorum) {
+    const notChecked = `the cluster has a quorum, but its fault tolerance is unknown without the state of ${listText(missing)}`;
+    outcomes.push({ notChecked });
+  } else if (ready.length === quorum && missing.length > 0) {
+    outcomes.push({
+      id: "no-fault-tolerance",
+      message: `Only ${ready.length} of ${voters.length} voting members are working, and a quorum needs ${quorum}. One more failure stops the cluster.`,
+      fix: [{ text: `Repair ${listText(missing)} first. Do not restart any other member until then.` }],
+    });
+  }
+  return outcomes;
+}
+
+async function checkSize(
+  { progress, commands }: Examination,
+  voters: number,
+  quorum: number,
+): Promise<Finding[]> {
+  if (voters >= 3 && voters % 2 === 1) return [];
+  const learner = (await progress).find((each) => each.member.isLearner && isInSync(each))?.member.label;
+  const fix: Step[] = [
+    learner === undefined || voters === 1
+      ? {
+          text: `Grow the cluster to ${Math.max(3, voters + 1)} voting members on separate hosts. See "Add a member" in docs/operations/deployment.md.`,
+        }
+      : {
+          text: `Promote the learner ${learner}, which has caught up.`,
+          command: commands.connected(["member", "promote", learner]),
+        },
+  ];
+  const size = `The cluster has ${countText(voters, "voting member")}`;
+  return voters < 3
+    ? [{ id: "too-few-voters", message: `${size}, so it stops if one member fails.`, fix }]
+    : [
+        {
+          id: "even-voters",
+          message: `${size}. It survives ${countText(voters - quorum, "failure")}, no more than it would with ${voters - 1}.`,
+          fix,
+        },
+      ];
+}
+
+/** Checks that every member has started, responds and knows a leader. */
+export async function checkMembers(examination: Examination): Promise<Outcome[]> {
+  const silent = examination.members.filter(({ status }) => status === undefined);
+  const findings = await Promise.all(silent.map((member) => silentMember(member, examination)));
+  // Without a quorum, no member is expected to know a leader.
+  if (!(await examination.hasQuorum)) return findings;
+  const leaderless = (await examination.progress).filter(({ hasLeader }) => !hasLeader);
+  return [...findings, ...leaderless.map(({ member }) => noLeader(member))];
+}
+
+async function silentMember(member: ListedMember, examination: Examination): Promise<Finding> {
+  const { label, address, endpoint, failure, peerUrls } = member;
+  const { commands, http, deadline } = examination;
+  // A member without a leader cannot verify a password, so its status request fails although it is running.
+  const metrics = address && (await http.metrics(address, Math.min(deadline.timeoutMs, probeMsMax)));
+  if (metrics?.hasLeader === 0) return noLeader(member);
+  const hasQuorum = await examination.hasQuorum;
+  if (member.clientUrls.length === 0) {
+    const remove = {
+      text: "If it was added by mistake, remove it.",
+      command: commands.connected(["member", "remove", label]),
+    };
+    return {
+      id: "member-not-started",
+      member: label,
+      message: `Member ${label} was added with the peer URL ${listText(peerUrls)}, but has never started.`,
+      fix: [{ text: 'Start it with the command that "member add" printed.' }, ...(hasQuorum ? [remove] : [])],
+    };
+  }
+  const start = {
+    text: `Check that this host can reach ${endpoint}, and read the log of ${label}. If it has stopped, start it with its usual flags; it catches up by itself.`,
+  };
+  const isReplaceable = hasQuorum && metrics === undefined;
+  return {
+    id: "member-down",
+    member: label,
+    message: `Member ${label} does not respond at ${endpoint} (${failure}).`,
+    fix: [
+      start,
+      ...(isReplaceable
+        ? [replaceStep(`Only if the data of ${label} is lost, replace it.`, member, examination)]
+        : []),
+    ],
+  };
+}
+
+function noLeader({ label, peerUrls }: ListedMember): Finding {
+  return {
+    id: "member-no-leader",
+    member: label,
+    message: `Member ${label} is running but knows no leader, so it cannot serve writes or linearizable reads.`,
+    fix: [
+      {
+        text: `Check the network, the firewall and the peer certificates between ${label} (${listText(peerUrls)}) and the other members. Its log names the members that it cannot reach.`,
+      },
+    ],
+  };
+}
+
+/** Returns the step that replaces a member with an empty one of the same name and address. */
+export function replaceStep(
+  text: string,
+  { label, name, peerUrls }: ListedMember,
+  { commands }: Examination,
+): Step {
+  return {
+    text: `${text} The command prints how to start the new member with an empty data directory, and waits for it.`,
+    command: commands.connected([
+      "member",
+      "replace",
+      label,
+      "--name",
+      name,
+      "--peer-urls",
+      peerUrls.join(","),
+    ]),
+  };
+}
+
+/** Checks that every member applies committed entries promptly. */
+export async function checkLag(examination: Examination): Promise<Outcome[]> {
+  const behind = (await examination.progress).filter((each) => !isInSync(each));
+  const outcomes = behind.map(({ member: { label }, hasLeader, missing, waitedMs }): Outcome => {
+    if (!hasLeader) return { notChecked: `${label} knows no leader` };
+    if (waitedMs < lagMsMin)
+      return { notChecked: `${label} could not be observed for long enough; raise --timeout` };
+    return {
+      id: "member-lagging",
+      member: label,
+      message: `Member ${label} is at least ${formatMs(waitedMs)} behind: it has yet to apply ${formatCount(missing)} of the log entries that were committed that long ago. Its serializable reads and watches are stale.`,
+      fix: [
+        {
+          text: `If ${label} has just started or joined, wait until it has caught up. Otherwise, check its CPU load, its disk and its network, or reduce the write rate.`,
+        },
+      ],
+    };
+  });
+  return [...outcomes, ...silentMembers(examination)];
+}

@@ -1,0 +1,84 @@
+/** The checks of `metastore doctor` for the heap and the disk of each member. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  formatCount,
+  formatMs,
+  formatSize,
+  type MemberMetrics,
+  quantileOf,
+  slowFsyncMs,
+} from "../../monitor/index.ts";
+import { checkMetrics, type Examination, isInSync, type LiveMember } from "./examination.ts";
+import { type Outcome, percentText } from "./finding.ts";
+
+/** The same threshold as in the alert rule of docs/operations/monitoring.md. */
+const heapRatioMax = 0.85;
+const heapReadings = 4;
+const heapIntervalMs = 250;
+/** The number of slow syncs below which a high percentile is put down to chance. */
+const slowSyncsMin = 5;
+
+export function checkHeap(examination: Examination): Promise<Outcome[]> {
+  const { http, deadline } = examination;
+  return checkMetrics(examination, async ({ label, address }, { heapUsedBytes, heapLimitBytes }) => {
+    if (heapUsedBytes === undefined || heapLimitBytes === undefined)
+      return [{ notApplicable: "etcd has no heap limit" }];
+    // The used size includes garbage, so the lowest of several readings counts.
+    let usedBytes = heapUsedBytes;
+    for (let i = 1; i < heapReadings && usedBytes > heapLimitBytes * heapRatioMax; i++) {
+      await sleep(Math.min(heapIntervalMs, deadline.timeoutMs));
+      const metrics = await http.metrics(address, deadline.timeoutMs);
+      usedBytes = Math.min(usedBytes, metrics?.heapUsedBytes ?? usedBytes);
+    }
+    if (usedBytes <= heapLimitBytes * heapRatioMax) return [];
+    const message = `Member ${label} uses ${formatSize(usedBytes)} of its JavaScript heap of ${formatSize(heapLimitBytes)} (${percentText(usedBytes / heapLimitBytes)}). It crashes if the heap fills up.`;
+    const text = `Restart ${label} with NODE_OPTIONS=--max-old-space-size=${Math.ceil(heapLimitBytes / 2 ** 19)}, on a host with enough memory for that many MiB.`;
+    return [{ id: "heap-high", member: label, message, fix: [{ text }] }];
+  });
+}
+
+/** Returns the 99th percentile of the fsync latency if it is too high, and otherwise undefined. */
+function slowFsync({ fsync }: MemberMetrics): { readonly p99Ms: number; readonly syncs: number } | undefined {
+  if (fsync === undefined) return undefined;
+  const p99Ms = (quantileOf(fsync, 0.99) ?? 0) * 1_000;
+  const syncs = fsync.counts.at(-1) ?? 0;
+  const fastSyncs =
+    fsync.counts[fsync.bounds.findIndex((seconds) => seconds * 1_000 >= slowFsyncMs)] ?? syncs;
+  return p99Ms >= slowFsyncMs && syncs - fastSyncs >= slowSyncsMin ? { p99Ms, syncs } : undefined;
+}
+
+export function checkFsync(examination: Examination): Promise<Outcome[]> {
+  return checkMetrics(examination, async (member, metrics) => {
+    const { label } = member;
+    if (metrics.fsync === undefined) return [{ notChecked: `${label} reports no fsync times` }];
+    const slow = slowFsync(metrics);
+    if (slow === undefined) return [];
+    const message = `The disk of member ${label} is slow: the 99th percentile of its ${formatCount(slow.syncs)} fsync calls since it started is ${formatMs(slow.p99Ms)}. It should be below 10 ms.`;
+    const text = `Stop other programs that use the disk of ${label}, or move its data directory to a dedicated SSD. A restart of the member resets the measurement.`;
+    return [
+      { id: "slow-fsync", member: label, message, fix: [{ text }] },
+      ...(await slowLeader(member, examination)),
+    ];
+  });
+}
+
+/** Suggests another leader if the member with the slow disk is the leader and another voter has a faster disk. */
+async function slowLeader(
+  { id, label, status }: LiveMember,
+  { progress, commands }: Examination,
+): Promise<Outcome[]> {
+  if (status.leaderId !== id) return [];
+  const successor = (await progress)
+    .filter(isInSync)
+    .map(({ member }) => member)
+    .find(
+      ({ isLearner, metrics }) => !isLearner && metrics?.fsync && slowFsync(metrics) === undefined,
+    )?.label;
+  if (successor === undefined) return [];
+  const message = `The leader, ${label}, has a slow disk, which can delay writes and cause elections. The disk of ${successor} is faster.`;
+  const fix = [
+    { text: "Transfer the leadership.", command: commands.connected(["leader", "move", successor]) },
+  ];
+  return [{ id: "slow-leader", member: label, message, fix }];
+}

@@ -1,0 +1,182 @@
+// The findings that need separate processes or long waits are tested in test/e2e/cluster/doctor.test.ts.
+
+import assert from "node:assert/strict";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { makeCertificates } from "../../../src/cli/certs/certificate-directory.ts";
+import { isSkewed, offsetOf } from "../../../src/cli/doctor/clocks.ts";
+import { severities } from "../../../src/cli/doctor/finding.ts";
+import { commandLines } from "../../../src/cli/doctor/index.ts";
+import { type ClusterOptions, startCluster, type TestCluster } from "../../../src/testing/index.ts";
+import { generateCertificate } from "../../../src/tls/index.ts";
+import { repositoryRoot } from "../../support/harness/index.ts";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { cleared, commandsOf, doctor, reported, runFix } from "./doctor-run.ts";
+
+describe("metastore doctor", function () {
+  this.timeout(120_000);
+  let cluster: TestCluster | undefined;
+  before(buildCli);
+  afterEach(() => cluster?.close());
+  after(cleanUp);
+
+  async function start(options: ClusterOptions = {}) {
+    cluster = await startCluster(options);
+    return { cluster, flags: { endpoints: cluster.endpoints, timeout: "30s" } };
+  }
+
+  it("reports a dead member and the lost fault tolerance as text, lists what it could not check, and exits with 9", async () => {
+    const { cluster, flags } = await start({ members: 3 });
+    await cluster.members[2]!.kill();
+    await cluster.leader();
+    const args = ["--endpoints", cluster.members[0].endpoint, "--timeout", "30s"];
+    const { stdout, exitCode } = await metastore(["doctor", ...args]);
+    const text = stdout.toString();
+    assert.match(text, /^WARNING member-down\n {2}Member m3 does not respond at 127/m);
+    assert.match(text, /^WARNING no-fault-tolerance\n {2}Only 2 of 3 .*^NOTICE auth-disabled/ms);
+    assert.match(
+      text,
+      new RegExp(`^ +metastore member replace m3 --name m3 --peer-urls \\S+ ${args.join(" ")}$`, "m"),
+    );
+    assert.match(text, /^NOT CHECKED\n {2}- lag, .*hashes: m3 does not respond$/m);
+    assert.equal(exitCode, 9);
+    await cluster.members[2]!.restart();
+    await cleared(flags, "member-down", "no-fault-tolerance");
+  });
+
+  it("prints JSON in which no check has passed, and exits with 4, if no member responds", async () => {
+    const { stdout, exitCode } = await metastore(["doctor", "--endpoints", "127.0.0.1:1", "-o", "json"]);
+    const { healthy, complete, findings, checks } = JSON.parse(stdout.toString());
+    assert.deepEqual([exitCode, healthy, complete], [4, false, false]);
+    assert.deepEqual([findings[0].id, findings[0].severity], ["cluster-unreachable", "critical"]);
+    assert.ok(checks.every(({ result }: { result: string }) => result !== "passed"));
+  });
+
+  it("reports a nearly full quota and the NOSPACE alarm, and its commands clear both", async () => {
+    const { cluster, flags } = await start({
+      flags: { "quota-backend-bytes": 1_000_000, "quota-auto-clear": false },
+    });
+    const { kv } = cluster.connect();
+    const overwrite = async (times: number): Promise<void> => {
+      for (let i = 0; i < times; i++) await kv.put("key", Buffer.alloc(50_000));
+    };
+    await overwrite(17);
+    await runFix(await reported(flags, "quota-high"));
+    await cleared(flags, "quota-high");
+    await assert.rejects(overwrite(30), { etcdCode: "noSpace" });
+    await runFix(await reported(flags, "alarm-nospace"));
+    await cleared(flags, "alarm-nospace", "quota-high");
+    await overwrite(1);
+  });
+
+  it("suggests no compaction if current data fills the quota", async () => {
+    const { cluster, flags } = await start({ flags: { "quota-backend-bytes": 1_000_000 } });
+    await cluster.connect().kv.put("key", Buffer.alloc(850_000));
+    assert.deepEqual(commandsOf(await reported(flags, "quota-high")), []);
+  });
+
+  it("exits with 0 for notices, and its commands enable authentication", async () => {
+    const { flags } = await start();
+    const finding = await reported(flags, "auth-disabled");
+    assert.deepEqual(
+      finding.result.findings.map(({ id }) => id),
+      ["too-few-voters", "auth-disabled"],
+    );
+    assert.equal(finding.result.exitCode, 0);
+    const folder = temporaryFolder();
+    writeFileSync(join(folder, "root.password"), "secret\n");
+    await runFix(finding, folder);
+    await cleared({ ...flags, user: "root:secret" }, "auth-disabled");
+    await assert.rejects(doctor({ ...flags, user: "root:wrong" }), { etcdCode: "authFailed" });
+  });
+
+  it("reports a member that never started, and its command removes the member", async () => {
+    const { cluster, flags } = await start();
+    await cluster.connect().cluster.memberAdd(["http://127.0.0.1:1"], { learner: true });
+    await runFix(await reported(flags, "member-not-started"));
+    await cleared(flags, "member-not-started");
+  });
+
+  describe("with TLS", () => {
+    const server = { name: "m1", hosts: ["127.0.0.1"] };
+    const admin = { name: "admin", hosts: [] };
+
+    async function startWithTls(folder: string) {
+      const [ca, cert, key] = ["ca.pem", "m1.pem", "m1.key"].map((name) => join(folder, name)) as [
+        string,
+        string,
+        string,
+      ];
+      const { flags } = await start({ flags: { "cert-file": cert, "key-file": key, "trusted-ca-file": ca } });
+      return { ...flags, cacert: ca, cert: join(folder, "admin.pem"), key: join(folder, "admin.key") };
+    }
+
+    it("reports expiring server and client certificates, and its commands renew them", async () => {
+      const folder = temporaryFolder();
+      await makeCertificates([server, admin], { folder, days: 10, isOverwriting: false });
+      const flags = await startWithTls(folder);
+      const { result } = await reported(flags, "certificate-expiring", "m1");
+      const findings = result.findings.filter(({ id }) => id === "certificate-expiring");
+      assert.equal(findings.length, 2);
+      for (const finding of findings) {
+        assert.match(finding.message, /expires in 9 days/);
+        await runFix(finding);
+      }
+      await cleared(flags, "certificate-expiring", "certificate-unusable");
+    });
+
+    it("reports an expired certificate, and suggests renewing it only if the CA's key is present", async () => {
+      const folder = temporaryFolder();
+      await makeCertificates([server, admin], { folder, days: 365, isOverwriting: false });
+      const read = (name: string): string => readFileSync(join(folder, name), "utf8");
+      const issuer = { cert: read("ca.pem"), key: read("ca.key") };
+      const expired = await generateCertificate({ ...server, issuer, startWallMs: 1e12, endWallMs: 1.1e12 });
+      writeFileSync(join(folder, "m1.pem"), expired.cert);
+      writeFileSync(join(folder, "m1.key"), expired.key);
+      const flags = await startWithTls(folder);
+      rmSync(join(folder, "ca.key"));
+      assert.deepEqual(commandsOf(await reported(flags, "certificate-unusable")), []);
+      writeFileSync(join(folder, "ca.key"), issuer.key);
+      const finding = await reported(flags, "certificate-unusable");
+      assert.match(finding.message, /expired at 2004-11-09/);
+      await runFix(finding);
+      await cleared(flags, "certificate-unusable", "cluster-unreachable");
+      const untrusted = await reported(
+        { ...flags, cacert: join(folder, "peer-ca.pem") },
+        "certificate-unusable",
+      );
+      assert.match(untrusted.message, /not trusted/);
+    });
+  });
+
+  it("repeats the connection flags in commands, but never a password", async () => {
+    const flags = {
+      endpoints: ["a:1", "b:2"],
+      user: "root:se:cret",
+      cacert: "my ca.pem",
+      "password-file": "-",
+    };
+    assert.equal(
+      (await commandLines(flags, { METASTORE_PASSWORD: "secret" })).connected(["alarm", "disarm"]),
+      "metastore alarm disarm --endpoints a:1,b:2 --cacert 'my ca.pem' --user root",
+    );
+  });
+
+  it("does not mistake a long round trip or the resolution of the Date header for clock skew", () => {
+    const host = { minMs: 0, maxMs: 0 };
+    for (let serverMs = 10_000; serverMs <= 18_000; serverMs += 100)
+      assert.equal(isSkewed(offsetOf(serverMs - (serverMs % 1_000), 10_000, 18_000), host), false);
+    assert.equal(isSkewed(offsetOf(12_000, 10_000, 10_020), host), true);
+    assert.equal(isSkewed(offsetOf(7_000, 10_000, 10_020), host), true);
+  });
+
+  it("documents the id and the severity of every finding", () => {
+    const page = readFileSync(join(repositoryRoot, "docs/operations/doctor.md"), "utf8");
+    const rows = [...page.matchAll(/^\| `([a-z-]+)` \| (critical|warning|notice) \|/gm)];
+    assert.deepEqual(
+      rows.map(([, id, severity]) => [id, severity]),
+      Object.entries(severities),
+    );
+  });
+});
