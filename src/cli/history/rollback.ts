@@ -17,6 +17,7 @@ import {
   op,
   type RequestOp,
 } from "../../client/index.ts";
+import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { currentRevision } from "./points.ts";
 
@@ -75,9 +76,19 @@ export class Rollback {
     this.base = options.base ?? start;
   }
 
-  /** Fixes the revisions of a rollback. Nothing is written. */
+  /**
+   * Determines the revisions of a rollback. Nothing is written.
+   * @throws UsageError if a revision does not exist yet.
+   */
   static async open(client: MetaStoreClient, options: RollbackOptions): Promise<Rollback> {
-    const rollback = new Rollback(client, options, await currentRevision(client, options.target));
+    const start = await currentRevision(client, options.target);
+    const latest = Math.max(options.to, options.base ?? 0);
+    if (latest > start)
+      throw new UsageError(
+        `revision ${latest} does not exist yet`,
+        `specify revision ${start} or an earlier one`,
+      );
+    const rollback = new Rollback(client, options, start);
     // A key that the first attempt restored and another client then deleted looks as if it had not been restored yet.
     const revisions = { from: rollback.base + 1, to: rollback.#start, previous: true };
     await client.deletions(options.target, revisions, ({ kv, previous }) => {

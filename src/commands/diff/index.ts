@@ -14,6 +14,7 @@ import { ListPrinter } from "../../cli/output/list-printer.ts";
 import { withProgress } from "../../cli/terminal/progress.ts";
 import type { KeyTarget, MetaStoreError, Namespace } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
 
 export default class Diff extends ConnectedCommand {
   static override summary = "Show how the keys under a prefix have changed.";
@@ -53,7 +54,7 @@ export default class Diff extends ConnectedCommand {
     const start = flags.since === undefined ? range?.from : parseSince(flags.since, "--since");
     if (start === undefined)
       throw new UsageError("no state to compare with is specified", "add --rev 100..200 or --since 1h");
-    const { client, library } = await this.connect(flags);
+    const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const target = library.prefix(args.prefix ?? "");
     try {
       const from = typeof start === "number" ? start : await client.revisionAt(start);

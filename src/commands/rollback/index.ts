@@ -15,6 +15,7 @@ import { ConnectedCommand } from "../../cli/index.ts";
 import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
 import type { MetaStoreError } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { limits } from "../../lib/limits.ts";
 
 export default class RollbackCommand extends ConnectedCommand {
   static override summary = "Restore a key or a prefix to an earlier state.";
@@ -67,7 +68,9 @@ A larger rollback says first that it needs several transactions, and how to resu
         'to restore all keys, use --prefix ""',
       );
     const { point, base } = parseTarget(flags["to-rev"], flags["to-time"], flags.resume);
-    const { client, library } = await this.connect(flags);
+    // A resumed rollback uses a watch, whose messages the client cannot make smaller.
+    const limit = base === undefined ? { responseBytesMax: limits.bulkResponseBytesMax } : {};
+    const { client, library } = await this.connect(flags, limit);
     const target = args.key ?? library.prefix(flags.prefix!);
     try {
       const to = typeof point === "number" ? point : await client.revisionAt(point);

@@ -56,6 +56,10 @@ forEachServer("rollback", (server) => {
     }
   });
 
+  it("a revision that does not exist yet is rejected", async () => {
+    await assert.rejects(rollBack(server.connect(), { to: 1e9 }), { name: "UsageError" });
+  });
+
   it("values that do not fit in one request are restored in several transactions", async () => {
     const store = server.connect();
     await store.put("a", "a".repeat(900_000));
