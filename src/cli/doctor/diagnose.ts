@@ -47,11 +47,9 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   authentication: checkAuthentication,
 };
 
-/**
- * The share of the timeout for which one poll waits for a member. A member that does not respond is usually
- * waited for three times: at the user's endpoints, at its advertised address, and in a second poll.
- */
+/** The share of the timeout for which one poll waits for a member. */
 const pollShare = 0.2;
+const pollsMax = 4;
 
 /**
  * Examines the cluster within the client's timeout, without changing anything.
@@ -64,14 +62,12 @@ export async function diagnose(connected: Connected, commands: CommandLines): Pr
   const tools = { commands, deadline, endpoints, tls: options.tls, http: new MetricsRequester(options.tls) };
   const observer = new ClusterObserver({
     library,
-    connect: options,
+    connect: { ...options, connectTimeoutMs: timeoutMs },
     timeoutMs,
     sampleWaitMs: timeoutMs * pollShare,
   });
   try {
-    let sample = await observer.sample();
-    if ([sample, ...sample.members].some(({ failure }) => isLateText(failure)))
-      sample = (await deadline.race(observer.sample())) ?? sample;
+    const sample = await poll(observer, deadline, timeoutMs);
     const members = listedMembers(sample, observer);
     const live = members.filter((member): member is LiveMember => !!member.status && !!member.client);
     if (live.length === 0) return await diagnoseUnreachable(connected, tools);
@@ -85,6 +81,25 @@ export async function diagnose(connected: Connected, commands: CommandLines): Pr
     observer.close();
     tools.http.close();
   }
+}
+
+/**
+ * Polls the members, and polls again while some are late. The checks need a part of the timeout, but they
+ * get less of it if no member has responded yet.
+ */
+async function poll(
+  observer: ClusterObserver,
+  deadline: Deadline,
+  timeoutMs: number,
+): Promise<ClusterSample> {
+  let sample = await observer.sample();
+  for (let polls = 1; polls < pollsMax; polls++) {
+    const isLate = [sample, ...sample.members].some(({ failure }) => isLateText(failure));
+    const reservedShare = sample.members.some(({ status }) => status !== undefined) ? 0.45 : 0.25;
+    if (!isLate || deadline.timeoutMs < timeoutMs * reservedShare) break;
+    sample = (await deadline.race(observer.sample())) ?? sample;
+  }
+  return sample;
 }
 
 function listedMembers({ members }: ClusterSample, observer: ClusterObserver): ListedMember[] {

@@ -85,10 +85,15 @@ async function checkSize(
 export async function checkMembers(examination: Examination): Promise<Outcome[]> {
   const silent = examination.members.filter(({ status }) => status === undefined);
   const findings = await Promise.all(silent.map((member) => silentMember(member, examination)));
-  // Without a quorum, no member is expected to know a leader.
-  if (!(await examination.hasQuorum)) return findings;
   const leaderless = (await examination.progress).filter(({ hasLeader }) => !hasLeader);
-  return [...findings, ...leaderless.map(({ member }) => noLeader(member))];
+  // Without a quorum, no member is expected to know a leader, so that says nothing about the member.
+  const hasQuorum = await examination.hasQuorum;
+  return [
+    ...findings,
+    ...leaderless.map(({ member }) =>
+      hasQuorum ? noLeader(member) : { notChecked: `${member.label} knows no leader` },
+    ),
+  ];
 }
 
 async function silentMember(member: ListedMember, examination: Examination): Promise<Finding> {

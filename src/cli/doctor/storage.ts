@@ -97,14 +97,13 @@ export function checkQuota(examination: Examination): Outcome[] {
   const unknown = examination.live.filter((member) => usageOf(member).quotaBytes === 0);
   const outcomes = [...unknown.map(noMetrics), ...silentMembers(examination)];
   const usage = highestUsage(examination);
-  // The finding for the NOSPACE alarm already contains the usage and the same fix.
-  if (usage.ratio < quotaRatioMax || alarmsOf(examination).some(({ name }) => name === "NOSPACE"))
-    return outcomes;
-  const message = `${usageText(usage)} At 100%, the cluster rejects writes that add data.`;
-  return [
-    { id: "quota-high", member: usage.member.label, message, fix: freeSpaceSteps(usage, examination) },
-    ...outcomes,
-  ];
+  if (usage.ratio < quotaRatioMax) return outcomes;
+  const hasAlarm = alarmsOf(examination).some(({ name }) => name === "NOSPACE");
+  const message = `${usageText(usage)}${hasAlarm ? "" : " At 100%, the cluster rejects writes that add data."}`;
+  const fix = hasAlarm
+    ? [{ text: "Follow the steps for alarm-nospace." }]
+    : freeSpaceSteps(usage, examination);
+  return [{ id: "quota-high", member: usage.member.label, message, fix }, ...outcomes];
 }
 
 /** Returns the steps that bring the usage below the quota. They never include a command that deletes keys. */

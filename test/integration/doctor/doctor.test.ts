@@ -65,7 +65,9 @@ describe("metastore doctor", function () {
     await runFix(await reported(flags, "quota-high"));
     await cleared(flags, "quota-high");
     await assert.rejects(overwrite(30), { etcdCode: "noSpace" });
-    await runFix(await reported(flags, "alarm-nospace"));
+    const alarm = await reported(flags, "alarm-nospace");
+    assert.equal(alarm.result.checks.find(({ name }) => name === "quota")?.result, "failed");
+    await runFix(alarm);
     await cleared(flags, "alarm-nospace", "quota-high");
     await overwrite(1);
   });
