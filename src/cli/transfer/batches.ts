@@ -1,11 +1,11 @@
-/** Groups the operations of an import into transactions that fit the limits of the server. */
+/** Groups the operations of an import or a mirror into transactions that fit the limits of the server. */
 
 import type { MetaStoreError } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
 import { isTooLarge } from "../errors/error-report.ts";
 
 /** Size of the keys and values in a transaction at which no further operation is added, in bytes. */
-const BATCH_BYTES = 1024 * 1024;
+export const BATCH_BYTES = 1024 * 1024;
 
 /**
  * Calls `send` with consecutive batches of `items`, one at a time. A server does not publish its limits, so

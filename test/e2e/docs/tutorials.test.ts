@@ -32,6 +32,11 @@ const expectedOutput: Record<string, readonly RegExp[]> = {
   "docs/guides/contexts.md": [/^shop\/color\tblue$/m, /^rejected with exit code 5$/m, /^green$/m],
   "docs/guides/history.md": [/^5\t\S+Z\tDELETE$/m, /^REMOVED\tconfig\/size$/m, /^config\/size\tlarge$/m],
   "docs/operations/doctor.md": [/^NOTICE too-few-voters$/m, /"id":"auth-disabled"/],
+  "docs/guides/mirroring.md": [
+    /^Equal: 1 key/m,
+    /^200 requests succeeded and 0 failed/m,
+    /"workload":"watch"/,
+  ],
   "docs/guides/http-api.md": [/^ETag: "2"/m, /^HTTP\/1.1 412/m, /"more":true/, /"value":"YmFy"/],
   "docs/guides/authentication.md": [/^denied with exit code 5$/m, /^set by alice/m, /^set by deployer/m],
 };

@@ -103,6 +103,11 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
       ...mocha("test/integration/history/model.test.ts"),
     ],
   },
+  {
+    name: "mirror from etcd with 100,000 keys",
+    command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/mirror/from-etcd.test.ts")],
+    requires: ["etcd"],
+  },
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {

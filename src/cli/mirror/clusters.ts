@@ -1,0 +1,113 @@
+/** The two clusters of a mirror, and the comparison of their keys. */
+
+import { randomBytes } from "node:crypto";
+import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
+import { toBytes } from "../../lib/bytes.ts";
+import { UsageError } from "../../lib/errors.ts";
+
+/** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
+export const leaseModes = ["skip", "ignore"] as const;
+
+/** TTL of the lease with which {@link assertDistinct} marks the destination. */
+const MARKER_TTL_SECONDS = 10;
+
+export interface Clusters {
+  readonly source: MetaStoreClient;
+  readonly destination: MetaStoreClient;
+  readonly range: KeyRange;
+  readonly leases: (typeof leaseModes)[number];
+}
+
+/** A key that the destination lacks ("missing"), should not have ("extra"), or has in another state ("changed"). */
+export interface Difference {
+  readonly type: "missing" | "extra" | "changed";
+  readonly key: Buffer;
+  readonly wanted: KeyValue | undefined;
+  readonly found: KeyValue | undefined;
+}
+
+/** Returns the pair that the destination should have for a pair of the source, or undefined if it is left out. */
+export function mirrored({ leases }: Clusters, kv: KeyValue): KeyValue | undefined {
+  return leases === "skip" && kv.lease !== 0n ? undefined : kv;
+}
+
+/** Returns a cluster's revision and ID from a linearizable read, which needs permission only for `range`. */
+export async function readHeader(client: MetaStoreClient, range: KeyRange) {
+  return (await client.kv.range(toBytes(range.start), { countOnly: true })).header;
+}
+
+/**
+ * Checks that the source and the destination are different clusters. Separate clusters have the same ID if they
+ * were started with the same flags. In that case, this grants a lease at the destination and looks for it at the
+ * source.
+ *
+ * @throws UsageError if they are the same cluster.
+ */
+export async function assertDistinct({ source, destination, range }: Clusters): Promise<void> {
+  const [from, to] = await Promise.all([readHeader(source, range), readHeader(destination, range)]);
+  if (from.clusterId !== to.clusterId) return;
+  const id = (randomBytes(8).readBigUInt64BE() >> 1n) | 1n;
+  await destination.leases.grant(MARKER_TTL_SECONDS, { id }).catch((error: MetaStoreError) => {
+    if (error.code !== "PERMISSION_DENIED") throw error;
+    throw new UsageError(
+      `--from and --to have the same cluster ID, ${to.clusterId.toString(16)}, and may be the same cluster`,
+      "allow the command to grant a lease at the destination, so that it can check; for a read-only context, add --force-write",
+    );
+  });
+  // After a linearizable read, the member has applied the grant if it belongs to the same cluster.
+  await readHeader(source, range);
+  const isSame = (await source.leases.timeToLive(id)) !== undefined;
+  await destination.leases.revoke(id);
+  if (isSame) throw new UsageError("--from and --to are the same cluster", "specify two different clusters");
+}
+
+/** Compares the clusters by merging two listings, each at one revision. It holds one page of each in memory. */
+export class Comparison {
+  /** The revision at which the source was read. */
+  revision = 0;
+  /** Number of keys at the source, and how many of them have a lease. Both are final after the iteration. */
+  keys = 0;
+  leased = 0;
+  readonly #clusters: Clusters;
+  readonly #onProgress: (done: number, total: number) => void;
+
+  constructor(clusters: Clusters, onProgress: (done: number, total: number) => void) {
+    this.#clusters = clusters;
+    this.#onProgress = onProgress;
+  }
+
+  /** Yields the differences in key order. A key that has a lease at the destination always differs. */
+  async *differences(): AsyncGenerator<Difference> {
+    const sourceKeys = this.#sourceKeys();
+    const destinationKeys = this.#clusters.destination.list(this.#clusters.range)[Symbol.asyncIterator]();
+    let wanted = (await sourceKeys.next()).value;
+    let found: KeyValue | undefined = (await destinationKeys.next()).value;
+    for (;;) {
+      if (wanted && (!found || wanted.message.key < found.message.key)) {
+        yield { type: "missing", key: wanted.key, wanted, found: undefined };
+        wanted = (await sourceKeys.next()).value;
+      } else if (found && wanted?.message.key !== found.message.key) {
+        yield { type: "extra", key: found.key, wanted: undefined, found };
+        found = (await destinationKeys.next()).value;
+      } else if (wanted && found) {
+        if (wanted.message.value !== found.message.value || found.lease !== 0n)
+          yield { type: "changed", key: wanted.key, wanted, found };
+        wanted = (await sourceKeys.next()).value;
+        found = (await destinationKeys.next()).value;
+      } else return;
+    }
+  }
+
+  async *#sourceKeys(): AsyncGenerator<KeyValue, undefined> {
+    const { source, range } = this.#clusters;
+    for await (const { kvs, revision, count } of source.list(range).pages()) {
+      this.revision = revision;
+      for (const kv of kvs) {
+        if (kv.lease !== 0n) this.leased++;
+        if (mirrored(this.#clusters, kv)) yield kv;
+      }
+      this.keys += kvs.length;
+      this.#onProgress(this.keys, count);
+    }
+  }
+}

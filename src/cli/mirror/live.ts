@@ -1,0 +1,164 @@
+/** Applies the changes from a watch on the source to the destination, and measures how far it lags behind. */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Watcher } from "../../client/index.ts";
+import { limits } from "../../lib/limits.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { BATCH_BYTES } from "../transfer/batches.ts";
+import { type Clusters, mirrored, readHeader } from "./clusters.ts";
+import { sizeBytesOf, type Write, type Writer } from "./writer.ts";
+
+const REPORT_INTERVAL_MS = 1_000;
+const POLL_INTERVAL_MS = 10;
+
+export type LiveEvent =
+  | {
+      /** The destination has all changes up to `revision`, and all that are older than `lagMs`. */
+      readonly type: "lag";
+      readonly revision: number;
+      readonly lagRevisions: number;
+      readonly lagMs: number;
+    }
+  | {
+      /** A revision of the source is too large for one transaction at the destination. */
+      readonly type: "split";
+      readonly revision: number;
+      readonly keys: number;
+    };
+
+/** A reason to compare the clusters again, other than the failure of a request. */
+export class Interruption extends CommandError {
+  constructor(message: string) {
+    super("UNAVAILABLE", exitCode.unavailable, message, "run the mirror again to complete the copy");
+  }
+}
+
+interface Context {
+  readonly clusters: Clusters;
+  readonly writer: Writer;
+  /** The watch on the source, which ends when `attempt` is aborted. */
+  readonly watcher: Watcher;
+  readonly attempt: AbortController;
+  /** The `performance.now()` value from before the listing that the destination was made equal to. */
+  readonly listedAtMs: number;
+  readonly onEvent: (event: LiveEvent) => void;
+}
+
+interface Revision {
+  readonly revision: number;
+  readonly writes: readonly Write[];
+}
+
+/**
+ * Applies the changes after revision `after` until the attempt is aborted or fails. Always rejects with the reason,
+ * and only when no write is in flight.
+ */
+export async function applyChanges(context: Context, after: number): Promise<never> {
+  const { clusters, watcher, attempt } = context;
+  const queue = new RevisionQueue(context, after);
+  // The loop below receives the events that precede a progress notification a few microtasks after it is emitted.
+  watcher.on("progress", (revision) => setImmediate(() => queue.add({ revision, writes: [] })));
+  reportLag(context, queue).catch((error) => attempt.abort(error));
+  try {
+    for await (const events of watcher.revisions()) {
+      if (attempt.signal.aborted) break;
+      const { revision } = events[0]!;
+      if (revision <= after) continue;
+      const writes = events.map(({ type, kv }) => ({
+        key: kv.key,
+        wanted: type === "put" ? mirrored(clusters, kv) : undefined,
+      }));
+      queue.add({ revision, writes });
+      if (queue.isFull) await queue.writing;
+    }
+  } catch (error) {
+    attempt.abort(error);
+  }
+  attempt.abort(new Interruption("the watch on the source has ended"));
+  await queue.writing;
+  throw attempt.signal.reason;
+}
+
+/** Collects the revisions that arrive while a transaction is in flight, and writes them together. */
+class RevisionQueue {
+  /** The revision of the source up to which the destination has all changes. */
+  applied: number;
+  /** Resolves when the queue is empty or a write has failed. */
+  writing: Promise<void> | undefined;
+  readonly #context: Context;
+  readonly #revisions: Revision[] = [];
+  #count = 0;
+  #bytes = 0;
+
+  constructor(context: Context, applied: number) {
+    this.#context = context;
+    this.applied = applied;
+  }
+
+  get isFull(): boolean {
+    return this.#count >= limits.txnOpsMax || this.#bytes >= BATCH_BYTES;
+  }
+
+  add(revision: Revision): void {
+    this.#revisions.push(revision);
+    this.#count += revision.writes.length;
+    for (const write of revision.writes) this.#bytes += sizeBytesOf(write);
+    this.writing ??= this.#writeAll();
+  }
+
+  async #writeAll(): Promise<void> {
+    const { writer, attempt, onEvent } = this.#context;
+    const onSplit = ({ revision, writes }: Revision) =>
+      onEvent({ type: "split", revision, keys: writes.length });
+    try {
+      while (this.#revisions.length > 0) {
+        const revisions = this.#revisions.splice(0);
+        this.#count = 0;
+        this.#bytes = 0;
+        await writer.writeRevisions(revisions, attempt.signal, onSplit);
+        for (const { revision } of revisions) this.applied = Math.max(this.applied, revision);
+      }
+    } catch (error) {
+      attempt.abort(error);
+    }
+    this.writing = undefined;
+  }
+}
+
+/**
+ * Reports the lag periodically. A linearizable read returns a revision that includes every earlier write, so once
+ * that revision is applied, the destination is at least as recent as the start of the read.
+ */
+async function reportLag(context: Context, queue: RevisionQueue): Promise<void> {
+  const { clusters, watcher, attempt, listedAtMs, onEvent } = context;
+  const { signal } = attempt;
+  // The read whose revision the destination has to reach next, and the time up to which the destination has all changes.
+  let pending: { readonly revision: number; readonly sentAtMs: number } | undefined;
+  let currentAtMs = listedAtMs;
+  for (;;) {
+    const sentAtMs = performance.now();
+    const remainingMs = () => sentAtMs + REPORT_INTERVAL_MS - performance.now();
+    const known = queue.applied;
+    const { revision } = await readHeader(clusters.source, clusters.range);
+    if (revision < known)
+      throw new Interruption(`the source went back from revision ${known} to ${revision}`);
+    // If only keys outside the prefix have changed, the watch has no event that shows its progress.
+    if (queue.applied < revision) watcher.requestProgress();
+    while (queue.applied < revision && remainingMs() > 0)
+      await sleep(POLL_INTERVAL_MS, undefined, { signal });
+    signal.throwIfAborted();
+    if (pending === undefined || queue.applied >= revision) pending = { revision, sentAtMs };
+    if (queue.applied >= pending.revision) {
+      currentAtMs = pending.sentAtMs;
+      pending = { revision, sentAtMs };
+    }
+    const lagMs = Math.round(performance.now() - currentAtMs);
+    onEvent({
+      type: "lag",
+      revision: queue.applied,
+      lagRevisions: Math.max(0, revision - queue.applied),
+      lagMs,
+    });
+    await sleep(Math.max(0, remainingMs()), undefined, { signal });
+  }
+}

@@ -1,0 +1,162 @@
+/**
+ * Runs a mirror, which stores no state. It compares both clusters, writes what differs, and then applies the
+ * source's changes from a watch. After any interruption it compares again instead of resuming the watch, because
+ * the source may have been compacted or restored in the meantime.
+ *
+ * The client's `follow()` is not used, because it neither marks the end of a transaction nor reports progress.
+ */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { MetaStoreError } from "../../client/index.ts";
+import { limits } from "../../lib/limits.ts";
+import { BATCH_BYTES } from "../transfer/batches.ts";
+import { type Clusters, Comparison, type Difference, readHeader } from "./clusters.ts";
+import { applyChanges, Interruption, type LiveEvent } from "./live.ts";
+import { sizeBytesOf, type Write, Writer } from "./writer.ts";
+
+const RETRY_DELAY_MS = 1_000;
+/** Maximum number of keys in {@link Overwrites.examples}. */
+const EXAMPLES_MAX = 20;
+
+export type MirrorEvent =
+  | LiveEvent
+  | {
+      /** The destination now equals the source at `revision`. */
+      readonly type: "synced";
+      readonly revision: number;
+      readonly created: number;
+      readonly updated: number;
+      readonly deleted: number;
+      /** Number of keys that have a lease at the source. */
+      readonly leased: number;
+    }
+  | { readonly type: "retrying"; readonly reason: string };
+
+/** The keys of the destination that a mirror would overwrite ("changed") or delete ("extra"). */
+export interface Overwrites {
+  changed: number;
+  extra: number;
+  readonly examples: Pick<Difference, "type" | "key">[];
+}
+
+export interface MirrorOptions {
+  /** Returns after the first complete copy. */
+  readonly once: boolean;
+  /** Stops the mirror without an error. */
+  readonly signal: AbortSignal;
+  /** If given, it is called before the first write if the destination would lose data. It rejects to cancel. */
+  readonly confirm: ((overwrites: Overwrites) => Promise<void>) | undefined;
+  readonly onProgress: (done: number, total: number) => void;
+  readonly onEvent: (event: MirrorEvent) => void;
+}
+
+/**
+ * Mirrors until the signal is aborted. Temporary failures are reported as events and retried, unless `once` is set.
+ * @throws CommandError if another client writes to the destination, and MetaStoreError for a permanent failure.
+ */
+export async function runMirror(clusters: Clusters, options: MirrorOptions): Promise<void> {
+  const { destination, range } = clusters;
+  const stopped = new AbortController();
+  const signal = AbortSignal.any([options.signal, stopped.signal]);
+  const { revision } = await readHeader(destination, range);
+  const writer = new Writer(clusters, revision);
+  let attempt = new AbortController();
+  signal.addEventListener("abort", () => attempt.abort(signal.reason));
+  const onLateWrite = () =>
+    attempt.abort(new Interruption("the destination applied a write whose outcome was unknown"));
+  writer
+    .guard(destination.watch(range, { startRevision: revision + 1, signal }), onLateWrite)
+    .catch((error) => stopped.abort(error));
+  try {
+    if (options.confirm) await confirmOverwrites(clusters, options);
+    while (!signal.aborted) {
+      attempt = new AbortController();
+      try {
+        return await mirrorUntilInterrupted(clusters, writer, attempt, options);
+      } catch (error) {
+        if (signal.aborted) break;
+        if (options.once || !isTemporary(error)) throw error;
+        options.onEvent({ type: "retrying", reason: (error as Error).message });
+        await sleep(RETRY_DELAY_MS, undefined, { signal }).catch(() => undefined);
+      }
+    }
+    if (!options.signal.aborted) throw stopped.signal.reason;
+  } finally {
+    stopped.abort();
+  }
+}
+
+function isTemporary(error: unknown): boolean {
+  if (!(error instanceof MetaStoreError)) return error instanceof Interruption;
+  const isHistoryLost = error.etcdCode === "compacted" || error.etcdCode === "futureRevision";
+  const codes = ["UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "DATA_LOSS"];
+  return error.retryable || isHistoryLost || codes.includes(error.code);
+}
+
+async function confirmOverwrites(clusters: Clusters, { confirm, onProgress }: MirrorOptions): Promise<void> {
+  if ((await clusters.destination.kv.range(clusters.range, { countOnly: true })).count === 0) return;
+  const overwrites: Overwrites = { changed: 0, extra: 0, examples: [] };
+  for await (const { type, key } of new Comparison(clusters, onProgress).differences()) {
+    if (type === "missing") continue;
+    overwrites[type]++;
+    if (overwrites.examples.length < EXAMPLES_MAX) overwrites.examples.push({ type, key });
+  }
+  if (overwrites.examples.length > 0) await confirm?.(overwrites);
+}
+
+/** Copies the differences and then, unless `once` is set, applies changes until it throws the reason to stop. */
+async function mirrorUntilInterrupted(
+  clusters: Clusters,
+  writer: Writer,
+  attempt: AbortController,
+  options: MirrorOptions,
+): Promise<void> {
+  const { signal } = attempt;
+  // The watch starts before the listing, so that a restore between two pages is noticed as a lost connection.
+  const watcher = clusters.source.watch(clusters.range, { signal });
+  watcher.on("error", (error) => attempt.abort(error));
+  watcher.on("disconnected", ({ message }) =>
+    attempt.abort(new Interruption(`the watch on the source was disconnected: ${message}`)),
+  );
+  try {
+    await watcher.created;
+    const listedAtMs = performance.now();
+    const revision = await copyDifferences(clusters, writer, signal, options);
+    if (options.once) return;
+    await applyChanges(
+      { clusters, writer, watcher, attempt, listedAtMs, onEvent: options.onEvent },
+      revision,
+    );
+  } catch (error) {
+    throw signal.aborted ? signal.reason : error;
+  } finally {
+    attempt.abort();
+  }
+}
+
+/** Makes the destination equal to the source at one revision, and returns that revision. */
+async function copyDifferences(
+  clusters: Clusters,
+  writer: Writer,
+  signal: AbortSignal,
+  { onProgress, onEvent }: MirrorOptions,
+): Promise<number> {
+  const comparison = new Comparison(clusters, onProgress);
+  const counts = { missing: 0, changed: 0, extra: 0 };
+  const writes: Write[] = [];
+  let bytes = 0;
+  for await (const { type, key, wanted, found } of comparison.differences()) {
+    if (found) writer.assertOwn(found);
+    counts[type]++;
+    bytes += sizeBytesOf({ key, wanted });
+    if (writes.push({ key, wanted }) < limits.txnOpsMax && bytes < BATCH_BYTES) continue;
+    await writer.write(writes.splice(0), signal);
+    bytes = 0;
+  }
+  await writer.write(writes, signal);
+  signal.throwIfAborted();
+  const { revision, leased } = comparison;
+  const { missing: created, changed: updated, extra: deleted } = counts;
+  onEvent({ type: "synced", revision, created, updated, deleted, leased });
+  return revision;
+}

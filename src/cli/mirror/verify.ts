@@ -1,0 +1,97 @@
+/**
+ * Checks that the destination of a mirror equals the source, while the source may be written.
+ *
+ * Two listings differ in the keys that the mirror is about to write, and a key that changes often may never be
+ * equal in both clusters at one instant. A key that differs is therefore read again until the destination has a
+ * state that the source had at the revision of its listing or later.
+ */
+
+import { createHash } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type KeyValue, op } from "../../client/index.ts";
+import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
+import { inBatches } from "../transfer/batches.ts";
+import { type Clusters, Comparison, type Difference, mirrored } from "./clusters.ts";
+
+const POLL_INTERVAL_MS = 100;
+/** Memory for the keys that are read again. Further differences are reported without waiting for the mirror. */
+const SUSPECTS_BYTES_MAX = 64 * 1024 * 1024;
+/** Estimated memory of a suspect, without its key. */
+const SUSPECT_BYTES = 400;
+
+export interface VerifyOptions {
+  /** How long the destination may take to catch up. With 0, every difference between the listings is reported. */
+  readonly waitMs: number;
+  readonly onProgress: (done: number, total: number) => void;
+  readonly onDifference: (type: Difference["type"], key: Buffer) => Promise<void>;
+}
+
+/** A key that differed in the listings, with the digests of its states at the source since then. */
+interface Suspect {
+  readonly type: Difference["type"];
+  readonly digests: Set<string>;
+}
+
+/** Reports each difference, and returns the totals. `keys` and `leased` count the keys at the source. */
+export async function verify(clusters: Clusters, { waitMs, onProgress, onDifference }: VerifyOptions) {
+  const comparison = new Comparison(clusters, onProgress);
+  const suspects = new Map<ByteString, Suspect>();
+  let bytes = 0;
+  let differences = 0;
+  for await (const { type, key, wanted } of comparison.differences()) {
+    bytes += key.length + SUSPECT_BYTES;
+    if (waitMs > 0 && bytes <= SUSPECTS_BYTES_MAX) {
+      suspects.set(fromBytes(key), { type, digests: new Set([digestOf(wanted)]) });
+    } else {
+      differences++;
+      await onDifference(type, key);
+    }
+  }
+  const { revision, keys, leased } = comparison;
+  if (suspects.size > 0) await removeCaughtUp(clusters, suspects, revision, waitMs);
+  for (const [key, { type }] of suspects) await onDifference(type, toBytes(key));
+  return { revision, keys, leased, differences: differences + suspects.size };
+}
+
+/** Removes each suspect for which the destination reaches, within `waitMs`, a state from `revision` or later. */
+async function removeCaughtUp(
+  clusters: Clusters,
+  suspects: Map<ByteString, Suspect>,
+  revision: number,
+  waitMs: number,
+): Promise<void> {
+  const deadlineMs = performance.now() + waitMs;
+  const watcher = clusters.source.watch(clusters.range, { startRevision: revision + 1 });
+  let failure: Error | undefined;
+  watcher.on("error", (error) => {
+    failure = error;
+  });
+  watcher.on("event", ({ type, kv }) => {
+    suspects.get(kv.message.key)?.digests.add(digestOf(type === "put" ? mirrored(clusters, kv) : undefined));
+  });
+  const readAgain = async (keys: readonly ByteString[]): Promise<void> => {
+    const reads = keys.map((key) => op.range(toBytes(key)));
+    const { responses } = await clusters.destination
+      .txn()
+      .do(...reads)
+      .commit();
+    for (const [index, key] of keys.entries()) {
+      const response = responses[index];
+      const found = response?.kind === "range" ? response.kvs[0] : undefined;
+      if (!found?.lease && suspects.get(key)!.digests.has(digestOf(found))) suspects.delete(key);
+    }
+  };
+  try {
+    do {
+      await sleep(POLL_INTERVAL_MS);
+      await inBatches([...suspects.keys()], (key) => key.length, readAgain);
+      if (failure) throw failure;
+    } while (suspects.size > 0 && performance.now() < deadlineMs);
+  } finally {
+    watcher.cancel();
+  }
+}
+
+function digestOf(kv: KeyValue | undefined): string {
+  return kv ? createHash("sha256").update(kv.message.value, "latin1").digest("base64") : "absent";
+}

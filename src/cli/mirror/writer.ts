@@ -1,0 +1,149 @@
+/**
+ * Writes to the destination of a mirror, and watches it for writes by other clients. Without that watch, a mirror
+ * that is left running after a cut-over would undo the applications' writes at its next comparison.
+ */
+
+import { type KeyValue, type MetaStoreError, op, type Watcher } from "../../client/index.ts";
+import { isTooLarge } from "../errors/error-report.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { ExplainedError } from "../errors/explained-error.ts";
+import { inBatches } from "../transfer/batches.ts";
+import { quoted } from "../transfer/formats/entry.ts";
+import type { Clusters } from "./clusters.ts";
+
+/** A put of `wanted`, or a deletion if `wanted` is undefined. */
+export interface Write {
+  readonly key: Buffer;
+  readonly wanted: KeyValue | undefined;
+}
+
+/** Maximum number of transactions with an unknown outcome that are remembered. */
+const UNCERTAIN_MAX = 16;
+
+/** Returns the size of the key and the value of a write. */
+export function sizeBytesOf({ key, wanted }: Write): number {
+  return key.length + (wanted?.message.value.length ?? 0);
+}
+
+/** Sends one transaction at a time. The caller must wait for each call before it makes the next. */
+export class Writer {
+  readonly #clusters: Clusters;
+  /** Revisions of this writer's transactions that the watch has not reported yet. */
+  readonly #ownRevisions = new Set<number>();
+  /** The transactions whose outcome is unknown. The destination may still apply them. */
+  #uncertain: (readonly Write[])[] = [];
+  #inFlight: Promise<unknown> = Promise.resolve();
+  /** The latest revision of the destination that is known not to be another client's write. */
+  #knownRevision: number;
+
+  /** @param revision - The revision of the destination before the first write. */
+  constructor(clusters: Clusters, revision: number) {
+    this.#clusters = clusters;
+    this.#knownRevision = revision;
+  }
+
+  /** Writes changes to distinct keys, in as many transactions as the destination's limits require. */
+  write(writes: readonly Write[], signal: AbortSignal): Promise<void> {
+    return inBatches(writes, sizeBytesOf, (batch) =>
+      this.#commit(batch, signal).catch((error: MetaStoreError) => {
+        if (batch.length > 1 || !isTooLarge(error)) throw error;
+        throw new ExplainedError(error, { why: `the destination rejected key ${quoted(batch[0]!.key)}` });
+      }),
+    );
+  }
+
+  /**
+   * Writes revisions of the source in order. A transaction holds one or more whole revisions.
+   *
+   * @param onSplit - Called for a revision that is too large for one transaction, before its parts are written.
+   */
+  writeRevisions<T extends { readonly writes: readonly Write[] }>(
+    revisions: readonly T[],
+    signal: AbortSignal,
+    onSplit: (revision: T) => void,
+  ): Promise<void> {
+    const sizeOf = ({ writes }: T) => writes.reduce((sum, write) => sum + sizeBytesOf(write), 0);
+    return inBatches(revisions, sizeOf, async (batch) => {
+      // A transaction may write a key only once, so it gets the last change of each key.
+      const last = new Map(
+        batch.flatMap(({ writes }) => writes.map((each) => [nameOf(each), each] as const)),
+      );
+      const writes = [...last.values()];
+      await this.#commit(writes, signal).catch((error: MetaStoreError) => {
+        if (batch.length > 1 || !(error.etcdCode === "tooManyOps" || isTooLarge(error))) throw error;
+        if (writes.length > 1) onSplit(batch[0]!);
+        return this.write(writes, signal);
+      });
+    });
+  }
+
+  /**
+   * Checks a pair that a comparison has read from the destination, in case the watch has not reported it yet.
+   * @throws CommandError if another client has written the pair since the mirror's last write.
+   */
+  assertOwn(kv: KeyValue): void {
+    if (kv.modRevision > this.#knownRevision && !this.#uncertain.some((writes) => includes(writes, kv)))
+      throw foreignWriteError(kv);
+  }
+
+  /**
+   * Checks each change at the destination until the watch ends.
+   *
+   * @param onLateWrite - Called if a transaction with an unknown outcome was applied, possibly out of order.
+   * @throws CommandError if another client has changed a key.
+   */
+  async guard(watcher: Watcher, onLateWrite: () => void): Promise<void> {
+    for await (const events of watcher.revisions()) {
+      const { revision, kv: first } = events[0]!;
+      // The event can arrive before the response to the transaction that caused it.
+      if (!this.#ownRevisions.has(revision)) await this.#inFlight;
+      if (this.#ownRevisions.delete(revision)) continue;
+      const index = this.#uncertain.findIndex((writes) => events.every(({ kv }) => includes(writes, kv)));
+      if (index < 0) throw foreignWriteError(first);
+      this.#uncertain.splice(index, 1);
+      this.#knownRevision = Math.max(this.#knownRevision, revision);
+      onLateWrite();
+    }
+  }
+
+  async #commit(writes: readonly Write[], signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    if (writes.length === 0) return;
+    const operations = writes.map(({ key, wanted }) => (wanted ? op.put(key, wanted.value) : op.delete(key)));
+    const transaction = this.#clusters.destination.txn();
+    for (const operation of operations) transaction.do(operation);
+    const committed = transaction.commit().then(
+      ({ header, responses }) => {
+        // Deleting keys that do not exist creates no revision.
+        if (responses.every((each) => each.kind === "delete" && each.deleted === 0)) return;
+        this.#ownRevisions.add(header.revision);
+        this.#knownRevision = header.revision;
+      },
+      (error: MetaStoreError) => {
+        if (error.outcome === "unknown") this.#uncertain = [...this.#uncertain, writes].slice(-UNCERTAIN_MAX);
+        throw error;
+      },
+    );
+    this.#inFlight = committed.catch(() => undefined);
+    await committed;
+  }
+}
+
+function nameOf({ key }: Write): string {
+  return key.toString("latin1");
+}
+
+/** Returns true if one of `writes` produces `kv`. The pair of a deletion has version 0. */
+function includes(writes: readonly Write[], kv: KeyValue): boolean {
+  const value = kv.version === 0 ? undefined : kv.message.value;
+  return writes.some((write) => nameOf(write) === kv.message.key && write.wanted?.message.value === value);
+}
+
+function foreignWriteError(kv: KeyValue): CommandError {
+  return new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    `the mirror stopped, because another client changed key ${quoted(kv.key)} at the destination (revision ${kv.modRevision})`,
+    "if the applications now use the destination, leave the mirror stopped; otherwise stop that client and start the mirror again",
+  );
+}

@@ -1,0 +1,200 @@
+/** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
+
+import { Flags } from "@oclif/core";
+import { withDiagnosis } from "../../cli/errors/connection-diagnosis.ts";
+import { type ConnectionFlagValues, connectionFlags } from "../../cli/flags.ts";
+import {
+  BaseCommand,
+  CommandError,
+  countText,
+  exitCode,
+  type Output,
+  parseDuration,
+  readInput,
+  toConnectOptionsFor,
+  toJsonField,
+  toLine,
+} from "../../cli/index.ts";
+import {
+  assertDistinct,
+  type Clusters,
+  leaseModes,
+  type MirrorEvent,
+  type Overwrites,
+  readHeader,
+  runMirror,
+  verify,
+} from "../../cli/mirror/index.ts";
+import { ListPrinter } from "../../cli/output/list-printer.ts";
+import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
+import * as library from "../../client/index.ts";
+
+/** Interval between two lines about the lag in a log. JSON output and a terminal get every report. */
+const LAG_LINE_INTERVAL_MS = 10_000;
+
+const { context: _context, endpoints: _endpoints, ...sharedConnectionFlags } = connectionFlags;
+
+export default class Mirror extends BaseCommand {
+  static override summary = "Copy a prefix to another cluster and keep the copy current.";
+  static override description =
+    `Compares both clusters, writes what differs, and then applies the source's changes in order until it is stopped. Either cluster may be etcd. The command stores no state; to resume, run it again.
+
+The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first. If another client writes to the prefix at the destination, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
+
+The TLS and user flags apply to clusters that are given as endpoints. A context uses its own settings.`;
+  static override examples = [
+    "<%= config.bin %> <%= command.id %> --from old --to new --prefix /app/",
+    "<%= config.bin %> <%= command.id %> --from old --to new --prefix /app/ --verify",
+    '<%= config.bin %> <%= command.id %> --from etcd1:2379,etcd2:2379 --to m1:2379 --prefix "" --once',
+  ];
+  static override flags = {
+    ...sharedConnectionFlags,
+    from: clusterFlag("Source"),
+    to: clusterFlag("Destination"),
+    prefix: Flags.string({
+      required: true,
+      description: 'Prefix of the keys. Use "" for all keys.',
+      helpValue: "<prefix>",
+    }),
+    leases: Flags.option({
+      options: leaseModes,
+      default: "skip" as const,
+      description:
+        "For keys that have a lease at the source: skip the key, or ignore the lease and copy the key. Such a copy is deleted with the original only while the mirror runs.",
+    })(),
+    once: Flags.boolean({ description: "Exit after the initial copy.", exclusive: ["verify"] }),
+    verify: Flags.boolean({
+      description:
+        "List the keys that differ instead of copying them, and exit with code 6 if there are any.",
+    }),
+    wait: Flags.string({
+      description: "With --verify, how long a running mirror may take to catch up on a key. Default: 10s.",
+      helpValue: "<duration>",
+      dependsOn: ["verify"],
+    }),
+    yes: yesFlag,
+  };
+
+  readonly #clients: library.MetaStoreClient[] = [];
+  readonly #stopped = new AbortController();
+  #out: Output | undefined;
+
+  protected override async execute(): Promise<void> {
+    const { flags } = await this.parse(Mirror);
+    const out = this.outputFor(flags);
+    this.#out = out;
+    const waitMs = parseDuration(flags.wait ?? "10s");
+    const range = library.prefix(flags.prefix);
+    const source = await this.#connect(flags.from, flags, range);
+    const destination = await this.#connect(flags.to, flags, range);
+    const clusters = { source, destination, range, leases: flags.leases };
+    await assertDistinct(clusters);
+    if (flags.verify) return printDifferences(out, clusters, waitMs);
+    await runMirror(clusters, {
+      once: flags.once,
+      signal: this.#stopped.signal,
+      confirm: flags.yes ? undefined : (overwrites) => confirmOverwrites(out, overwrites),
+      onProgress: progressPrinter(out, "syncing"),
+      onEvent: eventPrinter(out, clusters),
+    });
+  }
+
+  protected override async dispose(): Promise<void> {
+    this.#stopped.abort();
+    for (const client of this.#clients) client.destroy();
+    this.#out?.progress(undefined);
+  }
+
+  /** Fails quickly if the cluster is unreachable now, and otherwise returns a client that outlasts outages. */
+  async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange) {
+    const options = await toConnectOptionsFor(cluster, flags, process.env, readInput);
+    const { retryRoundsMax: _, ...withRetries } = options;
+    const [probe, client] = [library.connect(options), library.connect(withRetries)];
+    this.#clients.push(probe, client);
+    await readHeader(probe, range).catch(async (error: Error) => {
+      throw await withDiagnosis(error, { options, library });
+    });
+    probe.destroy();
+    return client;
+  }
+}
+
+function clusterFlag(role: string) {
+  const description = `${role} cluster: the name of a context, or comma-separated endpoints.`;
+  return Flags.string({ required: true, description, helpValue: "<context>" });
+}
+
+function progressPrinter(out: Output, label: string): (done: number, total: number) => void {
+  return (done, total) =>
+    out.progress(`${label}: ${done.toLocaleString("en-US")} of ${total.toLocaleString("en-US")} keys`);
+}
+
+function confirmOverwrites(out: Output, { changed, extra, examples }: Overwrites): Promise<void> {
+  out.progress(undefined);
+  const details = examples.map(
+    ({ type, key }) => `${type === "extra" ? "delete" : "overwrite"} ${toLine(key)}`,
+  );
+  if (changed + extra > details.length)
+    details.push(`and ${changed + extra - details.length} more (see --verify)`);
+  const action = `overwrite ${countText(changed, "key")} and delete ${extra} at the destination`;
+  return confirm({ action, details, yes: false });
+}
+
+function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => void {
+  let lagPrintedMs = Number.NEGATIVE_INFINITY;
+  return (event) => {
+    if (out.isJson) return void out.record({ ...event });
+    out.progress(undefined);
+    if (event.type === "synced") {
+      const { revision, created, updated, deleted, leased } = event;
+      void out.line(
+        `Synced to source revision ${revision}: ${created} created, ${updated} updated, ${deleted} deleted`,
+      );
+      warnOfLeases(out, clusters, leased);
+    } else if (event.type === "retrying") {
+      out.notice(`Interrupted, and will compare again: ${event.reason}`);
+    } else if (event.type === "split") {
+      out.notice(
+        `Warning: source revision ${event.revision} (${event.keys} keys) is too large for one transaction, and is written in parts.`,
+      );
+    } else {
+      const text = `At source revision ${event.revision}, lag ${countText(event.lagRevisions, "revision")}, at most ${event.lagMs} ms`;
+      if (process.stderr.isTTY) return out.progress(text);
+      if (performance.now() - lagPrintedMs < LAG_LINE_INTERVAL_MS) return;
+      lagPrintedMs = performance.now();
+      out.notice(text);
+    }
+  };
+}
+
+function warnOfLeases(out: Output, { leases }: Clusters, leased: number): void {
+  if (leased === 0) return;
+  const effect = leases === "skip" ? "are left out" : "have no lease at the destination";
+  out.notice(`Warning: keys with a lease ${effect}, and the source has ${leased}. See --leases.`);
+}
+
+async function printDifferences(out: Output, clusters: Clusters, waitMs: number): Promise<void> {
+  const list = new ListPrinter(out, "differences");
+  const { differences, ...totals } = await verify(clusters, {
+    waitMs,
+    onProgress: progressPrinter(out, "comparing"),
+    onDifference: (type, key) => {
+      out.progress(undefined);
+      return list.add({ type, ...toJsonField("key", key) }, `${type}\t${toLine(key)}`);
+    },
+  });
+  out.progress(undefined);
+  await list.end({ equal: differences === 0, ...totals });
+  if (!out.isJson) warnOfLeases(out, clusters, totals.leased);
+  if (differences > 0) {
+    throw new CommandError(
+      "CONDITION_FAILED",
+      exitCode.conditionFailed,
+      `the destination differs from the source in ${countText(differences, "key")}`,
+      "run the mirror; if it is running and lags behind, raise --wait",
+    );
+  }
+  const compared = totals.keys - (clusters.leases === "skip" ? totals.leased : 0);
+  if (!out.isJson)
+    await out.line(`Equal: ${countText(compared, "key")} at source revision ${totals.revision}`);
+}

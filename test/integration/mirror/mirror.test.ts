@@ -1,0 +1,259 @@
+/** Tests `mirror` between two clusters in the test process. */
+
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { join } from "node:path";
+import {
+  assertDistinct,
+  type Clusters,
+  type MirrorEvent,
+  runMirror,
+  verify,
+} from "../../../src/cli/mirror/index.ts";
+import { connect, type MetaStoreClient, OutcomeUnknownError, op, prefix } from "../../../src/client/index.ts";
+import { startCluster, startServer, type TestCluster } from "../../../src/testing/index.ts";
+import { cleanUp, freePort, metastore, temporaryFolder } from "../support/cli-process.ts";
+import { contents, until } from "./support.ts";
+
+describe("mirror", function () {
+  this.timeout(180_000);
+  let from: TestCluster;
+  let to: TestCluster;
+  let source: MetaStoreClient;
+  let destination: MetaStoreClient;
+  let stopped: AbortController;
+  let tests = 0;
+
+  before(async () => {
+    [from, to] = await Promise.all([startCluster(), startCluster({ flags: { "max-txn-ops": 16 } })]);
+  });
+  beforeEach(() => {
+    const options = { namespace: `${++tests}/`, timeoutMs: 60_000 };
+    [source, destination] = [from.connect(options), to.connect(options)];
+    stopped = new AbortController();
+  });
+  afterEach(() => stopped.abort());
+  after(async () => {
+    await Promise.all([from.close(), to.close()]);
+    cleanUp();
+  });
+
+  const clusters = (changes: Partial<Clusters> = {}): Clusters => ({
+    source,
+    destination,
+    range: prefix(""),
+    leases: "skip",
+    ...changes,
+  });
+
+  async function start(changes: Partial<Clusters> = {}) {
+    const events: MirrorEvent[] = [];
+    const ended = runMirror(clusters(changes), {
+      once: false,
+      signal: stopped.signal,
+      confirm: undefined,
+      onProgress: () => undefined,
+      onEvent: (event) => events.push(event),
+    }).catch((error: Error) => error);
+    await until(() => events.some(({ type }) => type === "synced"));
+    return { events, ended };
+  }
+
+  const reaches = (expected: readonly string[]) =>
+    until(async () => String(await contents(destination, "")) === String(expected));
+
+  async function differences(waitMs: number, onProgress = (): void => undefined): Promise<string[]> {
+    const found: string[] = [];
+    const onDifference = async (type: string, key: Buffer) => void found.push(`${type} ${key}`);
+    await verify(clusters(), { waitMs, onProgress, onDifference });
+    return found;
+  }
+
+  it("writes only the keys that differ, including binary keys and empty values", async () => {
+    await Promise.all([
+      source.put("changed", ""),
+      source.put("same", "1"),
+      source.put(Buffer.of(0xff), Buffer.of(0)),
+    ]);
+    await Promise.all(["changed", "extra", "same"].map((key) => destination.put(key, "1")));
+    await start();
+    assert.deepEqual(await contents(destination, ""), ["changed=", "same=1", "\xff=\0"]);
+    assert.equal((await destination.get("same"))?.version, 1);
+  });
+
+  it("keeps each transaction atomic and in order when the destination combines several", async () => {
+    await start();
+    const seen: string[][] = [];
+    const watcher = destination.watch(prefix(""), { signal: stopped.signal });
+    watcher.on("event", ({ revision, kv }) => {
+      seen[revision] = [...(seen[revision] ?? []), kv.string()];
+    });
+    await watcher.created;
+    const transact = (n: number) =>
+      source
+        .txn()
+        .do(..."abcde".split("").map((key) => op.put(`${n % 7}${key}`, String(n))))
+        .commit();
+    const results = await Promise.all(Array.from({ length: 100 }, (_, n) => transact(n)));
+    await reaches(await contents(source, ""));
+    const last = Math.max(...(await destination.kv.range(prefix(""))).kvs.map((kv) => kv.modRevision));
+    await until(() => seen[last] !== undefined);
+    let previous = 0;
+    for (const values of seen.filter(Boolean)) {
+      for (const value of values) assert.equal(values.filter((each) => each === value).length, 5);
+      const revisions = values.map((n) => results[Number(n)]!.header.revision);
+      assert.ok(Math.min(...revisions) > previous);
+      previous = Math.max(...revisions);
+    }
+  });
+
+  it("splits and reports a transaction that exceeds the destination's limit", async () => {
+    await Promise.all(Array.from({ length: 40 }, (_, n) => source.put(String(n), "")));
+    const { events } = await start();
+    const { revision } = await source.delete(prefix(""));
+    await reaches([]);
+    assert.deepEqual(
+      events.filter(({ type }) => type === "split"),
+      [{ type: "split", revision, keys: 40 }],
+    );
+  });
+
+  it("reports no lag when only keys outside the prefix have changed", async () => {
+    const { events } = await start();
+    const { revision } = await from.connect().put("outside", "");
+    await until(() =>
+      events.some((each) => each.type === "lag" && each.revision === revision && each.lagRevisions === 0),
+    );
+  });
+
+  it("leaves out keys with a lease by default, and deletes the copy of a key that gets one", async () => {
+    const { id } = await source.leases.grant(600);
+    await source.put("a", "1", { lease: id });
+    await source.put("b", "1");
+    await start();
+    assert.deepEqual(await contents(destination, ""), ["b=1"]);
+    await source.put("b", "2", { lease: id });
+    await reaches([]);
+    await source.put("a", "2", { lease: id });
+    await source.put("c", "1");
+    await reaches(["c=1"]);
+    assert.deepEqual(await differences(0), []);
+  });
+
+  it("copies a key without its lease with --leases ignore, and deletes it when the lease ends", async () => {
+    const { id } = await source.leases.grant(600);
+    await source.put("a", "1", { lease: id });
+    await start({ leases: "ignore" });
+    assert.equal((await destination.get("a"))?.lease, 0n);
+    await source.leases.revoke(id);
+    await reaches([]);
+  });
+
+  it("stops and keeps the change when another client writes to the destination", async () => {
+    const { ended } = await start();
+    await destination.put("new", "1");
+    assert.match(String(await ended), /another client changed key "new"/);
+    assert.deepEqual(await contents(destination, ""), ["new=1"]);
+  });
+
+  it("restores the order when the destination applies a timed-out write after a later one", async () => {
+    const { events } = await start();
+    const newTransaction = destination.txn.bind(destination);
+    let commitLate = async (): Promise<unknown> => undefined;
+    destination.txn = () => {
+      destination.txn = newTransaction;
+      const transaction = newTransaction();
+      commitLate = transaction.commit.bind(transaction);
+      transaction.commit = () =>
+        Promise.reject(new OutcomeUnknownError({ grpc: 4, message: "timed out", endpoint: "" }));
+      return transaction;
+    };
+    await source.put("a", "1");
+    await until(() => events.some(({ type }) => type === "retrying"));
+    await source.put("a", "2");
+    await reaches(["a=2"]);
+    await commitLate();
+    await reaches(["a=2"]);
+  });
+
+  it("follows a source that is restored from a backup and reuses its revisions", async () => {
+    const [dataDir, backup] = [join(temporaryFolder(), "data"), join(temporaryFolder(), "data")];
+    const port = await freePort();
+    await (await startServer({ dataDir, port })).close();
+    cpSync(dataDir, backup, { recursive: true });
+    const other = await startServer({ dataDir: backup });
+    for (const value of "123") await other.connect().put(`restored${value}`, value);
+    await other.close();
+    const original = await startServer({ dataDir, port });
+    const client = connect({ endpoints: original.endpoints, timeoutMs: 60_000 });
+    stopped.signal.addEventListener("abort", () => client.destroy());
+    await client.put("lost", "1");
+    await start({ source: client });
+    await original.close();
+    const restored = await startServer({ dataDir: backup, port });
+    try {
+      await reaches(["restored1=1", "restored2=2", "restored3=3"]);
+    } finally {
+      await restored.close();
+    }
+  });
+
+  it("accepts two clusters that have the same ID", async () => {
+    const [dataDir, copy] = [join(temporaryFolder(), "data"), join(temporaryFolder(), "data")];
+    await (await startServer({ dataDir })).close();
+    cpSync(dataDir, copy, { recursive: true });
+    const servers = [await startServer({ dataDir }), await startServer({ dataDir: copy })] as const;
+    try {
+      [source, destination] = [servers[0].connect(), servers[1].connect()];
+      assert.equal(
+        (await source.kv.range("a")).header.clusterId,
+        (await destination.kv.range("a")).header.clusterId,
+      );
+      await assertDistinct(clusters());
+      assert.deepEqual(await destination.leases.list(), []);
+    } finally {
+      await Promise.all(servers.map((server) => server.close()));
+    }
+  });
+
+  it("--verify accepts a value that the source had during the comparison, but not an older one", async () => {
+    for (const key of ["hot", "stale"]) await Promise.all([source.put(key, "1"), destination.put(key, "0")]);
+    const catchUp = async (): Promise<void> => {
+      for (const value of "23") await source.put("hot", value);
+      await destination.put("hot", "2");
+    };
+    assert.deepEqual(await differences(1), ["changed hot", "changed stale"]);
+    await destination.put("stale", "1");
+    assert.deepEqual(await differences(60_000, () => void catchUp()), []);
+  });
+
+  it("the command lists differences, requires --yes to overwrite, and rejects a cluster as its own destination", async () => {
+    await Promise.all([
+      source.put("a", "1"),
+      source.put("b", "1"),
+      destination.put("b", "2"),
+      destination.put("c", "2"),
+    ]);
+    const run = (target: string, ...flags: string[]) =>
+      metastore([
+        "mirror",
+        "--from",
+        from.endpoints[0]!,
+        "--to",
+        target,
+        `--prefix=${tests}/`,
+        "--timeout=1m",
+        ...flags,
+      ]);
+    const [listed, unconfirmed, same] = await Promise.all([
+      run(to.endpoints[0]!, "--verify", "--wait=0s"),
+      run(to.endpoints[0]!),
+      run(from.endpoints[0]!.replace("127.0.0.1", "localhost")),
+    ]);
+    assert.deepEqual([listed.exitCode, unconfirmed.exitCode, same.exitCode], [6, 2, 2]);
+    assert.equal(listed.stdout.toString(), `missing\t${tests}/a\nchanged\t${tests}/b\nextra\t${tests}/c\n`);
+    assert.match(unconfirmed.stderr, /would overwrite 1 key and delete 1 at the destination/);
+    assert.match(same.stderr, /are the same cluster/);
+    assert.deepEqual(await contents(destination, ""), ["b=2", "c=2"]);
+  });
+});
