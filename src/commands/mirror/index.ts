@@ -1,12 +1,13 @@
 /** Implements `metastore mirror`, which copies a prefix to another cluster and keeps the copy current. */
 
 import { Flags } from "@oclif/core";
-import { withDiagnosis } from "../../cli/errors/connection-diagnosis.ts";
+import { diagnoseConnection } from "../../cli/errors/connection-diagnosis.ts";
 import { type ConnectionFlagValues, connectionFlags } from "../../cli/flags.ts";
 import {
   BaseCommand,
   CommandError,
   countText,
+  ExplainedError,
   exitCode,
   type Output,
   parseDuration,
@@ -111,8 +112,11 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     const { retryRoundsMax: _, ...withRetries } = options;
     const [probe, client] = [library.connect(options), library.connect(withRetries)];
     this.#clients.push(probe, client);
-    await readHeader(probe, range).catch(async (error: Error) => {
-      throw await withDiagnosis(error, { options, library });
+    await readHeader(probe, range).catch(async (error: library.MetaStoreError) => {
+      if (error.code !== "UNAVAILABLE") throw error;
+      // The default hint names --endpoints, which this command does not have.
+      const hint = "check --from and --to, and that both clusters are running";
+      throw new ExplainedError(error, (await diagnoseConnection(error, { options, library })) ?? { hint });
     });
     probe.destroy();
     return client;
