@@ -19,6 +19,7 @@ export {
   type RestoredMember,
   type RestoreOptions,
   restoreSnapshot,
+  saveAndRotate,
   saveBackup,
 } from "./backup/index.ts";
 export type { ConfigInput, FlagSpec } from "./config/index.ts";

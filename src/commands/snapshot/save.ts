@@ -24,22 +24,34 @@ export default class SnapshotSave extends ConnectedCommand {
 
 The --endpoints are tried in random order, and the snapshot is taken from the first that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
-With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, or in TMPDIR if FILE is -.`;
+With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. Only one process at a time can save to a directory. Use a separate directory for each cluster.
+
+With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, in --dir, or in TMPDIR if FILE is -.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> backup.snap",
     "<%= config.bin %> <%= command.id %> backup-$(date +%F).snap --endpoints 10.0.0.2:2379 -o json",
+    "<%= config.bin %> <%= command.id %> --dir backups --keep 48",
     "<%= config.bin %> <%= command.id %> - | gzip > backup.snap.gz",
     "<%= config.bin %> <%= command.id %> rescued.snap --data-dir n1.metastore",
   ];
   static override args = {
     file: Args.string({
-      required: true,
       ignoreStdin: true,
-      description: "File to write (- for stdout). An existing file is replaced.",
+      description: "File to write (- for stdout). An existing file is replaced. Required without --dir.",
     }),
   };
 
   static override flags = {
+    dir: Flags.string({
+      description: "Save in this directory under a generated name. The directory is created if necessary.",
+      helpValue: "<dir>",
+    }),
+    keep: Flags.integer({
+      description: "Number of snapshots to keep in --dir, including the new one. By default, all are kept.",
+      helpValue: "<count>",
+      min: 1,
+      dependsOn: ["dir"],
+    }),
     "data-dir": Flags.string({
       description: "Read from the data directory of a stopped member instead of --endpoints.",
       helpValue: "<dir>",
@@ -53,7 +65,8 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
   protected override async execute(): Promise<void> {
     const { args, flags } = await this.parse(SnapshotSave);
     const out = this.outputFor(flags);
-    if (args.file === "") throw new UsageError("the file name is empty", "specify a file, or - for stdout");
+    const { dir, keep } = flags;
+    const target = targetOf(args.file, dir);
     const isStdout = args.file === "-";
     if (isStdout && out.isTerminal) {
       throw new UsageError(
@@ -72,7 +85,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       const download = client.maintenance.snapshot({ timeoutMs, signal });
       source = { bytes: download, name: () => download.endpoint, progress: () => progressOf(download) };
     } else {
-      const bytes = server.backupOfStopped(fs, dataDir, isStdout ? tmpdir() : dirname(args.file));
+      const bytes = server.backupOfStopped(fs, dataDir, dir ?? (isStdout ? tmpdir() : dirname(target)));
       source = { bytes, name: () => dataDir, progress: () => undefined };
     }
     const blocks = withProgress(source, out, isStdout, signal);
@@ -83,18 +96,25 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       out.notice(`snapshot of ${source.name()}: size ${formatSize(whole.sizeBytes)}, sha256 ${sha256}`);
       return;
     }
-    const saving = server.saveBackup(fs, args.file, blocks, signal);
+    const saving =
+      dir === undefined
+        ? server
+            .saveBackup(fs, target, blocks, signal)
+            .then((report) => ({ file: target, report, removed: undefined }))
+        : server.saveAndRotate(fs, blocks, { directory: dir, keep, now: new Date(), signal });
     this.#saving = saving.catch(() => undefined);
-    const report = await saving.finally(() => out.progress(undefined));
+    const { file, report, removed } = await saving.finally(() => out.progress(undefined));
     const from = source.name();
     if (out.isJson) {
       const origin = dataDir === undefined ? { endpoint: from } : { dataDir };
-      await out.json({ file: args.file, ...origin, ...snapshotRecord(report) });
+      await out.json({ file, ...origin, ...snapshotRecord(report), ...(removed && { removed }) });
     } else if (out.format === "table") {
-      await out.table(["SNAPSHOT", args.file], [["from", from], ...snapshotRows(report)]);
+      const removedRows = (removed ?? []).map((path) => ["removed", path]);
+      await out.table(["SNAPSHOT", file], [["from", from], ...snapshotRows(report), ...removedRows]);
     } else {
-      await out.line(`Snapshot saved at ${args.file}`);
+      await out.line(`Snapshot saved at ${file}`);
       await out.line(snapshotLine(report));
+      for (const path of removed ?? []) await out.line(`Removed ${path}`);
     }
   }
 
@@ -104,6 +124,18 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     await this.#saving;
     await super.dispose();
   }
+}
+
+/** Returns the file or the directory to save to. Throws UsageError unless exactly one of them is given. */
+function targetOf(file: string | undefined, dir: string | undefined): string {
+  const hint = "specify a file, - for stdout, or a directory with --dir";
+  if (file !== undefined && dir !== undefined)
+    throw new UsageError("FILE and --dir cannot be combined", hint);
+  const target = file ?? dir;
+  if (target === undefined) throw new UsageError("the file to save to is missing", hint);
+  if (target === "")
+    throw new UsageError(`the ${dir === undefined ? "file" : "directory"} name is empty`, hint);
+  return target;
 }
 
 interface Source {

@@ -7,4 +7,5 @@ export { backupOfStopped } from "./offline-backup.ts";
 export { type BackupReport, inspectBackup } from "./reader.ts";
 export { type RestoredMember, type RestoreOptions, restoreSnapshot } from "./restore.ts";
 export { assertRestoredMembers } from "./restore-checks.ts";
+export { saveAndRotate } from "./rotation.ts";
 export { saveBackup } from "./save.ts";

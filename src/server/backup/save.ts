@@ -79,13 +79,14 @@ async function write(file: FsFile, path: string, blocks: AsyncIterable<Uint8Arra
   return position;
 }
 
-function cannotCreate(path: string, error: unknown): unknown {
+/** Converts an operating system error from creating `path` into an error with advice for the user. */
+export function cannotCreate(path: string, error: unknown): unknown {
   const code = errorCode(error);
   if (code === undefined || !(error instanceof Error)) return error;
   if (code === "ENOSPC" || code === "EIO" || code === "EDQUOT") return failedWrite(path, error);
   return new UsageError(
     `cannot create ${path}: ${error.message}`,
-    "Pass a file path in an existing directory that this user can write to.",
+    "Check that the directory exists and that this user can write to it.",
   );
 }
 
