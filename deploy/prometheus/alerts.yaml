@@ -1,0 +1,105 @@
+# Prometheus alert rules for one MetaStore cluster, whose members are scraped by the job "metastore".
+# docs/operations/monitoring.md explains how to install them, change the job name, and make the runbook links absolute.
+groups:
+  - name: metastore
+    rules:
+      - alert: MetaStoreAllMembersDown
+        expr: absent(up{job="metastore"} == 1)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Prometheus cannot scrape any member. Check whether the members are running and reachable."
+          runbook_url: docs/operations/troubleshooting.md#no-member-can-be-scraped
+      - alert: MetaStoreMemberDown
+        expr: up{job="metastore"} == 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is unreachable. Restart or replace it."
+          runbook_url: docs/operations/troubleshooting.md#one-member-is-down
+      - alert: MetaStoreNoLeader
+        expr: etcd_server_has_leader{job="metastore"} == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has no leader. It cannot reach a majority of the members."
+          runbook_url: docs/operations/troubleshooting.md#the-cluster-has-no-leader
+      - alert: MetaStoreManyLeaders
+        expr: increase(etcd_server_leader_changes_seen_total{job="metastore"}[15m]) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has seen more than 3 leader changes in 15 minutes. Check disk latency, the network and CPU load."
+          runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+      - alert: MetaStoreRequestsFailing
+        expr: |-
+          sum without (grpc_code, grpc_method, grpc_service, grpc_type) (
+            rate(grpc_server_handled_total{job="metastore", grpc_type="unary", grpc_code=~"Unavailable|DeadlineExceeded|ResourceExhausted|Internal|DataLoss"}[5m])
+          )
+          /
+          sum without (grpc_code, grpc_method, grpc_service, grpc_type) (
+            rate(grpc_server_handled_total{job="metastore", grpc_type="unary"}[5m])
+          ) > 0.05
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} fails more than 5% of its requests. Check the leader, alarms and load."
+          runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+      - alert: MetaStoreSlowDisk
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore"}[5m])) > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The p99 WAL sync latency of {{ $labels.instance }} is above 250 ms. Give it a faster or dedicated disk."
+          runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+      - alert: MetaStoreEventLoopBlocked
+        expr: metastore_event_loop_lag_seconds{job="metastore", quantile="0.99"} > 0.25
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The p99 event loop delay of {{ $labels.instance }} is above 250 ms. Give it more CPU or reduce the load."
+          runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+      - alert: MetaStoreQuotaFilling
+        expr: metastore_quota_used_ratio{job="metastore"} > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has used over 80% of its quota. Delete keys and compact."
+          runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
+      - alert: MetaStoreNoSpaceAlarm
+        expr: etcd_debugging_server_alarms{job="metastore", alarm_type="NOSPACE"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Member {{ $labels.server_id }} has exceeded its quota, and the cluster rejects writes. Free space and disarm the alarm."
+          runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
+      - alert: MetaStoreCorruptAlarm
+        expr: etcd_debugging_server_alarms{job="metastore", alarm_type="CORRUPT"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "The members have inconsistent data, and the cluster rejects writes. Replace the member that differs."
+          runbook_url: docs/operations/troubleshooting.md#members-have-inconsistent-data
+      - alert: MetaStoreHeapFilling
+        expr: metastore_heap_used_ratio{job="metastore"} > 0.85
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is close to its heap limit. Raise --max-old-space-size."
+          runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
+      - alert: MetaStoreMemoryFilling
+        expr: metastore_memory_used_ratio{job="metastore"} > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is close to its memory limit. Give it more memory."
+          runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
