@@ -11,6 +11,7 @@ export const commands: CommandTable = {
   "auth status": () => import("./commands/auth/status.ts"),
   batch: () => import("./commands/batch.ts"),
   bench: () => import("./commands/bench/index.ts"),
+  browse: () => import("./commands/browse/index.ts"),
   "cert init": () => import("./commands/cert/init.ts"),
   "cert status": () => import("./commands/cert/status.ts"),
   "cluster health": () => import("./commands/cluster/health.ts"),

@@ -22,6 +22,7 @@ import {
   type FaultAction,
   openDashboard,
   updateModel,
+  wholeStore,
 } from "../tui/index.ts";
 
 const membersMax = 9;
@@ -311,6 +312,8 @@ async function showDashboard(
   observer: ClusterObserver,
   isColored: boolean,
 ): Promise<void> {
+  const library = await import("../client/index.ts");
+  const client = library.connect({ endpoints: cluster.endpoints });
   await openDashboard({
     stdin: process.stdin as ReadStream,
     stdout: process.stdout as WriteStream,
@@ -320,5 +323,6 @@ async function showDashboard(
     sample: () => observer.sample(),
     moveLeader: (memberId) => observer.moveLeader(memberId),
     injectFault: (action, name) => injectFault(cluster, action, name),
-  });
+    browser: { client, library, ...wholeStore },
+  }).finally(() => client.destroy());
 }

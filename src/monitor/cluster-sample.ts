@@ -42,6 +42,7 @@ export interface MemberMetrics {
   readonly deletes: number | undefined;
   readonly keys: number | undefined;
   readonly compactRevision: number | undefined;
+  readonly leases: number | undefined;
   readonly watchers: number | undefined;
   readonly slowWatchers: number | undefined;
   readonly quotaBytes: number | undefined;

@@ -18,7 +18,9 @@ const causes: readonly (readonly [RegExp, string])[] = [
   [/ENOTFOUND|Name resolution failed/, "unknown host name"],
   [/EAI_AGAIN/, "host name not resolved"],
   [/ECONNRESET|reset the call|Connection dropped/, "connection closed"],
-  [/ETIMEDOUT|no connection within/, unconnectedText],
+  [/ETIMEDOUT|no connection within|connection attempt timed out|slow to accept/, unconnectedText],
+  // The client reports this when it gives up on a silent connection, as with a paused member.
+  [/the server stopped responding/, lateText],
   [/EHOSTUNREACH|ENETUNREACH/, "no route to the host"],
 ];
 const textLengthMax = 120;

@@ -35,6 +35,8 @@ const metricsIntervalMsMin = 900;
  * request to that member fails too.
  */
 const metricsRetryMs = 10_000;
+/** Interval between requests for the list of leases, which can be long. */
+const leasesIntervalMs = 10_000;
 
 /** Timeouts for polling a member, in milliseconds. */
 export interface PollTimeouts {
@@ -66,6 +68,8 @@ export class MemberPoller {
   #firstPolledAtMs: number | undefined;
   #metrics: MemberMetrics | undefined;
   #metricsDueMs = Number.NEGATIVE_INFINITY;
+  #leases: number | undefined;
+  #leasesDueMs = Number.NEGATIVE_INFINITY;
 
   /**
    * Creates the member's client, without connecting.
@@ -164,9 +168,26 @@ export class MemberPoller {
   async #requestMetrics(timeoutMs: number): Promise<MemberMetrics | undefined> {
     const nowMs = performance.now();
     if (nowMs < this.#metricsDueMs) return this.#metrics;
-    this.#metrics = await this.#requester.metrics(this.endpoints[0]!, timeoutMs);
+    const metrics = await this.#requester.metrics(this.endpoints[0]!, timeoutMs);
+    this.#metrics = metrics && { ...metrics, leases: metrics.leases ?? this.#listedLeases(timeoutMs) };
     this.#metricsDueMs = nowMs + (this.#metrics === undefined ? metricsRetryMs : metricsIntervalMsMin);
     return this.#metrics;
+  }
+
+  /**
+   * Returns the length of the last lease list, and requests a new list in the background if one is due. This is
+   * for etcd, which has no metric for the number of leases.
+   */
+  #listedLeases(timeoutMs: number): number | undefined {
+    if (performance.now() < this.#leasesDueMs) return this.#leases;
+    this.#leasesDueMs = performance.now() + leasesIntervalMs;
+    void this.client.leases
+      .list({ timeoutMs })
+      .catch(() => undefined)
+      .then((ids) => {
+        this.#leases = ids?.length;
+      });
+    return this.#leases;
   }
 }
 

@@ -11,6 +11,8 @@ export interface KeyPress {
   readonly escape: boolean;
   readonly backspace: boolean;
   readonly ctrl: boolean;
+  /** The name of a special key that has no flag. */
+  readonly name?: "left" | "right" | "pageUp" | "pageDown" | "home" | "end" | "tab" | undefined;
 }
 
 /**
@@ -44,6 +46,7 @@ export type ScreenEffect =
   | { readonly kind: "quit"; readonly isInterrupt: boolean }
   | { readonly kind: "suspend" }
   | { readonly kind: "repaint" }
+  | { readonly kind: "browse" }
   | { readonly kind: "moveLeader"; readonly targetId: string }
   | { readonly kind: "injectFault"; readonly action: FaultAction; readonly member: string };
 
@@ -58,10 +61,11 @@ export interface KeyOutcome {
   readonly effect: ScreenEffect | undefined;
 }
 
-/** Which optional actions the dashboard offers: moving the leader, and killing or pausing members. */
+/** Which optional actions the dashboard offers: moving the leader, killing or pausing members, and browsing keys. */
 export interface ScreenAbilities {
   readonly canMoveLeader: boolean;
   readonly canInjectFaults: boolean;
+  readonly canBrowse?: boolean;
 }
 
 /**
@@ -75,21 +79,24 @@ export function selectedMember(state: ScreenState, model: ClusterModel | undefin
 
 /**
  * Computes the dashboard's next state for a key press. Any action that the key triggers, such as quitting, is
- * returned for the caller to perform.
+ * returned for the caller to perform. A dialog that does not fit the terminal accepts only Esc.
  */
 export function press(
   state: ScreenState,
   key: KeyPress,
   model: ClusterModel | undefined,
   abilities: ScreenAbilities,
+  isDialogVisible = true,
 ): KeyOutcome {
   if (key.ctrl && key.input === "c") return withEffect(state, { kind: "quit", isInterrupt: true });
   if (key.ctrl && key.input === "z") return withEffect(state, { kind: "suspend" });
   if (key.ctrl && key.input === "l") return withEffect(state, { kind: "repaint" });
   if (key.ctrl) return withoutEffect(state);
+  if (!isDialogVisible && !key.escape) return withoutEffect(state);
   if (state.dialog !== undefined) return pressInDialog(state, state.dialog, key);
   if (key.input === "q") return withEffect(state, { kind: "quit", isInterrupt: false });
   const cleared = { ...state, notice: undefined };
+  if (key.name === "tab" && abilities.canBrowse) return withEffect(cleared, { kind: "browse" });
   if (key.up || key.input === "k") return withoutEffect(select(cleared, model, -1));
   if (key.down || key.input === "j") return withoutEffect(select(cleared, model, 1));
   if (key.input === "?") return withoutEffect({ ...cleared, view: state.view === "help" ? "main" : "help" });

@@ -3,15 +3,24 @@
 import type { ClusterModel } from "../monitor/index.ts";
 import { initialScreenState, type ScreenAbilities, type ScreenState } from "./screen-state.ts";
 
+import type { StyledLine } from "./styled-line.ts";
+
+export interface Size {
+  readonly columns: number;
+  readonly rows: number;
+}
+
 /** All the data needed to draw the dashboard once. */
 export interface ScreenView {
   readonly model: ClusterModel | undefined;
   readonly state: ScreenState;
-  readonly size: { readonly columns: number; readonly rows: number };
+  readonly size: Size;
   readonly now: { readonly atMs: number; readonly wallMs: number };
   /** Monotonic time of the next poll of the cluster, or undefined before the first poll. */
   readonly nextSampleAtMs: number | undefined;
   readonly abilities: ScreenAbilities;
+  /** The lines of the key browser while it is open. They replace everything below the header. */
+  readonly browser?: readonly StyledLine[] | undefined;
 }
 
 /**

@@ -1,8 +1,9 @@
 /** Lines of coloured text, and functions that measure and fit them in terminal columns. */
 
-import type { Tone } from "../monitor/index.ts";
+import { eastAsianWidth } from "get-east-asian-width";
+import type { Tone as MonitorTone } from "../monitor/index.ts";
 
-export type { Tone };
+export type Tone = MonitorTone | "selected";
 
 export interface Segment {
   readonly text: string;
@@ -20,23 +21,18 @@ export function toned(text: string, tone: Tone | undefined): Segment {
   return tone === undefined ? { text } : { text, tone };
 }
 
-const wide =
-  /[\u1100-\u115f\u2e80-\u303e\u3041-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Extended_Pictographic}/u;
-/** Arrows and other symbols that are counted as one column wide, even if they are also pictographs. */
-const narrow = /[\u2190-\u27bf]/u;
 const noWidth = /[\p{Mn}\p{Me}\u200b-\u200d]/u;
 
-/** Returns the width of a character in terminal columns. */
-function characterWidth(character: string): number {
-  if (character <= "\u00ff") return 1;
-  if (noWidth.test(character)) return 0;
-  return wide.test(character) && !narrow.test(character) ? 2 : 1;
+/** Returns the width of a Unicode code point in terminal columns. */
+export function characterWidth(codePoint: number): number {
+  if (codePoint <= 0xff) return 1;
+  return noWidth.test(String.fromCodePoint(codePoint)) ? 0 : eastAsianWidth(codePoint);
 }
 
 /** Returns the width of a text in terminal columns. */
 export function textWidth(text: string): number {
   let width = 0;
-  for (const character of text) width += characterWidth(character);
+  for (const character of text) width += characterWidth(character.codePointAt(0)!);
   return width;
 }
 
@@ -51,7 +47,7 @@ export function toWidth(text: string, width: number, align: "left" | "right" = "
   let kept = "";
   let used = 0;
   for (const character of text) {
-    const next = used + characterWidth(character);
+    const next = used + characterWidth(character.codePointAt(0)!);
     if (next > width - 1) break;
     kept += character;
     used = next;
@@ -84,4 +80,51 @@ export function spread(left: StyledLine, right: StyledLine, width: number): Styl
   const rightWidth = lineWidth(right);
   if (rightWidth >= width) return fitLine(right, width);
   return [...fitLine(left, width - rightWidth), ...right];
+}
+
+/** Returns the text if it fits in `width` columns, and otherwise an ellipsis followed by the end of the text. */
+export function tailOf(text: string, width: number): string {
+  if (textWidth(text) <= width) return text;
+  let kept = "";
+  let used = 1;
+  for (const character of [...text].reverse()) {
+    used += characterWidth(character.codePointAt(0)!);
+    if (used > width) break;
+    kept = character + kept;
+  }
+  return `…${kept}`;
+}
+
+/**
+ * Divides a line into rows of at most `width` columns, between words if possible. The rows after the first start
+ * with `indent` spaces, unless that would fill more than half of them.
+ */
+export function wrapLine(line: StyledLine, width: number, indent = 0): StyledLine[] {
+  if (lineWidth(line) <= width) return [line];
+  const margin = 2 * indent <= width ? indent : 0;
+  const rows: Segment[][] = [[]];
+  let used = 0;
+  const place = (piece: Segment): void => {
+    const row = rows.at(-1)!;
+    if (row.length > 0 && row.at(-1)!.tone === piece.tone)
+      row.push(toned(row.pop()!.text + piece.text, piece.tone));
+    else row.push(piece);
+    used += textWidth(piece.text);
+  };
+  for (const { text, tone } of line) {
+    for (const word of text.match(/ +|[^ ]+/g) ?? []) {
+      const isSpace = word.startsWith(" ");
+      for (const piece of isSpace || textWidth(word) <= width - margin ? [word] : word) {
+        if (isSpace) place(toned(piece.slice(0, Math.max(0, width - used)), tone));
+        else {
+          if (used > margin && used + textWidth(piece) > width) {
+            rows.push([{ text: " ".repeat(margin) }]);
+            used = margin;
+          }
+          place(toned(piece, tone));
+        }
+      }
+    }
+  }
+  return rows;
 }

@@ -1,7 +1,7 @@
 /** Presents the flat key space as a hierarchy, in which a separator divides keys into levels. */
 
 import type { MetaStoreClient } from "../../client/index.ts";
-import { type ByteString, keyAfter, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, EMPTY, keyAfter, OPEN_END, prefixEnd, toBytes } from "../../lib/bytes.ts";
 import type { Connected } from "../base-command.ts";
 import { toJsonField } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
@@ -14,6 +14,8 @@ const PAGE_KEYS_MAX = 1_000;
 export interface HierarchyEntry {
   readonly type: "key" | "prefix";
   readonly path: ByteString;
+  /** The revision of the last change. Only a key has one. */
+  readonly modRevision?: number;
 }
 
 /** The part of the key space to show. */
@@ -52,11 +54,13 @@ export class Hierarchy {
   /**
    * Yields the entries in key order. A request that ends inside a sub-prefix is followed by one that starts
    * after that sub-prefix, so at most one page of each sub-prefix is read.
+   *
+   * @param from - Keys that sort before this one are left out.
    */
-  async *entries(): AsyncGenerator<HierarchyEntry> {
+  async *entries(from: ByteString = EMPTY): AsyncGenerator<HierarchyEntry> {
     const { prefix, depth } = this.#levels;
     const whole = this.#library.prefix(toBytes(prefix));
-    let start = whole.start;
+    let start = from > whole.start ? from : whole.start;
     let limit = PAGE_KEYS_MIN;
     for (;;) {
       const range = new this.#library.KeyRange(start, whole.end);
@@ -67,7 +71,10 @@ export class Hierarchy {
       for (const { message } of page.kvs) {
         if (last?.type === "prefix" && message.key.startsWith(last.path)) continue;
         const folded = subPrefixesOf(message.key, this.#levels)[depth - 1];
-        last = folded === undefined ? { type: "key", path: message.key } : { type: "prefix", path: folded };
+        last =
+          folded === undefined
+            ? { type: "key", path: message.key, modRevision: message.modRevision }
+            : { type: "prefix", path: folded };
         count++;
         yield last;
       }

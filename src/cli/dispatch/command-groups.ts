@@ -3,7 +3,7 @@
 /** The heading of each group, and its commands and topics in the order in which they are listed. */
 export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   "READ AND WRITE KEYS": ["get", "put", "del", "edit", "txn", "batch"],
-  "BROWSE AND COPY": ["ls", "tree", "du", "export", "import", "mirror"],
+  "BROWSE AND COPY": ["browse", "ls", "tree", "du", "export", "import", "mirror"],
   "REVIEW AND UNDO CHANGES": ["history", "diff", "rollback"],
   "WATCH AND COORDINATE": ["watch", "wait", "lock", "elect", "lease"],
   "RUN SERVERS": ["serve", "playground", "gateway", "grpc-proxy"],

@@ -3,19 +3,17 @@
  * dashboard.
  */
 
-import { isatty, type ReadStream, type WriteStream } from "node:tty";
 import { Flags } from "@oclif/core";
 import type { Connected, Output } from "../../cli/index.ts";
 import { ConnectedCommand, ExitWith, exitCode, parseDuration, wantsColor } from "../../cli/index.ts";
-import type { MetaStoreError } from "../../client/index.ts";
 import { TIMER_MS_MAX } from "../../lib/clock.ts";
 import { UsageError } from "../../lib/errors.ts";
 import {
   type ClusterModel,
   ClusterObserver,
+  canShowDashboard,
   isHealthy,
-  type ObserverOptions,
-  openDashboard,
+  showDashboard,
   statusColumns,
   statusRecord,
   statusRow,
@@ -23,22 +21,11 @@ import {
 } from "../../tui/index.ts";
 
 const intervalMsMin = 200;
-/**
- * How long the dashboard waits for a member's response before it refreshes without that response, in
- * milliseconds. A shorter --timeout takes precedence.
- */
-const liveSampleWaitMsMax = 600;
-const liveTimeoutMsMax = 2_000;
-/**
- * How long the dashboard shows a member whose requests time out as slow, before showing it as unreachable.
- * This allows for delays on the dashboard's own host.
- */
-const liveGraceMs = 10_000;
 
 export default class ClusterStatus extends ConnectedCommand {
   static override summary = "Show the role, health, log position and size of every member.";
   static override description =
-    `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
+    `On a terminal, opens a live dashboard with members, throughput, latency, storage, alarms and events. Press Tab to browse the keys, ? for help and q to quit. In a pipe, or with --once or --output, prints the members once. With --watch, prints them at every interval.
 
 Members are discovered through --endpoints and then queried individually. LAG is the number of log entries that a member has yet to apply, compared with the most advanced member. METASTORE is the member's MetaStore release (- for etcd), ETCD API is the version of the API that it serves, and CLUSTER is the cluster version. FSYNC P99 and METASTORE require /metrics on the client address.
 
@@ -84,7 +71,7 @@ Exits with code 9 if some members are unhealthy, and with code 4 if none respond
     const connected = await this.connect(flags);
     if (isLive) {
       const isColored = !flags["no-color"] && wantsColor(true, process.env);
-      await showDashboard(connected, intervalMs, isColored);
+      await showDashboard(connected, { intervalMs, isColored });
     } else {
       if (flags.watch) await this.exitWhenPipeCloses();
       await print(connected, out, flags.watch ? intervalMs : undefined);
@@ -92,73 +79,12 @@ Exits with code 9 if some members are unhealthy, and with code 4 if none respond
   }
 }
 
-function canShowDashboard(): boolean {
-  const isDumb = process.env["TERM"] === "dumb";
-  // Accessing `process.stdin` would open it and make it non-blocking, which breaks other processes that read
-  // it if a signal kills this one.
-  return isatty(0) && process.stdout.isTTY === true && !isDumb;
-}
-
-function observe(
-  { library, options }: Connected,
-  limits: Pick<ObserverOptions, "sampleWaitMs" | "timeoutMs" | "graceMs">,
-): ClusterObserver {
-  return new ClusterObserver({ library, connect: options, ...limits });
-}
-
-async function showDashboard(connected: Connected, intervalMs: number, isColored: boolean): Promise<void> {
-  const timeoutMs = Math.min(connected.timeoutMs, liveTimeoutMsMax);
-  const sampleWaitMs = Math.min(timeoutMs, liveSampleWaitMsMax);
-  const observer = observe(connected, { sampleWaitMs, timeoutMs, graceMs: liveGraceMs });
-  let fatalError: Error | undefined;
-  void findFatalError(connected).then((error) => {
-    fatalError = error;
-  });
-  try {
-    const end = await openDashboard({
-      stdin: process.stdin as ReadStream,
-      stdout: process.stdout as WriteStream,
-      stderr: process.stderr,
-      isColored,
-      intervalMs,
-      sample: async () => {
-        const sample = await observer.sample();
-        if (fatalError !== undefined) throw fatalError;
-        return sample;
-      },
-      moveLeader: (memberId) => observer.moveLeader(memberId),
-    });
-    if (end.kind === "interrupt") throw new ExitWith(exitCode.interrupted);
-    // Re-raise the signal so that the parent sees the process die from it.
-    if (end.kind === "signal") process.kill(process.pid, end.signal);
-  } finally {
-    observer.close();
-  }
-}
-
-/**
- * Sends a test request to the cluster, and returns the error if it is permanent, such as a wrong password or
- * certificate. Returns undefined if the request succeeds, or if the cluster is merely unreachable and may
- * come up later.
- */
-async function findFatalError(connected: Connected): Promise<Error | undefined> {
-  try {
-    await connected.client.cluster.memberList({ serializable: true });
-    return undefined;
-  } catch (error) {
-    const { withDiagnosis } = await import("../../cli/errors/connection-diagnosis.ts");
-    const explained = await withDiagnosis(error as Error, connected);
-    const { code } = explained as MetaStoreError;
-    return code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED" ? undefined : explained;
-  }
-}
-
 /** Prints the members once, or repeatedly if `intervalMs` is set. */
 async function print(connected: Connected, out: Output, intervalMs: number | undefined): Promise<void> {
   // If no endpoint responds, report a single error instead of a table of failures.
   if (intervalMs === undefined) await connected.client.cluster.memberList({ serializable: true });
-  const { timeoutMs } = connected;
-  const observer = observe(connected, { sampleWaitMs: timeoutMs, timeoutMs });
+  const { library, options, timeoutMs } = connected;
+  const observer = new ClusterObserver({ library, connect: options, sampleWaitMs: timeoutMs, timeoutMs });
   try {
     for (let previous: ClusterModel | undefined; ; ) {
       const startedMs = performance.now();

@@ -25,6 +25,7 @@ export interface SpaceModel {
   readonly quotaBytes: number;
   readonly keys: number | undefined;
   readonly compactRevision: number | undefined;
+  readonly leases: number | undefined;
   readonly watchers: number | undefined;
   readonly slowWatchers: number | undefined;
 }

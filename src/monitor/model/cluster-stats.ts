@@ -104,6 +104,7 @@ export function spaceOf(
         : (greatest(metrics.map(({ quotaBytes }) => quotaBytes)) ?? 0),
     keys: greatest(metrics.map(({ keys }) => keys)),
     compactRevision: greatest(metrics.map(({ compactRevision }) => compactRevision)),
+    leases: greatest(metrics.map(({ leases }) => leases)),
     watchers: total(metrics.map(({ watchers }) => watchers)),
     slowWatchers: total(metrics.map(({ slowWatchers }) => slowWatchers)),
   };

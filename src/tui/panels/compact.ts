@@ -2,22 +2,21 @@
 
 import type { ClusterModel } from "../../monitor/index.ts";
 import { formatShortCount } from "../../monitor/index.ts";
+import { windowOf } from "../layout.ts";
 import { fitLine, type StyledLine, textWidth, toned, toWidth } from "../styled-line.ts";
 import { eventText } from "./events.ts";
-import { headerLine } from "./header.ts";
+import { messageLines } from "./footer.ts";
 import { roleLabel, stateLabel } from "./member-labels.ts";
 
 /**
- * Renders the dashboard for a small terminal window: a header, one line for each cluster member that fits,
+ * Renders the dashboard for a small terminal window: one line for each cluster member that fits,
  * and the latest event.
  */
 export function compactLines(
   model: ClusterModel | undefined,
   selectedId: string | undefined,
-  now: { readonly atMs: number; readonly wallMs: number },
   size: { readonly columns: number; readonly rows: number },
 ): StyledLine[] {
-  const header = headerLine(model, now, size.columns);
   const members = model?.members ?? [];
   const nameWidth = Math.min(12, Math.max(0, ...members.map(({ name }) => textWidth(name))));
   const rows = members.map((member): StyledLine => {
@@ -33,9 +32,10 @@ export function compactLines(
     ];
   });
   const last = model?.events[0];
-  const event: StyledLine[] = last === undefined ? [] : [[{ text: ` ${eventText(last)}`, tone: last.tone }]];
-  const memberRows = Math.max(0, size.rows - 1 - event.length);
-  return [header, ...rows.slice(0, memberRows), ...event]
-    .slice(0, size.rows)
-    .map((line) => fitLine(line, size.columns));
+  const event: StyledLine[] =
+    last === undefined ? [] : messageLines(toned(eventText(last), last.tone), size.columns);
+  const selected = members.findIndex(({ id }) => id === selectedId);
+  const { from, to } = windowOf(rows.length, size.rows, selected);
+  const lines = [...rows.slice(from, to), ...(rows.length + event.length <= size.rows ? event : [])];
+  return Array.from({ length: size.rows }, (_, row) => fitLine(lines[row] ?? [], size.columns));
 }

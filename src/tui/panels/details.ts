@@ -2,7 +2,7 @@
 
 import type { MemberModel, MemberStatus } from "../../monitor/index.ts";
 import { formatAge, formatCount, formatMs, formatSize, sparkline } from "../../monitor/index.ts";
-import { type Segment, type StyledLine, textWidth, toWidth } from "../styled-line.ts";
+import { type Segment, type StyledLine, textWidth, toWidth, wrapLine } from "../styled-line.ts";
 import { roleLabel, stateLabel } from "./member-labels.ts";
 
 const labelWidth = 14;
@@ -55,7 +55,7 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
     ),
   );
   for (const error of status?.errors ?? []) lines.push(field("error", { text: error, tone: "bad" }));
-  return lines;
+  return lines.flatMap((line) => wrapLine(line, width, labelWidth));
 }
 
 /** Formats the member's versions, adding the cluster version if it differs, as it does during an upgrade. */

@@ -1,10 +1,18 @@
 /** The panel of the terminal dashboard that opens when the user presses "?". */
 
 import type { ScreenAbilities } from "../screen-state.ts";
-import { plain, type StyledLine, toWidth } from "../styled-line.ts";
+import { type StyledLine, toWidth, wrapLine } from "../styled-line.ts";
+
+/** A key or a term, and its meaning. */
+export type Definition = readonly [term: string, meaning: string];
+
+const termWidth = 12;
 
 /** Renders the help view, which explains the keys and the terms on the dashboard. */
-export function helpLines({ canMoveLeader, canInjectFaults }: ScreenAbilities): StyledLine[] {
+export function helpLines(
+  { canMoveLeader, canInjectFaults, canBrowse }: ScreenAbilities,
+  width: number,
+): StyledLine[] {
   const keys: [string, string][] = [
     ["↑ ↓, k j", "select a member"],
     ["Enter", "show or hide details of the selected member"],
@@ -17,6 +25,7 @@ export function helpLines({ canMoveLeader, canInjectFaults }: ScreenAbilities): 
           ["p", "pause the selected member (SIGSTOP), or resume it"],
         ] as [string, string][])
       : []),
+    ...(canBrowse ? [["Tab", "switch between the cluster and the keys"] as [string, string]] : []),
     ["?", "show or hide this help"],
     ["Ctrl-L", "redraw the screen"],
     ["Ctrl-Z", "suspend"],
@@ -29,9 +38,11 @@ export function helpLines({ canMoveLeader, canInjectFaults }: ScreenAbilities): 
     ["SLOW", "fsync ≥ 100 ms, response ≥ 500 ms or lag, for 3 samples in a row"],
     ["n/m voters", "n of the m voting members respond and know a leader"],
   ];
-  const line = ([left, right]: [string, string]): StyledLine => [
-    { text: toWidth(left, 12), tone: "accent" },
-    { text: right },
-  ];
-  return [...keys.map(line), plain(""), ...terms.map(line)];
+  return definitionLines([...keys, ["", ""], ...terms], width);
+}
+
+export function definitionLines(definitions: readonly Definition[], width: number): StyledLine[] {
+  return definitions.flatMap(([term, meaning]) =>
+    wrapLine([{ text: toWidth(term, termWidth), tone: "accent" }, { text: meaning }], width, termWidth),
+  );
 }

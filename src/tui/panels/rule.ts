@@ -1,5 +1,6 @@
 /** Draws the borders of the dashboard's panels with box-drawing characters. */
 
+import type { Size } from "../screen-store.ts";
 import { fitLine, type StyledLine, textWidth } from "../styled-line.ts";
 
 export interface RuleSpec {
@@ -71,7 +72,7 @@ export function dividerColumns(widths: readonly number[]): number[] {
 }
 
 export function sideBySide(panels: readonly Panel[], rows: number): StyledLine[] {
-  return Array.from({ length: rows }, (_, row) => [
+  return Array.from({ length: Math.max(0, rows) }, (_, row) => [
     { text: "│", tone: "dim" as const },
     ...panels.flatMap(({ width, lines }) => [
       ...fitLine([{ text: " " }, ...(lines[row] ?? [])], width - 1),
@@ -89,4 +90,15 @@ export function divide(width: number, shares: readonly number[]): number[] {
   const inside = width - 1 - shares.length;
   const widths = shares.slice(0, -1).map((share) => Math.floor(inside * share));
   return [...widths, inside - widths.reduce((sum, part) => sum + part, 0)];
+}
+
+/** Draws one panel that fills an area. If its lines do not fit, the bottom border says so. */
+export function framed(title: string, lines: readonly StyledLine[], { columns, rows }: Size): StyledLine[] {
+  const border = (ends: RuleSpec["ends"], text: string): StyledLine =>
+    rule({ width: columns, ends, above: [], below: [], titles: text === "" ? [] : [{ at: 0, text }] });
+  return [
+    border(["┌", "┐"], title),
+    ...sideBySide([{ width: columns - 2, lines }], rows - 2),
+    border(["└", "┘"], lines.length > rows - 2 ? "enlarge the terminal for more" : ""),
+  ];
 }

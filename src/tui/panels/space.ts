@@ -1,21 +1,21 @@
 /** Renders the storage, data and alarm panels. */
 
 import type { ClusterModel } from "../../monitor/index.ts";
-import { bar, formatCount, formatSize } from "../../monitor/index.ts";
-import { plain, type StyledLine, type Tone } from "../styled-line.ts";
+import { bar, formatCount, formatShortCount, formatSize } from "../../monitor/index.ts";
+import { plain, type StyledLine, type Tone, wrapLine } from "../styled-line.ts";
 
 /** Fractions of the quota at which the usage bar turns yellow (warning) and red (bad). */
 const fullShareWarning = 0.8;
 const fullShareBad = 0.95;
 
 export function spaceLines({ space }: ClusterModel, width: number): StyledLine[] {
-  const { dbSizeBytes, inUseBytes, quotaBytes } = space;
-  const size = plain(`size ${formatSize(dbSizeBytes)}`);
-  const used = dbSizeBytes === 0 ? "" : ` (${Math.round((inUseBytes / dbSizeBytes) * 100)} %)`;
-  const inUse = plain(`in use ${formatSize(inUseBytes)}${used}`);
+  const { dbSizeBytes, inUseBytes, quotaBytes, compactRevision } = space;
+  const used = dbSizeBytes === 0 ? "" : `, ${Math.round((inUseBytes / dbSizeBytes) * 100)} % in use`;
+  const size = plain(`size ${formatSize(dbSizeBytes)}${used}`);
+  const compacted = plain(compactionText(compactRevision));
   // An unlimited quota is reported as the largest possible number.
   if (quotaBytes <= 0 || quotaBytes >= Number.MAX_SAFE_INTEGER) {
-    return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, inUse];
+    return [plain(quotaBytes <= 0 ? "quota unknown" : "no quota"), size, compacted];
   }
   const share = dbSizeBytes / quotaBytes;
   const percent = ` ${share > 0 && share < 0.01 ? "<1" : Math.round(share * 100)} %`;
@@ -24,7 +24,7 @@ export function spaceLines({ space }: ClusterModel, width: number): StyledLine[]
   return [
     [{ text: head }, { text: bar(share, barWidth), tone: toneOf(share) }, { text: percent }],
     size,
-    inUse,
+    compacted,
   ];
 }
 
@@ -33,27 +33,31 @@ function toneOf(share: number): Tone {
   return share >= fullShareWarning ? "warning" : "good";
 }
 
+function compactionText(compactRevision: number | undefined): string {
+  if (compactRevision === undefined) return "compacted -";
+  return compactRevision <= 0 ? "never compacted" : `compacted to ${formatCount(compactRevision)}`;
+}
+
 export function dataLines({ space }: ClusterModel): StyledLine[] {
-  const { keys, compactRevision, watchers, slowWatchers } = space;
-  const slow = slowWatchers === undefined || slowWatchers === 0 ? "" : ` (${formatCount(slowWatchers)} slow)`;
+  const { keys, leases, watchers, slowWatchers } = space;
+  const slow = slowWatchers ? `, ${formatShortCount(slowWatchers)} slow` : "";
+  const count = (value: number | undefined, format = formatCount) =>
+    value === undefined ? "-" : format(value);
   return [
-    plain(`keys ${keys === undefined ? "-" : formatCount(keys)}`),
-    plain(
-      compactRevision === undefined
-        ? "compacted -"
-        : compactRevision <= 0
-          ? "never compacted"
-          : `compacted to ${formatCount(compactRevision)}`,
-    ),
-    plain(`watchers ${watchers === undefined ? "-" : formatCount(watchers)}${slow}`),
+    plain(`keys ${count(keys)}`),
+    plain(`leases ${count(leases)}`),
+    plain(`watchers ${count(watchers, slow === "" ? formatCount : formatShortCount)}${slow}`),
   ];
 }
 
-export function alarmLines({ alarms }: ClusterModel, rows: number): StyledLine[] {
+/** Renders as many alarms as fit, followed by the number of the others. */
+export function alarmLines({ alarms }: ClusterModel, width: number, rows: number): StyledLine[] {
   if (alarms.length === 0) return [[{ text: "none", tone: "good" }]];
-  const shown = alarms.length <= rows ? alarms : alarms.slice(0, rows - 1);
-  const lines: StyledLine[] = shown.map((alarm) => [{ text: `✖ ${alarm}`, tone: "bad" }]);
-  return shown.length === alarms.length
-    ? lines
-    : [...lines, plain(`and ${alarms.length - shown.length} more`)];
+  for (let shown = Math.min(alarms.length, rows); ; shown--) {
+    const lines = alarms
+      .slice(0, shown)
+      .flatMap((alarm) => wrapLine([{ text: `✖ ${alarm}`, tone: "bad" }], width, 2));
+    if (shown < alarms.length) lines.push(plain(`and ${alarms.length - shown} more`));
+    if (lines.length <= rows || shown === 1) return lines;
+  }
 }

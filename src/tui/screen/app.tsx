@@ -9,6 +9,8 @@ import type { KeyPress } from "../screen-state.ts";
 import type { ScreenStore } from "../screen-store.ts";
 import { Screen } from "./screen.tsx";
 
+const names = ["pageUp", "pageDown", "home", "end", "tab"] as const;
+
 /** The dashboard's root React component. It renders the data in `store` and passes key presses to `onKey`. */
 export function App({
   store,
@@ -26,16 +28,22 @@ export function App({
       escape: key.escape,
       backspace: key.backspace || key.delete,
       ctrl: key.ctrl,
+      name: key.leftArrow
+        ? ("left" as const)
+        : key.rightArrow
+          ? ("right" as const)
+          : names.find((name) => key[name]),
     };
-    const isNamed = named.up || named.down || named.enter || named.escape || named.backspace || named.ctrl;
-    if (isNamed) onKey({ input, ...named });
+    const isNamed = Object.values(named).some(Boolean);
+    if (isNamed) onKey({ input: key.ctrl ? input : "", ...named });
     // Fast typing and pasting arrive as one string, so split it into separate key presses.
     else for (const character of input) onKey({ ...named, ...fromCharacter(character) });
   });
   return <Screen view={view} />;
 }
 
-function fromCharacter(character: string): Pick<KeyPress, "input" | "enter" | "backspace"> {
+function fromCharacter(character: string): Pick<KeyPress, "input" | "enter" | "backspace" | "name"> {
+  if (character === "\t") return { input: "", enter: false, backspace: false, name: "tab" };
   const isEnter = character === "\r" || character === "\n";
   const isBackspace = character === "\u007f" || character === "\b";
   return { input: isEnter || isBackspace ? "" : character, enter: isEnter, backspace: isBackspace };

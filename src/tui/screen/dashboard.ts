@@ -9,6 +9,8 @@ import type { ReadStream, WriteStream } from "node:tty";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { ClusterSample } from "../../monitor/index.ts";
 import { failureText, updateModel } from "../../monitor/index.ts";
+import { type BrowserOptions, KeyBrowser } from "../browser/key-browser.ts";
+import { clusterFooter } from "../panels/footer.ts";
 import { headerLine } from "../panels/header.ts";
 import { type FaultAction, type KeyPress, press, type ScreenEffect, settle } from "../screen-state.ts";
 import { ScreenStore } from "../screen-store.ts";
@@ -35,6 +37,10 @@ export interface DashboardOptions {
    * Resolves with a description of the result.
    */
   readonly injectFault?: (action: FaultAction, memberName: string) => Promise<string>;
+  /** The keys that the key browser shows. If absent, the dashboard has no key browser. */
+  readonly browser?: BrowserOptions;
+  /** Opens the key browser first, instead of the cluster screen. */
+  readonly startsInBrowser?: boolean;
 }
 
 /** Why the dashboard closed. */
@@ -80,6 +86,7 @@ class Dashboard {
   readonly #terminal: Terminal;
   readonly #store: ScreenStore;
   readonly #canvas: Canvas;
+  readonly #browser: KeyBrowser | undefined;
   readonly #end = createDeferred<DashboardExit>();
   readonly #undo: (() => void)[] = [];
   #isOver = false;
@@ -96,8 +103,16 @@ class Dashboard {
       abilities: {
         canMoveLeader: options.moveLeader !== undefined,
         canInjectFaults: options.injectFault !== undefined,
+        canBrowse: options.browser !== undefined,
       },
     });
+    this.#browser =
+      options.browser &&
+      new KeyBrowser(options.browser, {
+        size: () => ({ columns: this.#terminal.size.columns, rows: this.#terminal.size.rows - 1 }),
+        onChange: () => this.#drawBrowser(),
+        onError: this.#end.reject,
+      });
   }
 
   async run(): Promise<DashboardExit> {
@@ -111,6 +126,7 @@ class Dashboard {
         .map(({ text }) => text)
         .join(""),
     );
+    if (this.#options.startsInBrowser) this.#runEffect({ kind: "browse" });
     const polling = this.#poll();
     // Avoid an unhandled rejection if polling fails while Ink is being imported. `Promise.race` reports the
     // error afterwards.
@@ -128,6 +144,7 @@ class Dashboard {
 
   close(): void {
     this.#isOver = true;
+    this.#browser?.close();
     this.#wake?.();
     for (const undo of this.#undo.reverse()) undo();
     this.#terminal.leave();
@@ -149,6 +166,7 @@ class Dashboard {
     this.#on(stdout, "resize", () => {
       this.#terminal.clear();
       this.#store.set({ size: this.#terminal.size, now: nowOf() });
+      this.#drawBrowser();
     });
     for (const signal of fatalSignals.filter((name) => name in constants.signals)) {
       this.#on(process, signal, () => this.#end.resolve({ kind: "signal", signal }));
@@ -190,7 +208,7 @@ class Dashboard {
 
   #pause(durationMs: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, durationMs);
+      const timer = setTimeout(resolve, Math.max(0, durationMs));
       this.#wake = () => {
         clearTimeout(timer);
         resolve();
@@ -199,10 +217,26 @@ class Dashboard {
   }
 
   #press(key: KeyPress): void {
-    const { state, model, abilities } = this.#store.get();
-    const outcome = press(state, key, model, abilities);
+    if (this.#browser?.isOpen && !key.ctrl) {
+      this.#pressInBrowser(this.#browser, key);
+      return;
+    }
+    const view = this.#store.get();
+    const outcome = press(view.state, key, view.model, view.abilities, clusterFooter(view).isVisible);
     this.#store.set({ state: outcome.state, now: nowOf() });
     if (outcome.effect !== undefined) this.#runEffect(outcome.effect);
+  }
+
+  #pressInBrowser(browser: KeyBrowser, key: KeyPress): void {
+    const action = browser.press(key);
+    if (action === "quit") this.#end.resolve({ kind: "quit" });
+    if (action !== "showCluster") return;
+    browser.close();
+    this.#store.set({ browser: undefined });
+  }
+
+  #drawBrowser(): void {
+    if (this.#browser?.isOpen) this.#store.set({ browser: this.#browser.frame().lines });
   }
 
   #runEffect(effect: ScreenEffect): void {
@@ -216,6 +250,10 @@ class Dashboard {
         return;
       case "repaint":
         this.#terminal.repaint();
+        return;
+      case "browse":
+        this.#browser!.open();
+        this.#drawBrowser();
         return;
       case "moveLeader":
         this.#report(this.#options.moveLeader!(effect.targetId).then(() => "leadership transferred"));

@@ -1,17 +1,18 @@
 /** Renders styled lines as Ink components. */
 
-import { Box, Text, type TextProps } from "ink";
+import chalk from "chalk";
+import { Box, Transform } from "ink";
 import type { StyledLine, Tone } from "../styled-line.ts";
 
-const styles: Record<Tone, TextProps> = {
-  good: { color: "green" },
-  warning: { color: "yellow" },
-  bad: { color: "red" },
-  dim: { dimColor: true },
-  accent: { color: "cyan" },
-  title: { bold: true },
+const styles: Record<Tone, (text: string) => string> = {
+  good: chalk.green,
+  warning: chalk.yellow,
+  bad: chalk.red,
+  dim: chalk.dim,
+  accent: chalk.cyan,
+  title: chalk.bold,
+  selected: chalk.inverse,
 };
-const staleStyle: TextProps = { dimColor: true };
 
 /**
  * Renders lines of text one below the other. If `isStale` is set, all text is grey to show that the data is
@@ -34,15 +35,11 @@ export function Lines({
   );
 }
 
+/**
+ * Renders a line that already fits the terminal. Ink caches every text that it measures and never evicts one, so
+ * Ink measures a constant placeholder here, which the line then replaces.
+ */
 function Line({ line, isStale }: { readonly line: StyledLine; readonly isStale: boolean }) {
-  return (
-    <Text wrap="truncate-end">
-      {line.map(({ text, tone }, at) => (
-        // biome-ignore lint/suspicious/noArrayIndexKey: a piece of a line is its position
-        <Text key={at} {...(isStale ? staleStyle : tone === undefined ? {} : styles[tone])}>
-          {text}
-        </Text>
-      ))}
-    </Text>
-  );
+  const styled = line.map(({ text, tone }) => (isStale ? styles.dim : tone ? styles[tone] : String)(text));
+  return <Transform transform={() => styled.join("")}>-</Transform>;
 }

@@ -1,40 +1,62 @@
 /** The React components that arrange the dashboard's panels. */
 
 import { Box } from "ink";
-import { formatAge } from "../../monitor/index.ts";
 import { type Layout, layoutOf, windowOf } from "../layout.ts";
 import { latencyLines, memberChartLines, throughputLines } from "../panels/charts.ts";
 import { compactLines } from "../panels/compact.ts";
 import { detailLines } from "../panels/details.ts";
-import { dialogLines } from "../panels/dialog.ts";
 import { eventLines } from "../panels/events.ts";
-import { footerLine } from "../panels/footer.ts";
+import { clusterFooter } from "../panels/footer.ts";
 import { headerLine } from "../panels/header.ts";
 import { helpLines } from "../panels/help.ts";
 import { memberTable } from "../panels/member-table.ts";
-import { divide, dividerColumns, rule, sideBySide } from "../panels/rule.ts";
+import { divide, dividerColumns, framed, rule, sideBySide } from "../panels/rule.ts";
 import { alarmLines, dataLines, spaceLines } from "../panels/space.ts";
 import { selectedMember } from "../screen-state.ts";
-import type { ScreenView } from "../screen-store.ts";
-import { plain, type Segment, type StyledLine } from "../styled-line.ts";
+import type { ScreenView, Size } from "../screen-store.ts";
+import { plain, type StyledLine } from "../styled-line.ts";
 import { Lines } from "./line.tsx";
 
 /** Renders one frame of the dashboard. */
 export function Screen({ view }: { readonly view: ScreenView }) {
-  const { model, state, size, now, abilities } = view;
-  const layout = layoutOf(size.columns, size.rows, model?.members.length ?? 0);
-  const isStale = model?.failure !== undefined;
-  const selectedId = selectedMember(state, model)?.id;
-  if (layout.kind === "compact") {
-    return <Lines lines={compactLines(model, selectedId, now, layout)} isStale={isStale} />;
-  }
+  const { model, size, now, browser } = view;
+  const [columns, rows] = [Math.max(1, size.columns), Math.max(1, size.rows)];
+  const footer = browser === undefined ? clusterFooter(view).lines.slice(0, rows - 1) : [];
+  const area = { columns, rows: rows - 1 - footer.length };
   return (
-    <Box flexDirection="column" width={layout.columns} height={layout.rows} overflow="hidden">
-      <Lines lines={[headerLine(model, now, layout.columns)]} isStale={false} />
-      <Members view={view} layout={layout} isStale={isStale} />
-      <Body view={view} layout={layout} isStale={isStale} />
-      <Lines lines={[footerLine(message(view), abilities, layout.columns)]} isStale={false} />
+    <Box flexDirection="column" width={columns} height={rows} overflow="hidden">
+      <Lines lines={[headerLine(model, now, columns)]} isStale={false} />
+      {browser === undefined ? (
+        <Cluster view={view} area={area} />
+      ) : (
+        <Lines lines={browser} isStale={false} />
+      )}
+      <Lines lines={footer} isStale={false} />
     </Box>
+  );
+}
+
+/** Renders the area between the header and the footer: the overview, the help or a member's details. */
+function Cluster({ view, area }: { readonly view: ScreenView; readonly area: Size }) {
+  const { model, state, now, abilities } = view;
+  const isStale = model?.failure !== undefined;
+  const member = selectedMember(state, model);
+  const inside = area.columns - 4;
+  if (state.view === "help") {
+    return <Lines lines={framed("Help", helpLines(abilities, inside), area)} isStale={false} />;
+  }
+  if (state.view === "details" && member !== undefined) {
+    return <Lines lines={framed("Member", detailLines(member, now.atMs, inside), area)} isStale={isStale} />;
+  }
+  // The layout counts one row for the header and one for the footer.
+  const layout = layoutOf(area.columns, area.rows + 2, model?.members.length ?? 0);
+  if (layout.kind === "compact")
+    return <Lines lines={compactLines(model, member?.id, area)} isStale={isStale} />;
+  return (
+    <>
+      <Members view={view} layout={layout} isStale={isStale} />
+      <Overview view={view} layout={layout} isStale={isStale} />
+    </>
   );
 }
 
@@ -69,31 +91,12 @@ function Members({ view, layout, isStale }: PartProps) {
   );
 }
 
-/** Renders the area below the member table: the overview, the help or a member's details. */
-function Body(props: PartProps) {
-  const { view, layout, isStale } = props;
-  const { model, state, now, abilities } = view;
-  const member = selectedMember(state, model);
-  const rows = layout.rows - layout.memberRows - 6;
-  const inside = layout.columns - 4;
-  if (state.view === "help") {
-    return <Lines lines={onePanel(layout.columns, "Help", helpLines(abilities), rows)} isStale={false} />;
-  }
-  if (state.view === "details" && member !== undefined) {
-    const details = detailLines(member, now.atMs, inside);
-    return (
-      <Lines lines={onePanel(layout.columns, `Member ${member.name}`, details, rows)} isStale={isStale} />
-    );
-  }
-  return <Overview {...props} />;
-}
-
 function Overview({ view, layout, isStale }: PartProps) {
-  const { model, state } = view;
+  const { model } = view;
   const { columns } = layout;
   const inside = columns - 4;
   const charts = divide(columns, [0.52, 0.48]);
-  const spaces = divide(columns, [0.4, 0.33, 0.27]);
+  const spaces = divide(columns, [0.37, 0.39, 0.24]);
   const chartLines =
     model === undefined
       ? []
@@ -107,15 +110,12 @@ function Overview({ view, layout, isStale }: PartProps) {
       : [
           { width: spaces[0]!, lines: spaceLines(model, spaces[0]! - 2) },
           { width: spaces[1]!, lines: dataLines(model) },
-          { width: spaces[2]!, lines: alarmLines(model, layout.spaceRows) },
+          { width: spaces[2]!, lines: alarmLines(model, spaces[2]! - 2, layout.spaceRows) },
         ];
   const chartDividers = dividerColumns(charts);
   const spaceDividers = dividerColumns(spaces);
   const memberCharts = model === undefined ? [] : memberChartLines(model.members, inside);
-  const { dialog } = state;
-  const events =
-    dialog === undefined ? eventLines(model?.events ?? [], layout.eventRows) : dialogLines(dialog, model);
-  const eventTitle = dialog === undefined ? "Events" : "Move leader";
+  const events = eventLines(model?.events ?? [], inside, layout.eventRows);
   const hasMemberCharts = layout.memberChartRows > 0;
   return (
     <>
@@ -156,7 +156,7 @@ function Overview({ view, layout, isStale }: PartProps) {
       <Lines
         isStale={false}
         lines={[
-          middleRule(columns, eventTitle, hasMemberCharts ? [] : spaceDividers),
+          middleRule(columns, "Events", hasMemberCharts ? [] : spaceDividers),
           ...sideBySide([{ width: columns - 2, lines: events }], layout.eventRows),
           bottomRule(columns),
         ]}
@@ -169,14 +169,6 @@ function blankIfNone<P>(panels: readonly P[], widths: readonly number[]) {
   return panels.length > 0 ? panels : widths.map((width) => ({ width, lines: [] }));
 }
 
-function onePanel(columns: number, title: string, lines: readonly StyledLine[], rows: number): StyledLine[] {
-  return [
-    middleRule(columns, title, []),
-    ...sideBySide([{ width: columns - 2, lines }], rows),
-    bottomRule(columns),
-  ];
-}
-
 function topRule(width: number, title: string): StyledLine {
   return rule({ width, ends: ["┌", "┐"], above: [], below: [], titles: [{ at: 0, text: title }] });
 }
@@ -187,17 +179,4 @@ function middleRule(width: number, title: string, above: readonly number[]): Sty
 
 function bottomRule(width: number): StyledLine {
   return rule({ width, ends: ["└", "┘"], above: [], below: [], titles: [] });
-}
-
-/**
- * Returns the message that the dashboard's footer shows instead of the keyboard shortcuts. It says why no
- * member responds, or gives the outcome of the user's last action.
- */
-function message({ model, state, now, nextSampleAtMs }: ScreenView): Segment | undefined {
-  if (model?.failure !== undefined) {
-    const left = nextSampleAtMs === undefined ? 0 : nextSampleAtMs - now.atMs;
-    const next = left < 500 ? "retrying now" : `retrying in ${formatAge(left)}`;
-    return { text: `${model.failure}; ${next}; q quits`, tone: "bad" };
-  }
-  return state.notice === undefined ? undefined : { text: state.notice, tone: "accent" };
 }

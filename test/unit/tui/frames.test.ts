@@ -53,6 +53,8 @@ function frame(
   return drawn;
 }
 
+const words = (drawn: string): string => drawn.replace(/\s+/g, " ");
+
 /** Compares a frame with the recorded one. Set METASTORE_WRITE_FRAMES=1 to record it again. */
 function matches(name: string, drawn: string): void {
   const path = join(folder, `${name}.txt`);
@@ -142,6 +144,31 @@ describe("The dashboard's Screen", () => {
     matches("help-80x24", show({ view: "help" }));
     const dialog = { targetId: "a2", targetName: "n2", typed: "n", error: "type n2 to confirm" };
     matches("dialog-80x24", show({ dialog: { ...dialog, phase: "typing" } }));
+  });
+
+  it("shows a dialog on a small terminal, and asks for a larger one if it does not fit", () => {
+    const dialog = { targetId: "a2", targetName: "n2", typed: "n", error: undefined, phase: "typing" } as const;
+    const state = { ...initialScreenState, dialog };
+    assert.match(words(frame(busy(), 40, 8, { state })), /Type n2 and press Enter; Esc cancels\. > n█/);
+    assert.match(words(frame(busy(), 20, 4, { state })), /Enlarge the terminal, or press Esc/);
+  });
+
+  it("cuts off no text at 80 columns, even with long events, alarms, URLs and messages", () => {
+    const long = `${"a long explanation ".repeat(7)}end`;
+    const errors = ["memberID:1311768467463790320 alarm:NOSPACE", long];
+    const clientUrls = [1, 2, 3].map((at) => `https://member-${at}.metastore.example.internal:2379`);
+    const counts = metrics({ watchers: 1_234_567, slowWatchers: 12_345, compactRevision: 1_234_567_890 });
+    const troubled = modelOf([member(1, { clientUrls, status: status({ errors }), metrics: counts })]);
+    const abilities = { canMoveLeader: true, canInjectFaults: true, canBrowse: true };
+    for (const model of [busy(), troubled, modelOf(healthy, [member(1), silent(2, long)])]) {
+      for (const view of ["main", "help", "details"] as const) {
+        for (const notice of [undefined, long]) {
+          const drawn = frame(model, 80, 24, { abilities, state: { ...initialScreenState, view, notice } });
+          assert.doesNotMatch(drawn, /…|enlarge/);
+          assert.match(drawn.trimEnd(), notice === undefined ? /q quit$/ : /end$/);
+        }
+      }
+    }
   });
 
   it("offers to kill and pause members only in a playground cluster", () => {

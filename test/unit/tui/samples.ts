@@ -54,6 +54,7 @@ export function metrics(change: Partial<MemberMetrics> = {}): MemberMetrics {
     deletes: 10,
     keys: 182_004,
     compactRevision: 1_270_000,
+    leases: 96,
     watchers: 437,
     slowWatchers: 1,
     quotaBytes: 2_147_483_648,

@@ -1,0 +1,201 @@
+/** Runs the key browser: holds its state, sends its requests, and discards responses that are out of date. */
+
+import type { MetaStoreError } from "../../client/index.ts";
+import { failureText } from "../../monitor/index.ts";
+import type { KeyPress } from "../screen-state.ts";
+import type { Size } from "../screen-store.ts";
+import { toned } from "../styled-line.ts";
+import { browserFrame, type Frame } from "./frame.ts";
+import { pressInBrowser } from "./keys.ts";
+import { Refresher } from "./refresher.ts";
+import { commitWrite, readContent, readVersion, searchKeys } from "./requests.ts";
+import { type BrowserState, initialBrowserState, isSameRow, selectedRow, type Write } from "./state.ts";
+import { mergeSlice, readSlice, type TreeSource } from "./tree.ts";
+import { ValuePaneCache } from "./value-pane.ts";
+
+/** The user can step back to this many newer changes. Beyond them, the browser returns to the current value. */
+const newerChangesMax = 10_000;
+
+export interface BrowserOptions extends TreeSource {
+  readonly canWrite: boolean;
+}
+
+/** The screen that shows the browser. */
+export interface BrowserHost {
+  size(): Size;
+  onChange(): void;
+  /** Receives errors that are not failed requests. */
+  onError(error: unknown): void;
+}
+
+export class KeyBrowser {
+  readonly #options: BrowserOptions;
+  readonly #host: BrowserHost;
+  readonly #panes = new ValuePaneCache();
+  readonly #tree: Refresher;
+  readonly #content: Refresher;
+  #state: BrowserState;
+  #isOpen = false;
+  /** Counts the searches, so that a search can tell that a later one has replaced it. */
+  #searches = 0;
+
+  constructor(options: BrowserOptions, host: BrowserHost) {
+    this.#options = options;
+    this.#host = host;
+    this.#state = initialBrowserState(options.root, options.canWrite);
+    this.#tree = new Refresher(() => this.#readTree(), host.onError);
+    this.#content = new Refresher(() => this.#readContent(), host.onError);
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  /** Starts to read and refresh what the browser shows. */
+  open(): void {
+    this.#isOpen = true;
+    this.#tree.refresh();
+    this.#content.refresh();
+  }
+
+  /** Stops refreshing and searching. The state is kept for the next `open`. */
+  close(): void {
+    this.#isOpen = false;
+    this.#tree.stop();
+    this.#content.stop();
+    this.#searches++;
+    const { search } = this.#state;
+    if (search !== undefined) this.#set({ search: { ...search, isRunning: false } });
+  }
+
+  frame(): Frame {
+    return browserFrame(this.#state, this.#host.size(), this.#panes, performance.now());
+  }
+
+  /** Handles a key press. Returns the action that the host must perform, if any. */
+  press(key: KeyPress): "quit" | "showCluster" | undefined {
+    const { tree } = this.#state;
+    const { effect, ...change } = pressInBrowser(this.#state, key, this.frame());
+    this.#set(change);
+    if (this.#state.tree !== tree) this.#tree.refresh();
+    switch (effect?.kind) {
+      case "search":
+        this.#search(effect.text).catch(this.#host.onError);
+        return undefined;
+      case "older":
+      case "newer":
+        this.#step(effect.kind).catch(this.#host.onError);
+        return undefined;
+      case "write":
+        this.#write(effect.write).catch(this.#host.onError);
+        return undefined;
+      default:
+        return effect?.kind;
+    }
+  }
+
+  #set(change: Partial<BrowserState>): void {
+    const selected = selectedRow(this.#state);
+    this.#state = { ...this.#state, ...change };
+    if (!isSameRow(selected, selectedRow(this.#state))) {
+      this.#state = {
+        ...this.#state,
+        history: undefined,
+        contentError: undefined,
+        format: undefined,
+        scroll: 0,
+      };
+      if (this.#isOpen) this.#content.refresh();
+    }
+    this.#host.onChange();
+  }
+
+  /** Returns `error` if it is a failed request, and throws it otherwise. */
+  #failure(error: unknown): MetaStoreError {
+    if (error instanceof this.#options.library.MetaStoreError) return error;
+    throw error;
+  }
+
+  async #readTree(): Promise<void> {
+    const asked = this.#state.tree;
+    try {
+      const slice = await readSlice(this.#options, asked, Math.max(10, this.#host.size().rows));
+      const { tree } = this.#state;
+      // The key press that made the slice useless has already requested the next one.
+      if (tree.expanded !== asked.expanded || tree.hasStart !== asked.hasStart) return;
+      this.#set({ tree: mergeSlice(tree, slice, performance.now()) ?? tree, treeError: undefined });
+    } catch (error) {
+      const treeError = this.#failure(error);
+      // A compaction between two requests of one read is harmless, because the next read uses a new revision.
+      if (treeError.etcdCode !== "compacted") this.#set({ treeError });
+    }
+  }
+
+  async #readContent(): Promise<void> {
+    const row = selectedRow(this.#state);
+    if (row === undefined) return;
+    const change = await readContent(this.#options, row, this.#state.content).then(
+      (content) => ({ content, contentError: undefined }),
+      (error) => ({ contentError: this.#failure(error) }),
+    );
+    if (isSameRow(row, selectedRow(this.#state))) this.#set(change);
+  }
+
+  async #search(text: string): Promise<void> {
+    const id = ++this.#searches;
+    const current = () => (id === this.#searches ? this.#state.search : undefined);
+    const search = { text, rows: [], cursor: 0, hasMore: true, scannedKeys: 0, isRunning: true };
+    this.#set({ search, focus: "list" });
+    try {
+      for await (const results of searchKeys(this.#options, text)) {
+        const shown = current();
+        if (shown === undefined) return;
+        this.#set({ search: { ...shown, ...results } });
+      }
+    } catch (error) {
+      const notice = toned(`The search failed: ${failureText(this.#failure(error))}.`, "bad");
+      const shown = current();
+      if (shown !== undefined) this.#set({ search: { ...shown, isRunning: false }, notice });
+    }
+  }
+
+  async #step(direction: "older" | "newer"): Promise<void> {
+    const from = this.#state.history;
+    if (from?.isLoading) return;
+    const { version, newer = [] } = from ?? {};
+    if (direction === "newer" && newer.length === 0) return this.#set({ history: undefined, scroll: 0 });
+    const revision = direction === "newer" ? newer.at(-1)! : (version?.change.revision ?? 1) - 1;
+    const loading = { version, newer, isLoading: true };
+    this.#set({ history: loading, ...(from === undefined ? { format: undefined } : {}) });
+    const found = await readVersion(this.#options, selectedRow(this.#state)!.path, revision).catch(
+      (error) => `Cannot read the history: ${failureText(this.#failure(error))}.`,
+    );
+    if (this.#state.history !== loading) return;
+    if (typeof found === "string") {
+      const texts: Record<string, string> = {
+        none: "The key has no older change.",
+        compacted: `The ${direction} changes are unavailable, because the history has been compacted.`,
+      };
+      return this.#set({ history: from, notice: toned(texts[found] ?? found, "warning") });
+    }
+    const passed = version === undefined ? [] : [...newer, version.readRevision].slice(-newerChangesMax);
+    const history = {
+      version: found,
+      newer: direction === "older" ? passed : newer.slice(0, -1),
+      isLoading: false,
+    };
+    this.#set({ history, scroll: 0 });
+  }
+
+  async #write(write: Write): Promise<void> {
+    this.#set({ isWriting: true, notice: toned("Writing.", "dim") });
+    const notice = await commitWrite(this.#options, write).catch((error) => {
+      const failure = this.#failure(error);
+      const outcome =
+        failure.outcome === "unknown" ? "The write may or may not have been applied" : "Nothing was written";
+      return toned(`${outcome}: ${failureText(failure)}.`, "bad");
+    });
+    this.#set({ isWriting: false, notice, history: undefined, scroll: 0 });
+    if (this.#isOpen) this.open();
+  }
+}

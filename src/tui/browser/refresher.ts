@@ -1,0 +1,46 @@
+/** Repeats a read of the key browser, with one run in flight at a time. */
+
+const intervalMs = 500;
+/** The pause after a run is at least this multiple of the run's duration, which limits the load on the server. */
+const pauseFactor = 4;
+const pauseMsMax = 5_000;
+
+export class Refresher {
+  readonly #read: () => Promise<void>;
+  readonly #onError: (error: unknown) => void;
+  #timer: NodeJS.Timeout | undefined;
+  #isRunning = false;
+  #isDue = false;
+  #isStopped = true;
+
+  constructor(read: () => Promise<void>, onError: (error: unknown) => void) {
+    this.#read = read;
+    this.#onError = onError;
+  }
+
+  /** Reads now, or as soon as the run in flight ends, and then periodically. */
+  refresh(): void {
+    clearTimeout(this.#timer);
+    this.#isStopped = false;
+    this.#isDue = true;
+    if (!this.#isRunning) this.#run().catch(this.#onError);
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+    this.#isStopped = true;
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    let startedMs = 0;
+    while (this.#isDue && !this.#isStopped) {
+      this.#isDue = false;
+      startedMs = performance.now();
+      await this.#read();
+    }
+    this.#isRunning = false;
+    const pauseMs = Math.min(pauseMsMax, Math.max(intervalMs, pauseFactor * (performance.now() - startedMs)));
+    if (!this.#isStopped) this.#timer = setTimeout(() => this.refresh(), pauseMs);
+  }
+}

@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import * as library from "../../../src/client/index.ts";
+import { ClusterObserver } from "../../../src/monitor/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { PseudoTerminal } from "../../unit/tui/pty.ts";
+import { buildCli } from "../support/cli-build.ts";
+import { cleanUp, metastore, startTestServer, type TestServer, temporaryFolder } from "../support/cli-process.ts";
+
+/**
+ * A preload script that reports negative timer delays on every Node version. It also makes the monotonic clock
+ * advance with each reading, so that every poll ends after the next one was due.
+ */
+const timerSpy = `
+const [setTimer, now] = [setTimeout, performance.now.bind(performance)];
+let readings = 0;
+performance.now = () => now() + 100 * readings++;
+globalThis.setTimeout = (callback, delayMs, ...rest) => {
+  if (delayMs < 0) process.emitWarning("negative delay");
+  return setTimer(callback, delayMs, ...rest);
+};`;
+
+describe("metastore browse", function () {
+  this.timeout(120_000);
+  let server: TestServer;
+  let program: string;
+  let terminal: PseudoTerminal | undefined;
+
+  before(async function () {
+    skipIf(this, !PseudoTerminal.isPossible && "requires python3 to create a pseudo-terminal");
+    program = join(await buildCli(), "bin/run.js");
+    server = await startTestServer();
+  });
+  afterEach(() => terminal?.kill());
+  after(cleanUp);
+
+  it("shows a value and the lease count, and exits without a warning or a negative timer delay", async () => {
+    await metastore(["put", "greeting", "hello", "--ttl", "600", "--endpoints", server.endpoint]);
+    const spy = join(temporaryFolder(), "spy.cjs");
+    writeFileSync(spy, timerSpy);
+    terminal = PseudoTerminal.run([process.execPath, "-r", spy, program, "browse", "--endpoints", server.endpoint]);
+    await terminal.shows("hello", 0, 60_000);
+    terminal.type("\t");
+    await terminal.shows("leases 1", 0, 60_000);
+    terminal.type("q");
+    const { code, output, areModesSame } = await terminal.end();
+    assert.deepEqual([code, areModesSame], [0, true]);
+    assert.doesNotMatch(output, /Warning/);
+  });
+
+  it("rejects --write in a read-only context, even with --force-write", async () => {
+    const env = { METASTORE_CONFIG: join(temporaryFolder(), "config.yaml") };
+    const contexts = { prod: { endpoints: [server.endpoint], readOnly: true } };
+    writeFileSync(env.METASTORE_CONFIG, JSON.stringify({ current: "prod", contexts }), { mode: 0o600 });
+    terminal = PseudoTerminal.run([process.execPath, program, "browse", "--write", "--force-write"], { env });
+    const { code, output } = await terminal.end();
+    assert.equal(code, 2);
+    assert.match(output, /--write is not allowed in a read-only context/);
+  });
+
+  it("names the alternatives if there is no terminal", async () => {
+    const { exitCode: code, stderr } = await metastore(["browse"]);
+    assert.equal(code, 2);
+    assert.match(stderr, /requires a terminal[\s\S]*metastore ls/);
+  });
+
+  it("keeps the grace period of a paused member after the client drops its connection", async () => {
+    const timeouts = { sampleWaitMs: 60_000, timeoutMs: 60_000, graceMs: 600_000 };
+    const observer = new ClusterObserver({ library, connect: { endpoints: server.endpoint }, ...timeouts });
+    try {
+      await observer.sample();
+      server.process.kill("SIGSTOP");
+      const [member] = (await observer.sample()).members;
+      assert.deepEqual([member?.status, member?.isLate], [undefined, true], member?.failure);
+    } finally {
+      server.process.kill("SIGCONT");
+      observer.close();
+    }
+  });
+});
