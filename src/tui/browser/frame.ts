@@ -58,7 +58,9 @@ export function browserFrame(state: BrowserState, size: Size, panes: ValuePaneCa
           ...(isStale ? inside.map((line) => line.map(({ text }) => toned(text, "dim"))) : inside),
           rule({ width: columns, ends: ["└", "┘"], above: dividers, below: [], titles: labels("status") }),
         ];
-  const lines = [...body.slice(0, Math.max(0, size.rows - footer.length)), ...footer].slice(0, size.rows);
+  const lines = [...body.slice(0, Math.max(0, size.rows - footer.length)), ...footer]
+    .slice(0, size.rows)
+    .map((line) => fitLine(line, columns));
   return { lines, listRows, bodyRows: value.bodyRows, pane, isPromptVisible: prompt.isVisible };
 }
 
@@ -109,7 +111,7 @@ function rowLine(
   const isChanged = row.changedAtMs !== undefined && nowMs - row.changedAtMs < changedMs;
   const mark = row.isDeleted ? toned(" ✖", "bad") : toned(isChanged ? " ●" : "", "warning");
   const arrow = row.type === "key" ? "  " : state.tree.expanded.has(row.path) ? "- " : "+ ";
-  const lead = `${isSelected ? "▸" : " "}${" ".repeat(Math.min(2 * row.depth, width >> 1))}${arrow}`;
+  const lead = `${isSelected ? "▸" : " "}${" ".repeat(Math.min(2 * row.depth, Math.max(0, width >> 1)))}${arrow}`;
   const name = keyText(row.path.slice(row.parentLength).slice(-keyBytesMax)) || "(this prefix)";
   const nameWidth = width - lead.length - mark.text.length;
   // Neighbouring keys often differ only at the end, so the end of a long name is kept.
@@ -146,8 +148,8 @@ function valuePanel(state: BrowserState, pane: ValuePane, width: number, height:
 
 function promptLines({ prompt }: BrowserState, columns: number): StyledLine[] {
   if (prompt === undefined) return [];
-  const ask = (question: string) => [
-    ...messageLines({ text: question }, columns),
+  const ask = (...texts: string[]) => [
+    ...texts.flatMap((text) => messageLines({ text }, columns)),
     inputLine(prompt.typed, columns),
   ];
   if (prompt.kind === "search")
@@ -156,7 +158,7 @@ function promptLines({ prompt }: BrowserState, columns: number): StyledLine[] {
   const { key, value } = prompt.write;
   const name = tailOf(keyText(key.slice(-keyBytesMax)), 200);
   const action = value === undefined ? `Delete ${name}` : `Write this change to ${name}`;
-  return ask(`${action}? Type yes and press Enter; Esc cancels.`);
+  return ask(`${action}?`, "Type yes and press Enter; Esc cancels.");
 }
 
 function footerLines(state: BrowserState, columns: number): StyledLine[] {
@@ -175,7 +177,7 @@ function footerLines(state: BrowserState, columns: number): StyledLine[] {
     const count = `${formatCount(search.rows.length)} of ${formatCount(search.scannedKeys)} keys`;
     messages.push(toned(`${verb} for "${search.text}": ${count} match.`, "accent"));
   }
-  const shortcuts = fitLine(shortcutLine(shortcutsOf(state), columns), columns);
+  const shortcuts = shortcutLine(shortcutsOf(state), columns);
   return [...messages.flatMap((message) => messageLines(message, columns)), shortcuts];
 }
 

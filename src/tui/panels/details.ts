@@ -25,6 +25,7 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
       text(` for ${formatAge(nowMs - member.stateSinceMs)}`),
       ...(member.failure === undefined ? [] : [text(`: ${member.failure}`)]),
     ),
+    ...(status?.errors ?? []).map((error) => field("error", { text: error, tone: "bad" })),
     field("endpoint", text(member.endpoint)),
     field("client URLs", text(member.clientUrls.join(", ") || "-")),
     field("peer URLs", text(member.peerUrls.join(", ") || "-")),
@@ -54,7 +55,6 @@ export function detailLines(member: MemberModel, nowMs: number, width: number): 
       member.responseHistory,
     ),
   );
-  for (const error of status?.errors ?? []) lines.push(field("error", { text: error, tone: "bad" }));
   return lines.flatMap((line) => wrapLine(line, width, labelWidth));
 }
 

@@ -100,5 +100,5 @@ export function framed(title: string, lines: readonly StyledLine[], { columns, r
     border(["┌", "┐"], title),
     ...sideBySide([{ width: columns - 2, lines }], rows - 2),
     border(["└", "┘"], lines.length > rows - 2 ? "enlarge the terminal for more" : ""),
-  ];
+  ].map((line) => fitLine(line, columns));
 }

@@ -29,7 +29,9 @@ describe("The key browser", function () {
   function type(keys: string): void {
     for (const key of keys) {
       const flag = flags[key];
-      browser.press(flag === undefined ? { ...noFlags, input: key } : { ...noFlags, input: "", [flag]: true });
+      browser.press(
+        flag === undefined ? { ...noFlags, input: key } : { ...noFlags, input: "", [flag]: true },
+      );
     }
   }
 
@@ -49,7 +51,10 @@ describe("The key browser", function () {
     cluster = await startCluster({ members: 1, flags: { "max-txn-ops": 5_000 } });
     client = cluster.connect({ timeoutMs: 30_000 });
     const puts = Array.from({ length: 5_000 }, (_, at) => library.op.put(`many/${10_000 + at}`, ""));
-    await client.txn().do(...puts).commit();
+    await client
+      .txn()
+      .do(...puts)
+      .commit();
   });
   afterEach(() => browser?.close());
   after(() => cluster.close());
@@ -193,9 +198,9 @@ describe("The key browser", function () {
   it("keeps the keys on the screen during an outage, and recovers", async () => {
     open("many/", { client: cluster.connect({ timeoutMs: 500 }) });
     await shows(/10000/);
-    await cluster.members[0].stop();
+    await cluster.members[0].kill();
     await shows(/10000[\s\S]*Disconnected/);
-    await cluster.members[0].start();
+    await cluster.members[0].restart();
     await shows(/^(?![\s\S]*Disconnected)/);
   });
 

@@ -6,7 +6,13 @@ import { ClusterObserver } from "../../../src/monitor/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
-import { cleanUp, metastore, startTestServer, type TestServer, temporaryFolder } from "../support/cli-process.ts";
+import {
+  cleanUp,
+  metastore,
+  startTestServer,
+  type TestServer,
+  temporaryFolder,
+} from "../support/cli-process.ts";
 
 /**
  * A preload script that reports negative timer delays on every Node version. It also makes the monotonic clock
@@ -39,7 +45,15 @@ describe("metastore browse", function () {
     await metastore(["put", "greeting", "hello", "--ttl", "600", "--endpoints", server.endpoint]);
     const spy = join(temporaryFolder(), "spy.cjs");
     writeFileSync(spy, timerSpy);
-    terminal = PseudoTerminal.run([process.execPath, "-r", spy, program, "browse", "--endpoints", server.endpoint]);
+    terminal = PseudoTerminal.run([
+      process.execPath,
+      "-r",
+      spy,
+      program,
+      "browse",
+      "--endpoints",
+      server.endpoint,
+    ]);
     await terminal.shows("hello", 0, 60_000);
     terminal.type("\t");
     await terminal.shows("leases 1", 0, 60_000);

@@ -152,7 +152,13 @@ describe("Keyboard input in the terminal dashboard", () => {
 
 describe("A dialog that does not fit the terminal", () => {
   it("ignores Enter and typed text, and closes on Esc", () => {
-    const dialog = { targetId: "a2", targetName: "n2", typed: "n2", phase: "typing", error: undefined } as const;
+    const dialog = {
+      targetId: "a2",
+      targetName: "n2",
+      typed: "n2",
+      phase: "typing",
+      error: undefined,
+    } as const;
     const state = { ...initialScreenState, dialog };
     const hit = (key: Partial<KeyPress>) => press(state, { ...blank, ...key }, model, abilities, false);
     assert.deepEqual(hit({ enter: true }), { state, effect: undefined });
