@@ -120,7 +120,7 @@ export class MemberPoller {
     this.client.destroy();
   }
 
-  async #requestStatus(timeoutMs: number): Promise<PollResult> {
+  async #requestStatus(timeoutMs: number, isRepeated = false): Promise<PollResult> {
     const startedMs = performance.now();
     const outcome = await this.client.maintenance.status({ timeoutMs }).then(
       (response) => ({ response, responseMs: performance.now() - startedMs }),
@@ -139,6 +139,10 @@ export class MemberPoller {
     const { header } = response;
     this.memberId = header === undefined ? undefined : toHexId(header.memberId);
     const metrics = await this.#requestMetrics(timeoutMs);
+    // If the metrics timed out, the member may have stopped since it sent its status, so ask again.
+    const metricsMs = performance.now() - startedMs - responseMs;
+    if (metrics === undefined && metricsMs > timeoutMs / 2 && !isRepeated)
+      return this.#requestStatus(timeoutMs, true);
     this.#respondedAtMs = performance.now();
     this.#lastResult = {
       memberId: this.memberId,

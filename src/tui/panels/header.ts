@@ -49,8 +49,8 @@ export function headerLine(
   const parts: Part[] = [
     title,
     { line: [{ text: `cluster ${model.clusterId ?? "unknown"}` }], weight: 2 },
-    { line: [{ text: `rev ${formatCount(model.revision)}` }], weight: 3 },
-    { line: [{ text: `term ${model.term}` }], weight: 1 },
+    { line: [{ text: `rev ${model.revision === 0 ? "-" : formatCount(model.revision)}` }], weight: 3 },
+    { line: [{ text: `term ${model.term || "-"}` }], weight: 1 },
     { line: [healthLabel(model)], weight: 5 },
     {
       line: [{ text: model.failure !== undefined ? lastResponseText(model, now.atMs) : votersText(model) }],

@@ -129,6 +129,10 @@ describe("The dashboard's Screen", () => {
     matches("unreachable-80x24", frame(modelOf(healthy, [], []), 80, 24));
   });
 
+  it("shows the revision and the term as unknown if no member has ever responded", () => {
+    assert.match(frame(modelOf([]), 100, 30), /rev - {2}term -/);
+  });
+
   it('shows "connecting" before the first response', () => {
     matches("connecting-80x24", frame(undefined, 80, 24));
   });
