@@ -46,6 +46,10 @@ Start the new member with an empty data directory while this command is waiting.
         "Comma-separated URLs at which the other members can reach the new member. The old member's URLs can be reused.",
       helpValue: "<http://host:port,...>",
     }),
+    "no-wait": Flags.boolean({
+      description:
+        'Exit as soon as the learner is added. Start it, and then promote it with "metastore member promote".',
+    }),
   };
 
   #remaining: MetaStoreClient | undefined;
@@ -83,7 +87,7 @@ Start the new member with an empty data directory while this command is waiting.
       await out.line(`${summary}\n\nStart it with:\n${command}\n`);
       if (note !== undefined) out.notice(note);
     }
-    if (old?.isLearner) return;
+    if (old?.isLearner || flags["no-wait"]) return;
     out.notice(
       withProgramName(
         `waiting for ${name} to catch up; if interrupted, finish with: metastore member promote ${id}`,

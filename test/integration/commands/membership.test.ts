@@ -142,6 +142,15 @@ describe("The CLI commands for membership and leadership", function () {
     assert.deepEqual(node.changes, [["promote", 0x4dn]]);
   });
 
+  it("replace a voting member with a learner, without promoting it, if --no-wait is given", async () => {
+    await startWithMemberNine();
+    const given = ["--name", "n4", "--peer-urls", "http://h:4", "--no-wait"];
+    const replaced = await run(fake.endpoint, "member", "replace", "m9", ...given);
+    assert.equal(replaced.exitCode, 0, replaced.err);
+    assert.match(replaced.out, /^Member 4d added as learner in place of 9\n/);
+    assert.equal(fake.node.memberList.find(({ id }) => id === 0x4dn)?.isLearner, true);
+  });
+
   it("replace a learner with a learner, without promoting it", async () => {
     await startWithMemberNine();
     const { node } = fake;
