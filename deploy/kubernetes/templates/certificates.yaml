@@ -1,0 +1,75 @@
+{{- if .Values.tls.certManager.enabled }}
+{{- $name := include "metastore.name" . }}
+{{- $issuers := dict "client" .Values.tls.certManager.clientIssuerRef "peer" .Values.tls.certManager.peerIssuerRef }}
+{{- if not (and $issuers.client $issuers.peer) }}
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  name: {{ $name }}-self-signed
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "metastore.labels" . | nindent 4 }}
+spec:
+  selfSigned: {}
+{{- end }}
+
+{{- range $role := list "client" "peer" }}
+{{- if not (get $issuers $role) }}
+{{- $ca := printf "%s-%s-ca" $name $role }}
+{{- $_ := set $issuers $role (dict "name" $ca "kind" "Issuer") }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $ca }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "metastore.labels" $ | nindent 4 }}
+spec:
+  isCA: true
+  commonName: {{ $ca }}
+  secretName: {{ $ca }}
+  duration: 87600h
+  # A renewal keeps the key, so that the certificates which the CA has signed stay valid.
+  privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Never }
+  issuerRef: { name: {{ $name }}-self-signed, kind: Issuer }
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  name: {{ $ca }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "metastore.labels" $ | nindent 4 }}
+spec:
+  ca: { secretName: {{ $ca }} }
+{{- end }}
+{{- end }}
+
+{{- range $role := list "server" "peer" "client" }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $name }}-{{ $role }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "metastore.labels" $ | nindent 4 }}
+spec:
+  commonName: {{ $name }}-{{ $role }}
+  secretName: {{ include "metastore.tlsSecret" (list $ $role) | quote }}
+  privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
+  issuerRef: {{ eq $role "peer" | ternary $issuers.peer $issuers.client | toJson }}
+  {{- if eq $role "client" }}
+  usages: [digital signature, client auth]
+  {{- else if eq $role "peer" }}
+  usages: [digital signature, server auth, client auth]
+  dnsNames: ["*.{{ include "metastore.podDomain" $ }}"]
+  {{- else }}
+  usages: [digital signature, server auth]
+  dnsNames:
+    - "*.{{ include "metastore.podDomain" $ }}"
+    - {{ include "metastore.clientHost" $ }}
+    - {{ $name }}.{{ $.Release.Namespace }}.svc
+    - {{ $name }}.{{ $.Release.Namespace }}
+    - {{ $name }}
+    - localhost
+  {{- end }}
+{{- end }}
+{{- end }}

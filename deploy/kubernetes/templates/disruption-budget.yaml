@@ -1,0 +1,13 @@
+{{- /* Fewer than three members tolerate no failure, so a budget could only block every node drain. */ -}}
+{{- if ge (int .Values.replicas) 3 }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "metastore.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "metastore.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "metastore.selector" . | nindent 6 }}
+{{- end }}
