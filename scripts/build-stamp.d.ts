@@ -2,3 +2,6 @@
 
 /** The files and folders that determine the build's output, relative to the repository's root. */
 export const buildInputs: readonly string[];
+
+/** Returns the SHA-256 of the names and contents of all build inputs under `root`, in hexadecimal. */
+export function hashSources(root: string): string;

@@ -32,7 +32,7 @@ const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
 const clusterFiles = matching(/^test\/e2e\/cluster\//).filter((file) => !operatorFiles.includes(file));
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
-const unitFiles = matching(/^test\/(?!e2e\/(cluster|docs)|compatibility)/).filter(
+const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs)|compatibility)/).filter(
   (file) => ![...commandFiles, ...toolFiles].includes(file),
 );
 
@@ -163,6 +163,7 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     name: "Memory limits, RocksDB",
     command: script("test:memory", "--engine rocksdb --quota 300 --size 1000,100000,1000000"),
   },
+  { name: "Container image and Helm chart", command: script("test:deploy") },
   { name: "Hostile clients", command: script("test:hostile") },
   { name: "HTTP/2 conformance (h2spec)", command: script("test:h2spec") },
   {

@@ -78,6 +78,17 @@ export class ApiServer {
     return server;
   }
 
+  /** The contents of a kubeconfig file with which kubectl and Helm connect to this server. */
+  get kubeconfig(): string {
+    const cluster = { server: `https://127.0.0.1:${this.#port}`, "insecure-skip-tls-verify": true };
+    return JSON.stringify({
+      ...{ apiVersion: "v1", kind: "Config", "current-context": "test" },
+      clusters: [{ name: "test", cluster }],
+      users: [{ name: "test", user: { token: TOKEN } }],
+      contexts: [{ name: "test", context: { cluster: "test", user: "test" } }],
+    });
+  }
+
   async #ready(): Promise<void> {
     const endMs = performance.now() + READY_MS_MAX;
     for (let last = "nothing"; ; await sleep(POLL_MS)) {
