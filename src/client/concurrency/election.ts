@@ -1,10 +1,11 @@
 /** Leader election. The candidates form the same queue as the contenders for a lock, and each key has a value. */
 
-import { MetaStoreError } from "../errors.ts";
+import { isDeepStrictEqual } from "node:util";
 import { type Bytes, checkBytes, prefix } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
 import type { Scope } from "../scope.ts";
+import { abortOnReturn } from "../transport/abort.ts";
 import { checkOptions, kinds } from "../validate.ts";
 import { acquire, checkName, type LockOptions } from "./acquire.ts";
 import { Lock } from "./lock.ts";
@@ -77,7 +78,7 @@ export class Election {
    * Yields the current leader, and then the leader again whenever it or its value has changed. `undefined`
    * means that there is no leader. Each step reads the latest state, so a short-lived state can be skipped.
    *
-   * The iteration continues through compactions and outages. It ends when the loop is left, the signal is
+   * The iteration continues through compactions, outages and restores. It ends when the loop is left, the signal is
    * aborted or the client is closed.
    *
    * @param options - Cancellation.
@@ -87,7 +88,7 @@ export class Election {
    */
   observe(options: ObserveOptions = {}): AsyncGenerator<Leader | undefined, void, undefined> {
     checkOptions("election.observe", options, { signal: kinds.signal });
-    return this.#observe([this.#queue.scope.closing, options.signal]);
+    return abortOnReturn((returned) => this.#observe([this.#queue.scope.closing, options.signal, returned]));
   }
 
   async *#observe(stops: (AbortSignal | undefined)[]): AsyncGenerator<Leader | undefined, void, undefined> {
@@ -97,29 +98,30 @@ export class Election {
       const previous = state;
       try {
         state = await scope.run("election.observe", name, () =>
-          withAnySignal(stops, (signal) => this.#readAfter(previous, signal)),
+          withAnySignal(stops, (signal) => this.#readChanged(previous, signal)),
         );
       } catch (error) {
         if (stops.some((signal) => signal?.aborted)) return;
         throw error;
       }
-      const isSame =
-        previous !== undefined && previous.leader?.kv.modRevision === state.leader?.kv.modRevision;
-      if (!isSame) yield state.leader;
+      yield state.leader;
     }
   }
 
-  /** Waits until the `previous` state may have changed, and reads the current state. */
-  async #readAfter(previous: ElectionState | undefined, signal: AbortSignal): Promise<ElectionState> {
+  /**
+   * Returns the current state as soon as its leader differs from the `previous` one. It reads before it watches,
+   * because the store may have been restored while the application was handling the previous state.
+   */
+  async #readChanged(previous: ElectionState | undefined, signal: AbortSignal): Promise<ElectionState> {
     const { scope, name } = this.#queue;
-    if (previous !== undefined) {
-      const target = previous.leader?.kv.key ?? prefix(`${name}/`);
-      await untilChanged(scope, target, { startRevision: previous.revision + 1, signal }).catch((error) => {
-        // The store was restored from a backup, which is one more reason to read it again.
-        if (!(error instanceof MetaStoreError && error.code === "DATA_LOSS")) throw error;
-      });
+    for (;;) {
+      const state = await retry(whileTemporary, signal, () => this.#read({ signal }));
+      const kv = state.leader?.kv;
+      // A restored store can use the same revision for another leader, so the whole pair is compared.
+      if (previous === undefined || !isDeepStrictEqual(kv?.message, previous.leader?.kv.message))
+        return state;
+      await untilChanged(scope, kv?.key ?? prefix(`${name}/`), { startRevision: state.revision + 1, signal });
     }
-    return retry(whileTemporary, signal, () => this.#read({ signal }));
   }
 
   async #read(options: CallOptions): Promise<ElectionState> {

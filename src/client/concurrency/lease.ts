@@ -1,15 +1,17 @@
 /** The object that `client.lease()` returns: a lease that is kept alive. Locks and sessions build on it. */
 
+import { EMPTY } from "../../lib/bytes.ts";
 import { closedError, closedText, inContext, type MetaStoreError } from "../errors.ts";
 import type { Written } from "../keys/write.ts";
 import { allKeys, type Bytes, checkBytes, checkKey } from "../kv/key.ts";
 import type { LeaseKeepAlive } from "../lease/keep-alive.ts";
 import { type CallOptions, callOptionKinds } from "../options.ts";
-import type { Scope } from "../scope.ts";
+import { Scope } from "../scope.ts";
 import { checkOnRead, onAbort } from "../transport/abort.ts";
 import { checkOptions, kinds, type OptionKinds } from "../validate.ts";
 import { isLeaseNotFound, LeaseLostError, type Loss } from "./errors.ts";
-import { duringElection, retry, withAnySignal } from "./retry.ts";
+import { QueueKeys } from "./queue-keys.ts";
+import { duringElection, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
 /** Options for the lease of {@link Namespace.lease}, a session, a lock or a campaign. */
 export interface LeaseOptions {
@@ -88,8 +90,8 @@ export class Lease implements AsyncDisposable {
    * `aborted` and `throwIfAborted()` check the clock, so they are accurate even while the event loop is blocked.
    */
   readonly signal: AbortSignal;
-  /** @internal The full keys that locks and campaigns with this lease use, so that no two of them share a key. */
-  readonly queueKeys = new Set<string>();
+  /** @internal The keys of the locks and campaigns that share this lease. */
+  readonly queueKeys: QueueKeys;
   /** @internal Why the signal was aborted. Undefined until then. */
   loss: Loss | undefined;
   readonly #scope: Scope;
@@ -111,6 +113,8 @@ export class Lease implements AsyncDisposable {
     this.signal = checkOnRead(this.#abort.signal, () => void renewals.aborted);
     onAbort(renewals, () => this.#lose(renewals.reason));
     if (renewals.aborted) this.#lose(renewals.reason);
+    this.queueKeys = new QueueKeys(new Scope(scope.parts, EMPTY), id);
+    this.afterReconnection(() => this.queueKeys.deleteReleased(this.signal));
   }
 
   /**
@@ -176,6 +180,22 @@ export class Lease implements AsyncDisposable {
       }
     }
     throw new LeaseLostError(operation, key, this.loss!);
+  }
+
+  /**
+   * @internal Runs `repair` whenever the lease is renewed after a lost connection, because the store may have
+   *   been restored from a backup meanwhile. Temporary failures are retried while the lease is held. After any
+   *   other failure, the next reconnection tries again.
+   */
+  afterReconnection(repair: () => Promise<void>): void {
+    let wasDisconnected = false;
+    this.#keepAlive.on("disconnected", () => {
+      wasDisconnected = true;
+    });
+    this.#keepAlive.on("renewed", () => {
+      if (wasDisconnected) retry(whileTemporary, this.signal, repair).catch(() => undefined);
+      wasDisconnected = false;
+    });
   }
 
   /** @internal Aborts the signal and stops the renewals, so that the lease expires unless it is revoked. */

@@ -34,7 +34,8 @@ export class Lock implements AsyncDisposable {
    * A signal that is aborted when the lock is released or lost, with a {@link LockLostError} as its `reason`.
    *
    * It is aborted before another contender can acquire the lock, unless another client deletes the key or
-   * revokes the lease. In those cases it is aborted when a watch reports the deletion.
+   * revokes the lease. In those cases it is aborted when a watch reports the deletion. If the store is
+   * restored from a backup that does not contain the key, it is aborted when the client has reconnected.
    *
    * `aborted` and `throwIfAborted()` check the clock, so they are accurate even while the event loop is
    * blocked. Listeners cannot run during that time.

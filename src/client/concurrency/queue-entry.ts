@@ -3,7 +3,8 @@
  *
  * Each contender creates the key `NAME/LEASE_ID` (the id in hexadecimal), attached to its lease. The key with
  * the lowest create revision holds the lock. Go's `concurrency` package, etcdctl and the server's Lock and
- * Election services use the same layout, so they all share one queue.
+ * Election services use the same layout, so they all share one queue. If the lease is shared, the key also has a
+ * suffix (see queue-keys.ts).
  */
 
 import { createDeferred, type Deferred } from "../../lib/async/deferred.ts";
@@ -41,7 +42,7 @@ export class QueueEntry {
   readonly lease: Lease;
   /** Aborted with a LockLostError when the entry leaves the queue or can no longer be assumed to be in it. */
   readonly signal: AbortSignal;
-  key: string;
+  readonly key: string;
   /** The create revision of the key, or 0 until its creation has been confirmed. */
   revision = 0;
   /** True if the key is known to have been deleted. */
@@ -60,7 +61,7 @@ export class QueueEntry {
     this.queue = queue;
     this.lease = lease;
     this.#ownsLease = ownsLease;
-    this.key = this.#reserveKey();
+    this.key = `${queue.name}/${ownsLease ? lease.id.toString(16) : lease.queueKeys.reserve()}`;
     this.signal = checkOnRead(this.#abort.signal, () => void lease.signal.aborted);
     this.#removeListeners = [
       onAbort(lease.signal, () => this.#lose(lease.loss!.message, lease.loss!.cause)),
@@ -78,23 +79,18 @@ export class QueueEntry {
    * outcome, this method can be called again.
    */
   async join(value: Bytes, signal: AbortSignal): Promise<boolean> {
-    for (;;) {
-      const result = await this.#create(value, signal);
-      if (result.succeeded) this.revision = result.header.revision;
-      else if (this.#creationsInDoubt > 0) {
-        this.#creationsInDoubt -= 1;
-        this.revision = firstOf(result, 0)!.createRevision;
-      } else {
-        // Another client uses the same lease for this lock. Sharing its key would make both of them holders.
-        this.key = this.#reserveKey();
-        continue;
-      }
-      this.#untilDeleted(this.key, this.revision, result.header.revision, this.signal).then(
-        () => this.markDeleted(),
-        (error: Error) => this.#lose(`its key can no longer be watched (${error.message})`, error),
-      );
-      return firstOf(result, 1)?.createRevision === this.revision;
+    const result = await this.#create(value, signal);
+    if (result.succeeded) this.revision = result.header.revision;
+    else {
+      // No other entry uses this key, so an earlier request with an unknown outcome has created it.
+      this.#creationsInDoubt -= 1;
+      this.revision = firstOf(result, 0)!.createRevision;
     }
+    this.#untilDeleted(this.key, this.revision, result.header.revision, this.signal).then(
+      () => this.markDeleted(),
+      (error: Error) => this.#lose(`its key can no longer be watched (${error.message})`, error),
+    );
+    return firstOf(result, 1)?.createRevision === this.revision;
   }
 
   /** Resolves when the key is the first in the queue. Rejects if the entry is lost or `cancel` is aborted. */
@@ -168,18 +164,6 @@ export class QueueEntry {
     this.#abort.abort(new LockLostError(operation, scope.fullKey(name), this.loss));
   }
 
-  /** Chooses a key that no other entry with this lease uses. Further entries get the suffixes `-2`, `-3` and so on. */
-  #reserveKey(): string {
-    const { queueKeys, id } = this.lease;
-    for (let count = 1; ; count++) {
-      const key = `${this.queue.name}/${id.toString(16)}${count === 1 ? "" : `-${count}`}`;
-      const fullKey = this.queue.scope.fullKey(key);
-      if (queueKeys.has(fullKey)) continue;
-      queueKeys.add(fullKey);
-      return key;
-    }
-  }
-
   async #create(value: Bytes, signal: AbortSignal): Promise<TxnResult> {
     const { scope, name, operation } = this.queue;
     const readFirst = op.range(prefix(`${name}/`), { ...firstInQueue, keysOnly: true });
@@ -204,6 +188,7 @@ export class QueueEntry {
     const { scope } = this.queue;
     const stops = [scope.closing, this.lease.signal];
     let revision: number | undefined;
+    this.lease.queueKeys.release(this.key);
     try {
       const policy = wasLost ? () => false : duringElection();
       revision = await withAnySignal(stops, (signal) => retry(policy, signal, () => this.#delete()));
@@ -214,8 +199,7 @@ export class QueueEntry {
   }
 
   /**
-   * Repeats a failed deletion, and deletes the key again whenever a delayed request creates it. Only then can
-   * another entry use the same key.
+   * Repeats a failed deletion, and deletes the key again whenever a delayed request creates it.
    *
    * @param deletedAt - The store's revision after the deletion, or undefined if the deletion has failed.
    */
@@ -228,16 +212,11 @@ export class QueueEntry {
       await untilChanged(scope, this.key, { startRevision: revision + 1, only: "put", signal });
       revision = await deleteKey();
     }
-    this.lease.queueKeys.delete(scope.fullKey(this.key));
   }
 
   /** Deletes the key and returns the store's revision. */
   async #delete(): Promise<number> {
-    // The condition keeps a delayed request from deleting the key of a later entry. While a creation is in
-    // doubt, the create revision can be unknown, but no later entry uses the key.
-    const conditions = this.#creationsInDoubt > 0 ? [] : [this.isQueued];
-    const txn = this.queue.scope.kv.txn().if(...conditions);
-    const { header } = await txn.do(op.delete(this.key)).commit();
+    const { header } = await this.queue.scope.kv.txn().do(op.delete(this.key)).commit();
     this.isDeleted = true;
     return header.revision;
   }
@@ -251,7 +230,7 @@ export class QueueEntry {
   ): Promise<void> {
     const { scope } = this.queue;
     let startRevision = revision + 1;
-    while ((await untilChanged(scope, key, { startRevision, only: "delete", signal })) === "compacted") {
+    while ((await untilChanged(scope, key, { startRevision, only: "delete", signal })) === "unknown") {
       const { kvs, header } = await retry(whileTemporary, signal, () =>
         scope.kv.range(key, { keysOnly: true, signal }),
       );
@@ -262,20 +241,33 @@ export class QueueEntry {
 }
 
 /**
- * Waits for the first event of a watch. Returns `"compacted"` if events may have been missed, in which case
- * the caller must read the keys again. Rejects if the watch fails or is cancelled.
+ * Waits for the first event of a watch. Returns `"unknown"` if changes may have been missed, in which case the
+ * caller must read the keys again. Rejects if the watch fails or is cancelled.
+ *
+ * Changes may have been missed after a compaction, and after every reconnection, because a resumed watch cannot
+ * detect every restore from a backup.
  */
 export async function untilChanged(
   scope: Scope,
   target: KeyTarget,
   options: WatchOptions,
-): Promise<"changed" | "compacted"> {
+): Promise<"changed" | "unknown"> {
+  const watcher = scope.watch(target, options);
+  let hasReconnected = false;
+  watcher.once("disconnected", () =>
+    watcher.once("created", () => {
+      hasReconnected = true;
+      watcher.cancel();
+    }),
+  );
   try {
-    for await (const _ of scope.watch(target, options)) return "changed";
+    for await (const _ of watcher) return "changed";
   } catch (error) {
-    if (error instanceof CompactedError) return "compacted";
+    const isReplaced = error instanceof MetaStoreError && error.code === "DATA_LOSS";
+    if (isReplaced || error instanceof CompactedError) return "unknown";
     throw error;
   }
+  if (hasReconnected) return "unknown";
   throw cancelledError("the watch was cancelled");
 }
 

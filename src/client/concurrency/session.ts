@@ -1,10 +1,11 @@
 /** The object that `client.session()` returns: keys that exist while the process lives, across lost leases. */
 
 import { types } from "node:util";
-import { type ByteString, toBytes } from "../../lib/bytes.ts";
+import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
 import { Emitter } from "../emitter.ts";
 import type { MetaStoreError } from "../errors.ts";
 import { type Bytes, checkKey, toByteString } from "../kv/key.ts";
+import type { Compare } from "../kv/messages.ts";
 import { compare, op } from "../kv/txn.ts";
 import type { Scope } from "../scope.ts";
 import { onAbort } from "../transport/abort.ts";
@@ -12,6 +13,15 @@ import { checkOptions, describeValue } from "../validate.ts";
 import { cancelledError, isLeaseNotFound, LeaseLostError } from "./errors.ts";
 import { checkMargin, grantLease, type Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { duringElection, retry, withAnySignal } from "./retry.ts";
+
+/** Maximum number of unregistered keys that a session remembers, in order to delete them again after a restore. */
+const unregisteredCountMax = 10_000;
+
+/** A registered value, and the revision at which the session last wrote it. */
+interface Registration {
+  readonly value: Buffer;
+  revision: number;
+}
 
 /** The events of a {@link Session}, with the arguments of their listeners. */
 export interface SessionEvents {
@@ -28,13 +38,16 @@ export interface SessionEvents {
  * with {@link Namespace.session}. Closing the client closes it.
  *
  * The keys share one lease, which the first registration grants. If the lease is lost, the session grants a
- * new one and writes the keys again. It does not watch the keys, so a key that another client deletes is not
- * restored until then. The object is an `EventEmitter` with the events in {@link SessionEvents}.
+ * new one and writes the keys again. After each reconnection, it also writes the keys that are missing and repeats
+ * the changes that a restore from a backup has undone. It does not watch the keys, so a key that another client
+ * deletes stays missing until one of these happens. The object is an `EventEmitter` with the events in {@link SessionEvents}.
  */
 export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   readonly #scope: Scope;
   readonly #options: LeaseOptions;
-  readonly #values = new Map<ByteString, Buffer>();
+  readonly #values = new Map<ByteString, Registration>();
+  /** The keys that were unregistered most recently, oldest first. */
+  readonly #unregistered = new Set<ByteString>();
   readonly #closed = new AbortController();
   /** The ids of lost leases that may still exist on the server. */
   readonly #formerLeases = new Set<bigint>();
@@ -68,8 +81,9 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     const [name, bytes] = [toByteString(key), toBytes(toByteString(encode(value)))];
     await this.#call("session.register", key, async (lease) => {
       const put = () => this.#scope.kv.put(toBytes(name), bytes, { lease: lease.id });
-      await lease.use("session.register", this.#scope.fullKey(key), put);
-      this.#values.set(name, bytes);
+      const { header } = await lease.use("session.register", this.#scope.fullKey(key), put);
+      this.#values.set(name, { value: bytes, revision: header.revision });
+      this.#unregistered.delete(name);
     });
   }
 
@@ -84,11 +98,12 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   async unregister(key: Bytes): Promise<void> {
     checkKey("session.unregister", key);
     const name = toByteString(key);
-    void this.#enqueue(async () => this.#values.delete(name));
-    await this.#call("session.unregister", key, async ({ id }) => {
-      const target = toBytes(name);
-      await this.#scope.kv.txn().if(compare.lease(target).equals(id)).do(op.delete(target)).commit();
+    void this.#enqueue(async () => {
+      if (this.#values.delete(name)) this.#unregistered.add(name);
+      const [oldest] = this.#unregistered;
+      if (this.#unregistered.size > unregisteredCountMax) this.#unregistered.delete(oldest!);
     });
+    await this.#call("session.unregister", key, (lease) => this.#deleteKey(lease, name));
   }
 
   /**
@@ -145,6 +160,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
       if (this.#lease !== undefined) this.#formerLeases.add(this.#lease.id);
       this.#lease = lease;
       onAbort(lease.signal, () => this.#onLost(lease));
+      lease.afterReconnection(() => this.#enqueue(() => this.#repeatUndoneChanges(lease)));
     }
     const lease = this.#lease;
     if (!this.#isLost) return lease;
@@ -160,14 +176,41 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   }
 
   /** Writes each registered key that is not attached to `lease`. */
-  async #attachKeys(lease: Lease, signal: AbortSignal): Promise<void> {
-    for (const [name, value] of this.#values) {
+  #attachKeys(lease: Lease, signal: AbortSignal): Promise<void> {
+    return this.#writeKeys(lease, signal, (key) => compare.lease(key).notEquals(lease.id));
+  }
+
+  /** Repeats the registrations and deletions that the store does not reflect. Later writes of other clients stay. */
+  async #repeatUndoneChanges(lease: Lease): Promise<void> {
+    const { signal } = lease;
+    await this.#writeKeys(lease, signal, (key, revision) => compare.modRevision(key).lessThan(revision));
+    if (this.#unregistered.size === 0) return;
+    const status = await this.#scope.leases.timeToLive(lease.id, { keys: true, signal });
+    const attached = new Set<string>(status?.keys.map((key) => fromBytes(key)));
+    for (const name of this.#unregistered)
+      if (attached.has(this.#scope.prefix.bytes + name)) await this.#deleteKey(lease, name);
+  }
+
+  /** Writes each registered key for which `condition` holds. The condition is given the key's last written revision. */
+  async #writeKeys(
+    lease: Lease,
+    signal: AbortSignal,
+    condition: (key: Buffer, revision: number) => Compare,
+  ): Promise<void> {
+    for (const [name, registration] of this.#values) {
       const key = toBytes(name);
-      const txn = this.#scope.kv.txn({ signal }).if(compare.lease(key).notEquals(lease.id));
-      await lease.use("session", this.#scope.fullKey(key), () =>
-        txn.do(op.put(key, value, { lease: lease.id })).commit(),
+      const txn = this.#scope.kv.txn({ signal }).if(condition(key, registration.revision));
+      const { succeeded, header } = await lease.use("session", this.#scope.fullKey(key), () =>
+        txn.do(op.put(key, registration.value, { lease: lease.id })).commit(),
       );
+      if (succeeded) registration.revision = header.revision;
     }
+  }
+
+  /** Deletes a key if it is attached to `lease`. */
+  async #deleteKey(lease: Lease, name: ByteString): Promise<void> {
+    const key = toBytes(name);
+    await this.#scope.kv.txn().if(compare.lease(key).equals(lease.id)).do(op.delete(key)).commit();
   }
 
   async #revokeFormerLeases(): Promise<void> {

@@ -85,3 +85,20 @@ export function abortWith(controller: AbortController, ...signals: (AbortSignal 
     onAbort(controller.signal, stopListening);
   }
 }
+
+/**
+ * Creates a generator with a signal that is aborted when its `return()` is called. A generator otherwise handles
+ * that call only after a pending `next()` has settled.
+ */
+export function abortOnReturn<T>(
+  create: (returned: AbortSignal) => AsyncGenerator<T, void, undefined>,
+): AsyncGenerator<T, void, undefined> {
+  const returned = new AbortController();
+  const generator = create(returned.signal);
+  const finish = generator.return.bind(generator);
+  generator.return = (value) => {
+    returned.abort();
+    return finish(value);
+  };
+  return generator;
+}

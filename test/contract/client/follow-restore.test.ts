@@ -1,5 +1,5 @@
 /**
- * Checks `follow` and `mirror` across real restores from a snapshot, and under random writes and faults. With
+ * Checks `follow`, `mirror`, locks, elections and sessions across real restores from a snapshot. With
  * METASTORE_FULL=1, every kind of restore is tested and the random run has 10,000 writes.
  */
 
@@ -30,7 +30,7 @@ const restores = [
 ].slice(0, isFull ? undefined : 1);
 
 for (const kind of ["metastore", "etcd"] as const) {
-  describe(`follow and mirror across restores of ${kind}`, function () {
+  describe(`The client across restores of ${kind}`, function () {
     this.timeout(isFull ? 600_000 : 120_000);
     let folder: string;
     let server: ServerProcess;
@@ -110,6 +110,72 @@ for (const kind of ["metastore", "etcd"] as const) {
         await follower.expect("put later=1");
       });
     }
+
+    describe("with a lease that survives, the same cluster id and a higher revision", () => {
+      let scene: Awaited<ReturnType<typeof diverge>>;
+
+      /** Changes locks, a leader and a session after a snapshot, and then restores that snapshot. */
+      async function diverge() {
+        await save();
+        await restore("same");
+        const client = connect({ endpoints: gate.endpoint, timeoutMs: 30_000 });
+        const [lease, session] = [await client.lease({ ttl: 600 }), client.session({ ttl: 600 })];
+        const [kept, released] = [
+          await client.lock("kept", { lease }),
+          await client.lock("released", { lease }),
+        ];
+        await lease.put(`attached/${lease.id.toString(16)}`, "");
+        for (const key of ["changed", "removed", "taken"]) await session.register(`svc/${key}`, "old");
+        await writer.put("svc/attached", "app", { lease: (await writer.get("svc/taken"))!.lease });
+        await save();
+        await released.release();
+        await session.unregister("svc/removed");
+        for (const key of ["added", "changed"]) await session.register(`svc/${key}`, "new");
+        const forgotten = await client.lock("forgotten", { lease });
+        await client.election("seat").campaign("before", { lease });
+        const leaders: (string | undefined)[] = [];
+        void (async () => {
+          for await (const leader of client.election("seat").observe()) leaders.push(leader?.value);
+        })();
+        const slowObserver = client.election("seat").observe();
+        await slowObserver.next();
+        await eventually(() => leaders, ["before"]);
+
+        gate.shut();
+        await restore("same");
+        await writer.election("seat").campaign("after", { ttl: 600 });
+        for (let count = 0; count < 10; count++) await writer.put("svc/taken", "other");
+        gate.open();
+        return { client, lease, kept, forgotten, leaders, slowObserver };
+      }
+
+      before(async () => {
+        scene = await diverge();
+      });
+      after(() => scene?.client.destroy());
+
+      it("deletes the key of a released lock, but neither a held lock nor the application's key", async () => {
+        await writer.lock("released", { waitMs: 30_000 });
+        await scene.kept.put("fenced", "");
+        assert.ok(await writer.get(`attached/${scene.lease.id.toString(16)}`));
+      });
+
+      it("aborts the signal of a lock that the snapshot does not contain", async () => {
+        await eventually(() => scene.forgotten.signal.aborted, true);
+        assert.equal(scene.kept.signal.aborted, false);
+      });
+
+      it("reports the new leader, also to an observer that was not waiting during the restore", async () => {
+        await eventually(() => scene.leaders, ["before", "after"]);
+        assert.equal((await scene.slowObserver.next()).value?.value, "after");
+      });
+
+      it("repeats a session's changes, and leaves the keys that others have written", async () => {
+        const mirror = await reader.mirror("svc/");
+        const expected = { added: "new", attached: "app", changed: "new", taken: "other" };
+        await eventually(() => Object.fromEntries(mirror), expected);
+      });
+    });
 
     it(`equals a range read after ${writeCount} random writes with compactions, reconnections and a restore (seed ${seed})`, async () => {
       const random = createPrng(seed);

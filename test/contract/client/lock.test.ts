@@ -94,7 +94,7 @@ forEachServer("A lock", (server) => {
       for (const round of [1, 2]) {
         const lock = await client.lock("job", { lease });
         assert.deepEqual(paths.splice(0), ["/etcdserverpb.KV/Txn"], `round ${round}`);
-        assert.equal(lock.key, `job/${lease.id.toString(16)}`);
+        assert.ok(lock.key.startsWith(`job/${lease.id.toString(16)}-`), lock.key);
         await lock.release();
         assert.deepEqual(paths.splice(0), ["/etcdserverpb.KV/Txn"]);
       }
@@ -182,7 +182,6 @@ forEachServer("A lock", (server) => {
     });
     await first.release();
     const second = await client.lock("job", { lease });
-    assert.equal(second.key, first.key);
     await sendLate();
     await second.put("still", "held");
   });
