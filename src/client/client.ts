@@ -109,6 +109,11 @@ export class MetaStoreClient extends Namespace {
     return this.#pool.endpoints.map(({ name }) => name);
   }
 
+  /** @internal Resolves when the client has been closed or destroyed. */
+  get closed(): Promise<void> {
+    return this.#closed.promise;
+  }
+
   /**
    * Replaces the endpoints, for example after a membership change. Calls in flight on a removed endpoint may
    * finish there. Watches and keep-alives on a removed endpoint move to one of the new endpoints.

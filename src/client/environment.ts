@@ -57,7 +57,8 @@ function fileFrom(environment: Environment, name: string): Buffer | undefined {
   try {
     return path === undefined ? undefined : readFileSync(path);
   } catch (error) {
-    const message = `cannot read the file in ${variables(name)}: ${(error as Error).message}`;
+    // The message omits the path, because the variable may hold a private key by mistake.
+    const message = `cannot read the file in ${variables(name)}: ${(error as NodeJS.ErrnoException).code}`;
     throw new UsageError(message, "set the variable to the path of a PEM file, or unset it");
   }
 }

@@ -155,6 +155,11 @@ export class Namespace {
   /**
    * Reads a range of any size at one revision. Only one page is held in memory at a time.
    *
+   * etcd's API limits a page by its number of keys, which the client chooses from the sizes seen so far. If large
+   * values follow small ones, a page can therefore hold `pageSize` large values: 1 GB for 1,000 values of 1 MB. To
+   * bound a page, lower `pageSize` or set {@link ConnectOptions.responseBytesMax}. The listings of `follow` and
+   * `mirror` are paged in the same way, with up to 1,000 keys.
+   *
    * @param target - A range such as `prefix("jobs/")`, or a single key.
    * @param options - The revision, the page size, the timeout of each page, and cancellation.
    * @returns The key-value pairs, in ascending key order.
@@ -391,7 +396,7 @@ export class Namespace {
    * @param options - The start revision, filters and cancellation.
    * @returns The watcher. Iterate over it or listen to its `event` event. Failures of the watch are reported
    *   through it.
-   * @throws TypeError if an argument has the wrong type or an option is unknown.
+   * @throws TypeError if the key is empty, an argument has the wrong type or an option is unknown.
    *
    * @example Wait for a key to be written
    * ```ts

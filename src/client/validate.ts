@@ -75,8 +75,11 @@ export function oneOf(...choices: readonly string[]): Kind {
 
 /** Throws a TypeError if the argument `value` fails the run-time type check `kind`. */
 export function checkArgument(call: string, name: string, value: unknown, kind: Kind): void {
-  if (!kind.matches(value))
-    throw new TypeError(`${call}: ${name} must be ${kind.description}, not ${describeValue(value)}`);
+  if (kind.matches(value)) return;
+  // These kinds cover passwords, and the `user` and `tls` options, for which a secret is easily passed instead.
+  const mayBeSecret = kind === kinds.text || kind === kinds.object;
+  const actual = mayBeSecret ? describeType(value) : describeValue(value);
+  throw new TypeError(`${call}: ${name} must be ${kind.description}, not ${actual}`);
 }
 
 /**
@@ -118,4 +121,9 @@ export function describeValue(value: unknown): string {
   if (typeof value === "object" && value !== null)
     return `an instance of ${value.constructor?.name ?? "no class"}`;
   return typeof value === "bigint" ? `${value}n` : String(value);
+}
+
+/** Describes an invalid value without revealing it. */
+function describeType(value: unknown): string {
+  return value === undefined || typeof value === "object" ? describeValue(value) : `a ${typeof value}`;
 }

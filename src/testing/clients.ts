@@ -5,8 +5,8 @@ import { type ConnectOptions, connect, type MetaStoreClient } from "../index.ts"
 /** The clients that one cluster or server has created. */
 export class Clients {
   readonly #endpoints: readonly string[];
-  /** The clients created so far. Undefined once `destroy` has been called. */
-  #clients: MetaStoreClient[] | undefined = [];
+  /** The clients that are still open. Undefined once `destroy` has been called. */
+  #clients: Set<MetaStoreClient> | undefined = new Set();
 
   constructor(endpoints: readonly string[]) {
     this.#endpoints = endpoints;
@@ -17,7 +17,8 @@ export class Clients {
       throw new TypeError(`connect: the options must be an object, not ${String(options)}`);
     if (this.#clients === undefined) throw new Error("connect: the cluster or server is closed");
     const client = connect({ ...options, endpoints: options.endpoints ?? this.#endpoints });
-    this.#clients.push(client);
+    this.#clients.add(client);
+    void client.closed.then(() => this.#clients?.delete(client));
     return client;
   }
 

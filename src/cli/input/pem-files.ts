@@ -45,6 +45,13 @@ export async function readPair(
 }
 
 async function readPem(path: string, flag: string): Promise<Buffer> {
+  // Later messages quote the path, so it must not be a private key. The second form is PEM text in base64.
+  if (/-----BEGIN |^LS0tLS1CRUdJTi/.test(path)) {
+    throw new UsageError(
+      `${flag} must be the path of a PEM file, not its contents`,
+      "write the contents to a file and specify its path",
+    );
+  }
   try {
     return await readFile(path);
   } catch (error) {

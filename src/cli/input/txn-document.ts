@@ -4,6 +4,7 @@
  */
 
 import { UsageError } from "../../lib/errors.ts";
+import { parseJson } from "../../lib/json.ts";
 import type { CompareSpec, OperationSpec, TxnSpec } from "./txn-spec.ts";
 import { parseCompare, parseOperation, parseTxnText } from "./txn-text.ts";
 
@@ -34,7 +35,7 @@ export function readTxnText(bytes: Uint8Array): string {
 export async function parseTxn(source: string, format: TxnFormat | undefined): Promise<TxnSpec> {
   const actual = format ?? detectFormat(source);
   if (actual === "text") return parseTxnText(source);
-  return toTxn(actual === "json" ? parseJson(source) : await parseYaml(source), "");
+  return toTxn(actual === "json" ? parseJsonDocument(source) : await parseYaml(source), "");
 }
 
 function detectFormat(source: string): TxnFormat {
@@ -52,9 +53,9 @@ const jsonStringOrNumber = /"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g;
  * Parses JSON but keeps numbers as their source text, as `parseYaml` does. Otherwise the value 1.0 would be
  * stored as "1".
  */
-function parseJson(source: string): unknown {
+function parseJsonDocument(source: string): unknown {
   try {
-    JSON.parse(source);
+    parseJson(source);
     return JSON.parse(
       source.replace(jsonStringOrNumber, (found) => (found[0] === '"' ? found : `"${found}"`)),
     );
@@ -71,7 +72,9 @@ async function parseYaml(source: string): Promise<unknown> {
       customTags: (tags) => tags.filter((tag) => typeof tag === "string" || !isNumber(tag.tag)),
     });
   } catch (error) {
-    throw new UsageError(`the transaction is not valid YAML: ${(error as Error).message}`, documentHint);
+    // The lines after the first quote the input, which may contain secrets.
+    const [problem] = (error as Error).message.split(/:?\n/);
+    throw new UsageError(`the transaction is not valid YAML: ${problem}`, documentHint);
   }
 }
 

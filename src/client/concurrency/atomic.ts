@@ -121,7 +121,15 @@ export class Transaction {
    * @throws TypeError if the value cannot be represented in JSON, or another argument is invalid.
    */
   putJson(key: Bytes, value: unknown, options: TransactionPutOptions = {}): void {
-    this.put(key, json().encode(value), options);
+    this.#checkUse("putJson", key);
+    checkOptions("tx.putJson", options, { lease: kinds.id });
+    let encoded: Bytes;
+    try {
+      encoded = json().encode(value);
+    } catch (cause) {
+      throw new TypeError(`tx.putJson: ${(cause as Error).message}`, { cause });
+    }
+    this.put(key, encoded, options);
   }
 
   /**

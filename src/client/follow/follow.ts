@@ -6,7 +6,7 @@ import { InvalidValueError } from "../keys/errors.ts";
 import { allKeys, checkTarget, type KeyTarget } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
-import { abortWith } from "../transport/abort.ts";
+import { abortOnReturn, abortWith } from "../transport/abort.ts";
 import { checkOptions, kinds } from "../validate.ts";
 import { Feed } from "./feed.ts";
 
@@ -91,7 +91,7 @@ export function followKeys(
 ): AsyncGenerator<KeyChange | Synced, void, undefined> {
   checkOptions("follow", options, { signal: kinds.signal });
   checkTarget("follow", target);
-  return keyChanges(scope, target, options.signal);
+  return abortOnReturn((returned) => keyChanges(scope, target, [options.signal, returned]));
 }
 
 /** Validates the options and returns an iterator over the decoded changes of all keys of `scope`. */
@@ -101,17 +101,17 @@ export function followValues<T>(
   options: ViewFollowOptions,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
   checkOptions("follow", options, { signal: kinds.signal, onInvalid: kinds.callback });
-  return valueChanges(scope, codec, options);
+  return abortOnReturn((returned) => valueChanges(scope, codec, options, returned));
 }
 
 async function* keyChanges(
   scope: Scope,
   target: KeyTarget,
-  signal: AbortSignal | undefined,
+  stops: readonly (AbortSignal | undefined)[],
 ): AsyncGenerator<KeyChange | Synced, void, undefined> {
   if (scope.closing.aborted) throw closedError().with({ operation: "follow", key: scope.fullKey(target) });
   const ended = new AbortController();
-  abortWith(ended, signal, scope.closing);
+  abortWith(ended, ...stops, scope.closing);
   try {
     for await (const batch of new Feed(scope, "follow", target, ended.signal).batches()) {
       if (ended.signal.aborted) return;
@@ -132,8 +132,9 @@ async function* valueChanges<T>(
   scope: Scope,
   codec: Codec<T>,
   { signal, onInvalid }: ViewFollowOptions,
+  returned: AbortSignal,
 ): AsyncGenerator<ValueChange<T> | Synced, void, undefined> {
-  for await (const event of keyChanges(scope, allKeys, signal)) {
+  for await (const event of keyChanges(scope, allKeys, [signal, returned])) {
     const change = event.type === "synced" ? event : await decodeChange("follow", scope, codec, event);
     if (!(change instanceof InvalidValueError)) yield change;
     else if (onInvalid) onInvalid(change);

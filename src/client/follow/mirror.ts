@@ -20,7 +20,8 @@ import { Freshness } from "./freshness.ts";
 export interface MirrorOptions {
   /**
    * Maximum size of the mirrored data, in bytes: the keys, the values as they are stored, and 200 bytes per
-   * key. A mirror that would exceed it fails with the code `"RESOURCE_EXHAUSTED"`.
+   * key. A key with an invalid value counts too, without that value. A mirror that would exceed it fails
+   * with the code `"RESOURCE_EXHAUSTED"`.
    *
    * @defaultValue 64 MiB
    */
@@ -103,6 +104,9 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   readonly #entries = new Map<ByteString, Stored<T>>();
   /** The changes of an incomplete listing or revision, which readers must not see yet. */
   readonly #staged = new Map<ByteString, { readonly change: ValueChange<T>; readonly bytes: number }>();
+  /** The keys whose latest value is invalid. They use memory because the feed remembers every key. */
+  readonly #invalidKeys = new Set<ByteString>();
+  #invalidBytes = 0;
   #bytes = 0;
   #stagedBytes = 0;
   #isLoaded = false;
@@ -223,8 +227,14 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   async #stage(raw: FeedChange): Promise<void> {
     const change = await decodeChange("mirror", this.#scope, this.#codec, raw);
     if (this.signal.aborted) return;
-    if (change instanceof InvalidValueError) return this.#reportInvalid(change);
     const { key, value } = raw.kv.message;
+    if (this.#invalidKeys.delete(key)) this.#invalidBytes -= key.length + entryOverheadBytes;
+    if (change instanceof InvalidValueError) {
+      this.#invalidKeys.add(key);
+      this.#invalidBytes += key.length + entryOverheadBytes;
+      this.#reportInvalid(change);
+      return this.#checkSize(this.#stagedBytes);
+    }
     const bytes = change.type === "put" ? key.length + value.length + entryOverheadBytes : 0;
     this.#stagedBytes += bytes - (this.#staged.get(key)?.bytes ?? 0);
     this.#staged.set(key, { change, bytes });
@@ -257,7 +267,8 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     for (const change of changes) if (!this.signal.aborted) this.emitSafely("change", change);
   }
 
-  #checkSize(bytes: number): void {
+  #checkSize(validBytes: number): void {
+    const bytes = validBytes + this.#invalidBytes;
     if (bytes <= this.#maxBytes) return;
     const text = `the data needs at least ${bytes} bytes, but maxBytes is ${this.#maxBytes}; raise maxBytes or mirror a narrower prefix`;
     throw this.#error(grpcCode.resourceExhausted, text);

@@ -1,6 +1,7 @@
 /** Codecs, which convert between the stored bytes of a value and the application's type. */
 
 import { toBytes } from "../../lib/bytes.ts";
+import { parseJson } from "../../lib/json.ts";
 import { type Bytes, toByteString } from "../kv/key.ts";
 import type { KeyValue } from "../kv/key-value.ts";
 import type { Scope } from "../scope.ts";
@@ -102,7 +103,7 @@ export function json<T = unknown>(
       if (encoded === undefined) throw new TypeError(`JSON cannot represent ${describeValue(value)}`);
       return encoded;
     },
-    decode: (bytes) => validate(JSON.parse(utf8.decode(bytes))),
+    decode: (bytes) => validate(parseJson(utf8.decode(bytes))),
   };
 }
 
@@ -111,7 +112,14 @@ function toFunction<T>(
 ): (value: unknown) => T | Promise<T> {
   // Some schemas, such as ArkType's, are also functions, so the schema interface takes precedence.
   const schema = (validator as Partial<StandardSchema<T>> | null)?.["~standard"];
-  if (schema === undefined && typeof validator === "function") return validator;
+  if (schema === undefined && typeof validator === "function") {
+    return async (value) => {
+      const valid = await validator(value);
+      if (valid === undefined)
+        throw new TypeError("the validator returned undefined; it must return the valid value");
+      return valid;
+    };
+  }
   if (typeof schema?.validate !== "function") {
     const actual = describeValue(validator);
     throw new TypeError(`json: the validator must be a function or a Standard Schema, not ${actual}`);

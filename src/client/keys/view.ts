@@ -1,11 +1,15 @@
 /** Typed views, which encode and decode the values under one key prefix. */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { TIMER_MS_MAX } from "../../lib/clock.ts";
+import { grpcCode } from "../../lib/errors.ts";
+import { MetaStoreError } from "../errors.ts";
 import { followValues, type Synced, type ValueChange, type ViewFollowOptions } from "../follow/follow.ts";
 import { allKeys, checkKey } from "../kv/key.ts";
 import { op } from "../kv/txn.ts";
 import { type CallOptions, callOptionKinds, sharedDeadline } from "../options.ts";
 import type { Scope } from "../scope.ts";
+import { onAbort } from "../transport/abort.ts";
 import { conflictBackoffMs } from "../transport/backoff.ts";
 import { checkArgument, checkOptions, kinds } from "../validate.ts";
 import { type Codec, decodeEntry, type Entry, encodeValue } from "./codec.ts";
@@ -25,7 +29,8 @@ import {
 } from "./write.ts";
 
 /**
- * Options of {@link View.update}. `timeoutMs` covers all attempts together.
+ * Options of {@link View.update}. `timeoutMs` covers all attempts together, including the time spent in the
+ * function.
  *
  * @typeParam T - The type of the values.
  */
@@ -131,7 +136,7 @@ export class View<T> {
         throw new NotFoundError("update", scope.fullKey(key), message);
       }
       const old = kv ? (await decodeEntry(scope, this.#codec, "update", kv)).value : options.initial!;
-      const value = await change(old);
+      const value = await withinLimits(async () => change(old), callOptions());
       const bytes = await encodeValue(scope, this.#codec, "update", key, value);
       const put = op.put(key, bytes, { ignoreLease: kv !== undefined });
       const { header } = await commitIf(scope, "update", key, kv?.modRevision ?? 0, put, callOptions());
@@ -209,3 +214,29 @@ export class View<T> {
 
 /** Minimum time before the deadline that `update` needs in order to try again after a conflict, in milliseconds. */
 const lastAttemptMs = 250;
+
+/** Runs the function of an update, and stops waiting for it when the timeout expires or the signal is aborted. */
+function withinLimits<T>(
+  change: () => Promise<T>,
+  { timeoutMs, signal }: CallOptions & { readonly timeoutMs: number },
+): Promise<T> {
+  let cleanUp = (): void => undefined;
+  return new Promise<T>((resolve, reject) => {
+    const fail = (grpc: number, what: string) => () => {
+      const message = `${what} before the function returned, and nothing was written`;
+      reject(new MetaStoreError({ grpc, message, endpoint: "" }));
+    };
+    const cancel = fail(grpcCode.canceled, "the call was aborted");
+    if (signal?.aborted) return cancel();
+    const timer = setTimeout(
+      fail(grpcCode.deadlineExceeded, "the call timed out"),
+      Math.min(timeoutMs, TIMER_MS_MAX),
+    );
+    const stopListening = onAbort(signal, cancel);
+    cleanUp = () => {
+      clearTimeout(timer);
+      stopListening();
+    };
+    change().then(resolve, reject);
+  }).finally(() => cleanUp());
+}

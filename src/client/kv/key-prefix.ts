@@ -22,7 +22,8 @@ export class KeyPrefix {
 
   /** Adds the prefix to the key of a request, and to the end of its range if it has one. */
   addTo<Request extends Keyed>(request: Request): Request {
-    // An empty key stays empty so that the server rejects it, as it does outside a namespace.
+    // An empty key stays empty so that the server rejects it, as it does outside a namespace. A server would
+    // accept it in a watch, so the client rejects it there.
     if (this.bytes === EMPTY || request.key === EMPTY) return request;
     const { key, rangeEnd } = request;
     if (!rangeEnd) return { ...request, key: this.bytes + key };

@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { type InspectOptions, inspect } from "node:util";
 import type { KeyValue as KeyValueMessage, ResponseHeader } from "../../codec/index.ts";
 import { toBytes, toUtf8 } from "../../lib/bytes.ts";
+import { parseJson } from "../../lib/json.ts";
 
 /**
  * A key with its value and revision metadata (`mvccpb.KeyValue` in etcd's API).
@@ -59,7 +60,7 @@ export class KeyValue {
    * @throws SyntaxError if the value is not valid JSON.
    */
   json(): unknown {
-    return JSON.parse(this.string());
+    return parseJson(this.string());
   }
 
   /** The revision at which the key was created. It is 0 in a delete event. */

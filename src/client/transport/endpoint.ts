@@ -55,6 +55,13 @@ export function parseEndpoint(text: string): Endpoint {
  */
 export function parseEndpoints(endpoints: string | readonly string[]): Endpoint[] {
   const texts = typeof endpoints === "string" ? endpoints.split(",") : endpoints;
+  // This check comes first and quotes nothing, because a comma may have split a password over several entries.
+  if (texts.some((text) => text.includes("@") && !/^\s*unixs?:\/\//i.test(text))) {
+    throw new UsageError(
+      'invalid endpoint: an address must not contain credentials ("user:password@")',
+      "write it as host:port, and specify the user and the password separately",
+    );
+  }
   const parsed = texts.filter((text) => text.trim() !== "").map(parseEndpoint);
   if (parsed.length === 0)
     throw new UsageError("no endpoint given", "specify at least one server, such as 127.0.0.1:2379");

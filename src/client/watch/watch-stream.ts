@@ -11,7 +11,7 @@ import {
 import type { ByteString } from "../../lib/bytes.ts";
 import { DecodeError, errorTable, grpcCode } from "../../lib/errors.ts";
 import { CompactedError, isRejection, MetaStoreError } from "../errors.ts";
-import { type KeyTarget, toInterval } from "../kv/key.ts";
+import { checkKey, KeyRange, type KeyTarget, toInterval } from "../kv/key.ts";
 import type { KeyPrefix } from "../kv/key-prefix.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
@@ -320,6 +320,8 @@ const watchOptionKinds: OptionKinds<WatchOptions> = {
 };
 
 function toCreateRequest(target: KeyTarget, options: WatchOptions): WatchCreateRequest {
+  // Servers reject an empty key in other requests, but a watch takes it as "\0", which is outside any namespace.
+  checkKey("watch", target instanceof KeyRange ? target.start : target);
   checkOptions("watch", options, watchOptionKinds);
   const filters =
     options.only === "put" ? [watchFilter.noDelete] : options.only === "delete" ? [watchFilter.noPut] : [];

@@ -155,6 +155,20 @@ forEachServer("mirror", (server) => {
     await assert.rejects(store.mirror("m/", undefined, { maxBytes: 2_000 }), { code: "RESOURCE_EXHAUSTED" });
   });
 
+  it("counts the keys of invalid values towards maxBytes until they are deleted", async () => {
+    const store = server.connect();
+    const mirror = await store.mirror("m/", json(), { maxBytes: 2_000, onInvalid: () => undefined });
+    mirror.on("error", () => undefined);
+    const [first, second, third] = ["a", "b", "c"].map((letter) => `m/${letter.repeat(1_000)}`);
+    await store.put(first!, "{");
+    await store.delete(first!);
+    await store.put(second!, "{");
+    const { revision } = await store.put(second!, "[");
+    await eventually(() => mirror.revision >= revision, true);
+    await store.put(third!, "{");
+    await eventually(() => mirror.signal.reason?.code, "RESOURCE_EXHAUSTED");
+  });
+
   it("emits an error if it has lost its permission when it reconnects", async () => {
     const { auth } = server.connectAsRoot();
     await auth.roleGrantPermission(user.name, "read", prefix("temporary/"));

@@ -1,7 +1,17 @@
 import assert from "node:assert/strict";
+import { inspect } from "node:util";
 import * as v from "valibot";
 import { z } from "zod";
-import { ExistsError, json, NotFoundError, text } from "../../../src/client/index.ts";
+import {
+  allKeys,
+  compare,
+  ExistsError,
+  json,
+  KeyRange,
+  NotFoundError,
+  op,
+  text,
+} from "../../../src/client/index.ts";
 import { forEachServer } from "./servers.ts";
 
 const validators = {
@@ -53,6 +63,74 @@ forEachServer("Typed views", (server) => {
     await assert.rejects(store.view("", json()).get("a"), { name: "InvalidValueError" });
     await assert.rejects(store.view("", json()).get("b"), { name: "InvalidValueError" });
     await assert.rejects(store.view("", text).get("b"), { name: "InvalidValueError" });
+  });
+
+  it("does not quote a stored value that is not valid JSON", async () => {
+    const store = server.connect();
+    await store.put("a", "s3cret");
+    const isDiscreet = (error: unknown) => !inspect(error).includes("s3cret");
+    await assert.rejects(store.view("", json()).get("a"), isDiscreet);
+    await assert.rejects(async () => (await store.get("a"))!.json(), isDiscreet);
+  });
+
+  it("rejects a value if the validator function returns nothing", async () => {
+    const codec = json((): unknown => undefined);
+    await assert.rejects(server.connect().view("", codec).put("a", 1), /the validator returned undefined/);
+  });
+
+  it("ends an update on its timeout or signal while the function is pending", async () => {
+    const counters = server.connect().view("", json<number>());
+    const never = new Promise<number>(() => undefined);
+    await assert.rejects(
+      counters.update("a", () => never, { initial: 0, timeoutMs: 300 }),
+      { code: "DEADLINE_EXCEEDED", outcome: "not-applied" },
+    );
+    const controller = new AbortController();
+    const abort = () => {
+      controller.abort();
+      return never;
+    };
+    await assert.rejects(counters.update("a", abort, { initial: 0, signal: controller.signal }), {
+      code: "CANCELLED",
+      outcome: "not-applied",
+    });
+  });
+
+  it("ends follow() and observe() on return() while next() is pending", async () => {
+    const store = server.connect();
+    for (const iterator of [
+      store.follow("a"),
+      store.view("", text).follow(),
+      store.election("e").observe(),
+    ]) {
+      await iterator.next();
+      const results = await Promise.all([iterator.next(), iterator.return()]);
+      assert.ok(results.every(({ done }) => done));
+    }
+  });
+
+  it("does not let an empty key reach outside the namespace", async () => {
+    const store = server.connectAsRoot().namespace(server.namespace);
+    const emptyStart = { key: "", rangeEnd: "\0", prevKv: false };
+    const condition = { ...compare.version(allKeys).equals(0), key: "" } as never;
+    const nested = { case: "txn", request: store.txn().if(condition).request() } as const;
+    for (const call of [
+      () => store.kv.range(""),
+      () => store.kv.put("", ""),
+      () => store.kv.delete(""),
+      () => store.txn().if(compare.version("").equals(0)).commit(),
+      () => store.txn().if(condition).commit(),
+      () => store.txn().do(nested).commit(),
+      () => store.txn().do(op.range("")).commit(),
+      () =>
+        store
+          .txn()
+          .do({ case: "deleteRange", request: emptyStart } as never)
+          .commit(),
+    ])
+      await assert.rejects(call, /key is not provided/, String(call));
+    for (const target of ["", Buffer.alloc(0), new KeyRange("" as never, allKeys.end)])
+      assert.throws(() => store.watch(target), /^TypeError: watch: the key must not be empty/);
   });
 
   it("applies each of 30 concurrent updates exactly once", async () => {

@@ -104,6 +104,9 @@ describe("Argument validation in the client's high-level calls", () => {
     [() => client.list(allKeys, { pageSize: 0 }), /^list: pageSize must be a positive integer/],
     [() => client.view("a/", z.string() as never), /^view: the codec must be a codec such as json\(\)/],
     [() => client.auth.userDelete(1 as never), /^auth.userDelete: name must be a string/],
+    [() => client.watch(undefined as never), /^watch: the key must be a string or a Uint8Array/],
+    [() => client.atomic((tx) => tx.putJson("a", undefined)), /^tx.putJson: JSON cannot represent undefined/],
+    [() => client.atomic((tx) => tx.putJson("", 1)), /^tx.putJson: the key must not be empty/],
     [() => json({} as never), /^json: the validator must be a function or a Standard Schema/],
     [() => connect({ tls: { ca: "ca.pem" } }), /^connect: tls: ca must be the contents of a PEM file/],
   ];

@@ -1,6 +1,7 @@
 /** The JSON formats: JSON Lines, an object of keys and values, and the output of `get -o json` and etcdctl. */
 
 import { isUtf8 } from "node:buffer";
+import { parseJson } from "../../../lib/json.ts";
 import { escapeJsonControls } from "../../output/escape.ts";
 import { type JsonRecord, toHexId, toPutRecord } from "../../output/json-records.ts";
 import {
@@ -98,7 +99,7 @@ function fromEtcdctl(text: string, line: number): Entry {
 
 function parse(text: string, line: number): unknown {
   try {
-    return JSON.parse(text);
+    return parseJson(text);
   } catch (error) {
     const hint = "correct the input, or check that the command that produced it succeeded";
     throw inputError(line, `invalid JSON: ${(error as Error).message}`, hint);
