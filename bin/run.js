@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 // The `metastore` executable. It runs the bundled program with a V8 code cache, because compiling the bundle
 // takes longer than most commands.
-const { existsSync } = require("node:fs");
+const { existsSync, writeFileSync } = require("node:fs");
 const { basename, join } = require("node:path");
 const { loadProgram } = require("./code-cache.js");
 
@@ -16,6 +16,17 @@ if (!existsSync(path)) {
 const isEtcd = basename(process.argv[1]) === "etcd";
 const given = process.argv.slice(2);
 const isProxy = ["gateway", "grpc-proxy"].includes(given[0]);
-const words = isEtcd && !isProxy ? ["serve", "--log-format=json", ...given] : given;
+const format = process.env.ETCD_LOG_FORMAT ? [] : ["--log-format=json"];
+const words = isEtcd && !isProxy ? ["serve", ...format, ...given] : given;
+// Scripts find etcd's process by its name or by the start of its command line (pgrep, pidof, ps).
+if (isEtcd) {
+  process.title = ["etcd", ...given].join(" ");
+  try {
+    // On Linux, the title also replaces the process name, which must not include the arguments.
+    writeFileSync("/proc/self/comm", "etcd", { flag: "r+" });
+  } catch {
+    // Other systems have no such file.
+  }
+}
 const { runProgram } = loadProgram(path, words[0] === "serve" ? "server" : "command");
 runProgram(words, { root }).then((code) => process.exit(code));

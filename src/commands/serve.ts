@@ -59,12 +59,13 @@ SIGTERM and Ctrl-C shut the server down gracefully: it stops accepting requests 
   protected override async execute(): Promise<void> {
     const given = readGoFlags(this.argv, [...serveFlags, { name: "version", type: "boolean" }]);
     const { flags: others } = await this.parse(Serve, [...given.rest]);
-    if (given.flags["version"] !== undefined) {
+    const { version, ...serverFlags } = given.flags;
+    if (version !== undefined && !/^(?:false|f|0)$/i.test(version)) {
       await this.outputFor(others).line(versionText(this.config.version));
       return;
     }
     const config = loadConfig({
-      flags: given.flags,
+      flags: serverFlags,
       env: process.env,
       readFile: (path) => readFileSync(path, "utf8"),
       isTerminal: process.stderr.isTTY === true,

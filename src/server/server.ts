@@ -220,13 +220,13 @@ async function serve(
 /** Shuts down gracefully: transfers leadership, drains in-flight requests, then closes all components. */
 async function closeGracefully(parts: Components): Promise<void> {
   const { log, node, versions, listeners, backgroundTasks } = parts;
-  log.info("closing the server");
+  log.info("closing etcd server");
   await backgroundTasks?.stop();
   await versions?.stop();
   await node?.resign(LEADER_TRANSFER_TIMEOUT_MS);
   await listeners?.close(STOP_GRACE_MS, () => node!.drainProposals(limits.stopWritesMsMax));
   await close(parts);
-  log.info("closed the server");
+  log.info("closed etcd server");
   log.close();
 }
 
@@ -316,8 +316,11 @@ function advertisedUrls(config: Config, clientPorts: readonly number[]): readonl
  * Converts the system errors that `listen()` commonly reports, such as EADDRINUSE, into a UsageError with a
  * hint. Other errors are returned unchanged.
  */
-function asUsageError(error: unknown): unknown {
+export function asUsageError(error: unknown): unknown {
   if (error instanceof UsageError || error instanceof StorageFailure || !isError(error)) return error;
+  // File operations fail with EACCES too.
+  if (!["listen", "bind", "getaddrinfo"].includes((error as NodeJS.ErrnoException).syscall ?? ""))
+    return error;
   switch (errorCode(error)) {
     case "EADDRINUSE":
       return new UsageError(

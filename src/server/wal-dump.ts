@@ -29,7 +29,7 @@ import {
   type LogPosition,
   StateMachine,
 } from "./state/index.ts";
-import { DataDir, MemoryEngine, readWal } from "./storage/index.ts";
+import { DataDir, MemoryEngine, readWal, WalDir } from "./storage/index.ts";
 
 type Fields = Record<string, unknown>;
 
@@ -78,9 +78,10 @@ export interface WalDump {
 /**
  * Reads the log of the data directory at `path` without locking or changing anything.
  *
- * @throws {@link UsageError} if the directory holds no member, StorageFailure if its log is corrupt.
+ * @param walDir - The member's separate WAL directory, if it is no longer where the member last used it.
+ * @throws {@link UsageError} if the directory holds no member or the WAL directory is not the member's, StorageFailure if its log is corrupt.
  */
-export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
+export async function dumpWal(fs: Fs, path: string, walDir?: string): Promise<WalDump> {
   const member = await DataDir.describe(fs, path);
   if (member === undefined) {
     throw new UsageError(
@@ -92,7 +93,7 @@ export async function dumpWal(fs: Fs, path: string): Promise<WalDump> {
   const { entries, hardState, snapshots } = await readWal({
     fs,
     log: silentLogger,
-    directory: paths.wal,
+    directory: await WalDir.locate(fs, paths, walDir),
     ...identity,
   });
   const state = new SkipRecorder();

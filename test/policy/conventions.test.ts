@@ -374,6 +374,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/storage/member-paths.ts": "test/unit/server/storage/data-dir.test.ts",
   "src/server/storage/record-cost.ts": "test/unit/server/storage/memory-engine.test.ts",
   "src/server/storage/disk/loaded-reads.ts": "test/unit/server/storage/disk/engine.test.ts",
+  "src/server/config/sections/logging.ts": "test/unit/server/config/config.test.ts",
   "src/server/storage/wal/types.ts": "test/unit/server/storage/wal/wal.test.ts",
   // These files wire a member together, and are tested through the assembled member.
   "src/server/api/operations.ts": "test/unit/server/api/services/kv/kv-service.test.ts",

@@ -57,6 +57,11 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       helpValue: "<dir>",
       exclusive: ["endpoints"],
     }),
+    "wal-dir": Flags.string({
+      description: "Separate WAL directory of the member. Default: the one that the member last used.",
+      helpValue: "<dir>",
+      dependsOn: ["data-dir"],
+    }),
   };
 
   readonly #abort = new AbortController();
@@ -85,7 +90,8 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       const download = client.maintenance.snapshot({ timeoutMs, signal });
       source = { bytes: download, name: () => download.endpoint, progress: () => progressOf(download) };
     } else {
-      const bytes = server.backupOfStopped(fs, dataDir, dir ?? (isStdout ? tmpdir() : dirname(target)));
+      const scratchParent = dir ?? (isStdout ? tmpdir() : dirname(target));
+      const bytes = server.backupOfStopped(fs, dataDir, scratchParent, flags["wal-dir"]);
       source = { bytes, name: () => dataDir, progress: () => undefined };
     }
     const blocks = withProgress(source, out, isStdout, signal);

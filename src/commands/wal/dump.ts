@@ -24,6 +24,10 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
       description: "Data directory of the member.",
       helpValue: "<dir>",
     }),
+    "wal-dir": Flags.string({
+      description: "Separate WAL directory of the member. Default: the one that the member last used.",
+      helpValue: "<dir>",
+    }),
   };
 
   protected override exitsOnBrokenPipe = true;
@@ -32,7 +36,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
     const { flags } = await this.parse(WalDumpCommand);
     const out = this.outputFor(flags);
     const server = await import("../../server/index.ts");
-    const dump = await server.dumpWal(new NodeFs(), flags["data-dir"]);
+    const dump = await server.dumpWal(new NodeFs(), flags["data-dir"], flags["wal-dir"]);
     if (!dump.complete) {
       out.notice(
         "Snapshots have replaced part of this log, so some repeated or outdated commands may not be marked as skipped.",

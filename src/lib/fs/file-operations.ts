@@ -2,7 +2,7 @@
 
 import { dirname } from "node:path";
 import { pauseAfterWork, type Throttle } from "../async/throttle.ts";
-import type { Fs, FsFile } from "./fs.ts";
+import { errorCode, type Fs, type FsFile } from "./fs.ts";
 
 const ZERO_CHUNK_BYTES = 1 << 18;
 const zeros = Buffer.alloc(ZERO_CHUNK_BYTES);
@@ -116,4 +116,20 @@ export async function freeInSteps(fs: Fs, path: string, throttle?: Throttle): Pr
     await file.close();
   }
   await fs.unlink(path);
+}
+
+/**
+ * Syncs the ancestors of `path` that this process may open, so that the path survives a power loss. A killed
+ * process may have created these directories without syncing them.
+ */
+export async function syncAncestors(fs: Fs, path: string): Promise<void> {
+  const parent = dirname(path);
+  if (parent === path) return;
+  try {
+    await fs.syncDirectory(parent);
+  } catch (error) {
+    // A directory that this process may not open cannot be synced, so it is skipped.
+    if (errorCode(error) !== "EACCES" && errorCode(error) !== "EPERM") throw error;
+  }
+  await syncAncestors(fs, parent);
 }

@@ -21,6 +21,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "../../codec/index.ts";
+import { alarmAction } from "../../codec/index.ts";
 import type { MaybePromise } from "../../lib/async/maybe-promise.ts";
 import type { Pending } from "../../lib/async/pending.ts";
 import { runSliced, type Steps } from "../../lib/async/time-slicing.ts";
@@ -28,7 +29,7 @@ import { type ByteString, EMPTY } from "../../lib/bytes.ts";
 import { type Clock, yieldToEventLoop } from "../../lib/clock.ts";
 import { RequestError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
-import type { Caller, KeyRange } from "../auth/index.ts";
+import { type Caller, type KeyRange, memberItself } from "../auth/index.ts";
 import {
   assertValidDeleteRange,
   assertValidPut,
@@ -204,12 +205,15 @@ export class Operations {
     }
     // This permission check only keeps forbidden commands out of the Raft log. The authoritative check runs
     // when the command is applied.
+    const proposerOf = (caller: Caller | undefined): Caller | undefined =>
+      // Health probes list the alarms, often with a certificate that names no user. The member lists them itself.
+      isAlarmListing(command) && authorizer.isWithoutAccount(caller) ? memberItself : caller;
     return this.credentials.authorize(
       call,
-      (caller) => authorizer.assertCommand(command, caller),
+      (caller) => authorizer.assertCommand(command, proposerOf(caller)),
       (caller): MaybePromise<ApplyResults[K]> => {
         assertPossible();
-        const proposal = this.node.submitCommand<K>(command, caller, call);
+        const proposal = this.node.submitCommand<K>(command, proposerOf(caller), call);
         return call.audit?.track(proposal) ?? proposal.promise();
       },
     ) as ProposalResult<ApplyResults[K]>;
@@ -333,7 +337,7 @@ export class Operations {
     if (isLinearizable) await this.node.readBarrier();
     return await this.credentials.authorize(
       call,
-      (caller) => this.node.authorizer.assertKnown(caller),
+      (caller) => this.node.authorizer.assertAuthenticated(caller),
       () => this.node.members(),
     );
   }
@@ -367,4 +371,8 @@ export class Operations {
     if (!(error instanceof RequestError && error.code === "futureRevision")) throw error;
     return this.node.readBarrier().then(read, read);
   }
+}
+
+function isAlarmListing(command: Command): boolean {
+  return command.kind === "alarm" && command.request.action === alarmAction.get;
 }

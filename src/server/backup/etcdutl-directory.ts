@@ -8,7 +8,7 @@ import { DecodeError } from "../../lib/errors.ts";
 import { isZero } from "../../lib/fs/file-operations.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { decodeRestoredLog, type RestoredLog } from "../backup-format/index.ts";
-import { blocksOf, etcdPathsIn, usedByEtcd } from "../storage/index.ts";
+import { blocksOf, etcdPathsIn, isAuxiliaryFile, usedByEtcd } from "../storage/index.ts";
 import { BackupFile } from "./backup-file.ts";
 
 const FIRST_SEGMENT = "0000000000000000-0000000000000000.wal";
@@ -23,12 +23,12 @@ const LOG_BYTES_MAX = 1 << 20;
  * Reads the WAL of a data directory that `etcdutl snapshot restore` created, and checks that etcd has never
  * run on the directory. Once etcd has run, the WAL may hold acknowledged writes that the database file lacks.
  *
+ * @param wal - The directory of etcd's log, as `etcdLogDirectory` returns it.
  * @throws UsageError for any other etcd data directory, and StorageFailure on a disk error while reading the
  *   WAL file.
  */
-export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> {
-  const { wal } = etcdPathsIn(path);
-  const names = (await fs.stat(wal)) === undefined ? [] : await fs.readDirectory(wal);
+export async function readUnusedLog(fs: Fs, path: string, wal = etcdPathsIn(path).wal): Promise<RestoredLog> {
+  const names = await logFilesIn(fs, wal);
   if (names.length === 0) throw usedByEtcd(path, `no WAL was found in ${wal}`);
   // A running etcd preallocates its next segment here, even while it waits for a quorum and has written
   // nothing.
@@ -53,6 +53,23 @@ export async function readUnusedLog(fs: Fs, path: string): Promise<RestoredLog> 
   } finally {
     await file.close();
   }
+}
+
+/** Returns the directory of etcd's log: `walDir` (--wal-dir) if it holds files, otherwise the default. */
+export async function etcdLogDirectory(fs: Fs, path: string, walDir: string | undefined): Promise<string> {
+  return walDir !== undefined && (await logFilesIn(fs, walDir)).length > 0 ? walDir : etcdPathsIn(path).wal;
+}
+
+/** Renames etcd's log in a separate WAL directory to NAME.etcd, so that MetaStore can use the directory. */
+export async function setEtcdLogAside(fs: Fs, walDir: string): Promise<void> {
+  for (const name of await logFilesIn(fs, walDir))
+    await fs.rename(join(walDir, name), join(walDir, `${name}.etcd`));
+  await fs.syncDirectory(walDir);
+}
+
+async function logFilesIn(fs: Fs, wal: string): Promise<string[]> {
+  const names = (await fs.stat(wal)) === undefined ? [] : await fs.readDirectory(wal);
+  return names.filter((name) => !isAuxiliaryFile(name));
 }
 
 /**

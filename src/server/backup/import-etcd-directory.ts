@@ -3,6 +3,7 @@
  * procedures written for etcd keep working.
  */
 
+import { resolve } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createDigest } from "../../lib/hash/sha256.ts";
@@ -13,7 +14,7 @@ import { dataFormatOf, newClusterOf } from "../bootstrap/index.ts";
 import { assertClusterVersionKnown, encodeStateChunk } from "../state/index.ts";
 import { DataDir, type EngineKind, etcdPathsIn, type MemberPaths, usedByEtcd } from "../storage/index.ts";
 import { BackupFile } from "./backup-file.ts";
-import { readUnusedLog } from "./etcdutl-directory.ts";
+import { etcdLogDirectory, readUnusedLog, setEtcdLogAside } from "./etcdutl-directory.ts";
 import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
 import { initialStateOf, type NewMember, writeLog, writeSnapshot } from "./restore.ts";
 
@@ -21,12 +22,14 @@ export interface ImportOptions {
   readonly fs: Fs;
   readonly log: Logger;
   readonly path: string;
+  /** The value of --wal-dir, where etcdutl may have written its log. */
+  readonly walDir?: string | undefined;
   readonly engine: EngineKind;
 }
 
 /**
  * Converts a directory restored by etcdutl into a MetaStore data directory. The peer URLs and revisions are
- * kept, but the cluster and its members get new ids. etcd's files are moved aside, and are never modified or
+ * kept, but the cluster and its members get new ids. etcd's files are moved aside or renamed, and are never modified or
  * deleted.
  *
  * @throws UsageError if the directory cannot be imported, for example because etcd has run on it.
@@ -35,14 +38,16 @@ export interface ImportOptions {
 export async function importEtcdDirectory(options: ImportOptions): Promise<void> {
   const { fs, log, path } = options;
   // Check before locking, so that no lock file is created in a directory that is rejected.
-  const restored = await readUnusedLog(fs, path);
+  const wal = await etcdLogDirectory(fs, path, options.walDir);
+  const restored = await readUnusedLog(fs, path, wal);
   const directory = await DataDir.open(fs, path, log, "takeOver");
   try {
     // Another process may have completed the import in the meantime.
     if (directory.identity !== undefined) return;
     log.info("importing the data directory restored by etcdutl", { path });
     const database = await BackupFile.open(fs, etcdPathsIn(path).database);
-    await convert(options, directory, restored, database).finally(() => database.close());
+    await convert(options, directory, restored, database, wal).finally(() => database.close());
+    if (resolve(wal) !== resolve(etcdPathsIn(path).wal)) await setEtcdLogAside(fs, wal);
     log.info(
       "imported the data directory restored by etcdutl; the original files are kept as member.etcd* and can be deleted",
       {
@@ -63,6 +68,7 @@ async function convert(
   directory: DataDir,
   restored: RestoredLog,
   database: BackupFile,
+  wal: string,
 ): Promise<void> {
   const checked = await BackupReader.ofDatabase(database);
   assertClusterVersionKnown(checked.meta.clusterVersion);
@@ -84,7 +90,7 @@ async function convert(
     await writeSnapshot(fs, paths, plan, reader.chunks(undefined, orphans));
     await writeLog(fs, paths, plan);
     // Check again, because MetaStore's lock does not stop etcd from starting on the directory.
-    await readUnusedLog(fs, path);
+    await readUnusedLog(fs, path, wal);
   };
   await directory.initialize(identity, engine, populate, dataFormatOf(plan.meta.clusterVersion));
 }

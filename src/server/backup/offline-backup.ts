@@ -17,6 +17,7 @@ import {
   makeScratchCopy,
   readWal,
   usedByEtcd,
+  WalDir,
 } from "../storage/index.ts";
 
 /**
@@ -30,6 +31,8 @@ export async function* readStoppedMember(options: {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
+  /** The member's separate WAL directory, if it is no longer where the member last used it. */
+  readonly walDir?: string | undefined;
   /**
    * Opens the state machine of the stopped member that is being backed up. This function must not modify the
    * member's database, which is at `path`.
@@ -41,7 +44,9 @@ export async function* readStoppedMember(options: {
   if (member === undefined) throw (await DataDir.holdsEtcd(fs, path)) ? usedByEtcd(path) : noMember(path);
   await DataDir.assertUnlocked(fs, path);
   const { identity, engine, paths } = member;
-  const wal = await readWal({ fs, log: silentLogger, directory: paths.wal, ...identity });
+  const directory = await WalDir.locate(fs, paths, options.walDir);
+  if (directory !== paths.wal) await WalDir.assertUnlocked(fs, directory);
+  const wal = await readWal({ fs, log: silentLogger, directory, ...identity });
   const snapshotRecord = wal.snapshots.at(-1);
   const entries = wal.entries.filter(({ index }) => index > (snapshotRecord?.index ?? 0));
   const { state, durable, close } = await openState(paths.database, engine);
@@ -76,6 +81,7 @@ export async function* backupOfStopped(
   fs: Fs,
   path: string,
   scratchParent: string,
+  walDir?: string,
 ): AsyncGenerator<Uint8Array> {
   const clock = new SystemClock();
   const hold = clock.holdProcess();
@@ -92,7 +98,7 @@ export async function* backupOfStopped(
     });
   };
   try {
-    yield* readStoppedMember({ fs, clock, path, openState });
+    yield* readStoppedMember({ fs, clock, path, walDir, openState });
   } finally {
     hold.cancel();
     if (scratch !== undefined) await fs.removeTree(scratch);

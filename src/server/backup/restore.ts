@@ -16,12 +16,14 @@ import {
   type ConfigInput,
   dataDirOf,
   type InitialMember,
+  type InitialMembers,
   initialMembersOf,
   memoryAdvice,
   memoryBudgetOf,
   resolveValues,
   Settings,
   storageOf,
+  withResolvedHosts,
 } from "../config/index.ts";
 import { emptyConfState, type SnapshotMetadata } from "../raft/index.ts";
 import { assertClusterVersionKnown, encodeStateChunk, type StateMeta } from "../state/index.ts";
@@ -105,13 +107,15 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   await assertUnusedDirectory(fs, dataDir);
   const { values, warnings: ignored } = resolveValues(options.input);
   const warnings = [...ignored];
-  const settings = new Settings(values);
+  const settings = new Settings(values, warnings);
   // Validate the flags before reading a potentially large file.
-  const configFile = configFileOf(settings, initialMembersOf(settings).self.name);
+  const named = await withResolvedHosts(initialMembersOf(settings));
+  if (named.mismatch !== undefined) throw named.mismatch.error;
+  const configFile = configFileOf(settings, named.self.name);
   const storage = storageOf(settings, memoryBudgetOf(options.input.memory ?? availableMemory()), warnings);
   const checked = await readToEnd((await BackupReader.open(options.backup, skipsHashCheck)).chunks());
   const reader = await BackupReader.open(options.backup, skipsHashCheck);
-  const plan = planOf(reader, checked.sha256, settings, bumpRevision);
+  const plan = planOf(reader, checked.sha256, settings, named, bumpRevision);
   const backup = await makeDirectory(fs, dataDir, plan, reader, checked, options.backup.name);
   return {
     ...plan.identity,
@@ -174,10 +178,10 @@ function planOf(
   { header, meta }: BackupReader,
   sha256: Buffer,
   settings: Settings,
+  named: InitialMembers,
   bumpRevision: number,
 ): RestorePlan {
   assertClusterVersionKnown(meta.clusterVersion);
-  const named = initialMembersOf(settings);
   const currentRevision = meta.currentRevision + bumpRevision;
   const ownToken = ["restored", sha256.toString("hex"), currentRevision];
   const givenToken = settings.isSet("initial-cluster-token") ? [named.token] : [];

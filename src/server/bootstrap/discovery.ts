@@ -6,7 +6,7 @@
 import { resolveSrv } from "node:dns/promises";
 import type { Fs } from "../../lib/fs/fs.ts";
 import type { Logger } from "../../lib/logger.ts";
-import { type Config, type Discovery, parseInitialCluster } from "../config/index.ts";
+import { type Config, type Discovery, parseInitialCluster, withResolvedHosts } from "../config/index.ts";
 import { DataDir } from "../storage/index.ts";
 import { memberIdOf } from "./ids.ts";
 import { membersInDns } from "./srv-discovery.ts";
@@ -34,7 +34,8 @@ export type FindMembers = (
 
 /**
  * Returns `config` with the discovered members. Returns it unchanged if discovery is not configured or the
- * data directory already holds a member.
+ * data directory already holds a member. Also settles a mismatch between --initial-cluster and this member's
+ * own flags, and throws UsageError if the mismatch prevents a first start.
  */
 export async function withDiscoveredMembers(
   config: Config,
@@ -44,6 +45,13 @@ export async function withDiscoveredMembers(
   signal: AbortSignal | undefined,
 ): Promise<Config> {
   const { discovery, srvDiscovery, dataDir, peers } = config;
+  if (peers.mismatch !== undefined) {
+    const resolved = await withResolvedHosts(peers);
+    if (resolved.mismatch === undefined) return { ...config, peers: resolved };
+    if (!(await DataDir.holdsMember(fs, dataDir))) throw resolved.mismatch.error;
+    log.warn(`ignoring --initial-cluster on this restart: ${resolved.mismatch.error.message}`);
+    return config;
+  }
   if (srvDiscovery !== undefined) {
     if (await DataDir.holdsMember(fs, dataDir)) return config;
     const members = await membersInDns(srvDiscovery, peers.self, resolveSrv);

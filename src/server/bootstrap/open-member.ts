@@ -48,14 +48,15 @@ export async function openMember(
     fs: Fs;
     log: Logger;
     path: string;
+    walDir: string | undefined;
     engine: Config["engine"];
   }) => Promise<unknown>,
   onFailure: (failure: Error) => void,
 ): Promise<OpenedMember & { readonly bootstrapCheck: BootstrapCheck }> {
-  const { engine, dataDir, cacheSizeBytes, compactionThrottle } = config;
+  const { engine, dataDir, walDir, cacheSizeBytes, compactionThrottle } = config;
   if (await DataDir.holdsEtcd(fs, dataDir)) {
     await assertEngineAvailable(engine);
-    await importEtcdDirectory({ fs, log: log.forModule("storage"), path: dataDir, engine });
+    await importEtcdDirectory({ fs, log: log.forModule("storage"), path: dataDir, walDir, engine });
   }
   const observer: StoreObserver = {
     ...metrics.timings,
@@ -69,7 +70,7 @@ export async function openMember(
   };
   const open = (identify: () => Promise<MemberIdentity>): Promise<MemberStorage> =>
     openMemberStorage({
-      ...{ fs, clock, log: log.forModule("storage"), path: dataDir, engine, onFailure },
+      ...{ fs, clock, log: log.forModule("storage"), path: dataDir, walDir, engine, onFailure },
       identify: () => assertEngineAvailable(engine).then(identify),
       openState: (path) =>
         createMemberState({
@@ -91,6 +92,7 @@ export async function openMember(
   const bootstrapCheck = new BootstrapCheck(config.peers, (urls) => queryMembers(urls, FETCH_TIMEOUT_MS));
   const decide = (): Promise<ClusterStart> => {
     if (config.forceNewCluster) throw noDataToForceError(dataDir);
+    if (config.peers.mismatch !== undefined) throw config.peers.mismatch.error;
     return bootstrapCheck.decide();
   };
   return { ...(await openByFlags(open, decide)), bootstrapCheck };

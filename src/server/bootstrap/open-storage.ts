@@ -3,6 +3,7 @@
  * replays the log afterwards.
  */
 
+import { join } from "node:path";
 import type { Clock } from "../../lib/clock.ts";
 import { isResourceShortage, StorageFailure, UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
@@ -26,6 +27,9 @@ import {
   type MemberPaths,
   type OpenedWal,
   openWal,
+  pathsIn,
+  recoveryHint,
+  WalDir,
   type WalOptions,
   type WalSync,
 } from "../storage/index.ts";
@@ -85,6 +89,8 @@ export interface MemberStorage extends Omit<MemberState, "close"> {
 export interface MemberStorageOptions {
   readonly fs: Fs;
   readonly path: string;
+  /** The separate directory for the write-ahead log (--wal-dir), if there is one. */
+  readonly walDir?: string | undefined;
   /**
    * Returns the cluster and member ids for a new data directory. It is not called on a restart, which uses
    * the stored ids regardless of the flags, as in etcd.
@@ -115,14 +121,17 @@ export interface MemberStorageOptions {
 export async function openMemberStorage(options: MemberStorageOptions): Promise<MemberStorage> {
   const { fs, identify, clock, log } = options;
   const holdsMember = await DataDir.holdsMember(fs, options.path);
+  if (!holdsMember) await WalDir.assertUnused(fs, pathsIn(join(options.path, "member")), options.walDir);
   const fresh = holdsMember ? undefined : await identify();
   const directory = await DataDir.open(fs, options.path, log);
   const resources = new OpenResources();
   let isStateKept = true;
   let isDiscarded = false;
+  let walDir: WalDir | undefined;
   resources.add(() => directory.close());
+  resources.add(async () => await walDir?.close());
   resources.add(async () => {
-    if (isDiscarded) await clearDirectory(directory, log);
+    if (isDiscarded) await clearDirectory(directory, walDir, log);
   });
   const close = (isKept = true): Promise<void> => {
     isStateKept &&= isKept;
@@ -133,16 +142,20 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     const engine = directory.engine ?? "memory";
     assertEngine(engine, options);
     const { paths } = directory;
-    const opened = await openWal(walOptions(directory, options, paths.wal, identity));
+    walDir = await WalDir.open(fs, paths, options.walDir, log);
+    const opened = await openWal(walOptions(directory, options, paths.wal, identity, walDir));
     // Capture only `wal`. A closure over `opened` would keep all recovered entries in memory.
     const { wal } = opened;
     resources.add(() => wal.close());
     const snapshots = new FileSnapshotStore({ fs, directory: paths.snapshots, ...identity });
+    if (walDir !== undefined) await assertSnapshotExists(snapshots, opened, walDir);
     // Remove obsolete snapshots first, because recovery may need the disk space.
     await removeObsoleteSnapshots(snapshots, opened, log);
     const { state, durable, close: closeState } = await options.openState(paths.database, engine);
     resources.add(() => closeState(isStateKept));
     await recover(state, durable, snapshots, opened, options);
+    // This comes after all checks. Otherwise a rejected WAL directory would make the right one look stale.
+    await walDir?.beginWriting();
     const check = clock.every(LOCK_CHECK_MS, () => void wal.checkHeld());
     resources.add(async () => check.cancel());
     const term = Math.max(opened.hardState.term, opened.entries.at(-1)?.term ?? 0);
@@ -159,6 +172,22 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
     await close().catch(() => undefined);
     throw error;
   }
+}
+
+/**
+ * Throws StorageFailure if the data directory lacks the snapshot at which the log in a separate directory starts.
+ * One of the two is then an outdated copy, and the snapshots that exist must not be removed as obsolete.
+ */
+async function assertSnapshotExists(
+  snapshots: FileSnapshotStore,
+  { snapshotRecord }: OpenedWal,
+  walDir: WalDir,
+): Promise<void> {
+  if (snapshotRecord === undefined || (await snapshots.has(snapshotRecord))) return;
+  throw new StorageFailure(
+    `the log in ${walDir.path} continues from a snapshot at index ${snapshotRecord.index}, which the data directory does not have`,
+    `The WAL directory or the data directory is an outdated copy. Check that the right volumes are mounted. ${recoveryHint}`,
+  );
 }
 
 /**
@@ -207,9 +236,10 @@ class OpenResources {
  * Deletes the contents of a data directory that is being discarded. A failure is only logged, so that it does
  * not hide an earlier startup error.
  */
-async function clearDirectory(directory: DataDir, log: Logger): Promise<void> {
+async function clearDirectory(directory: DataDir, walDir: WalDir | undefined, log: Logger): Promise<void> {
   await directory
     .empty()
+    .then(() => (directory.identity === undefined ? walDir?.empty() : undefined))
     .catch((error: Error) => log.warn("could not clear the data directory after a failed start", { error }));
 }
 
@@ -234,11 +264,12 @@ function walOptions(
   { fs, clock, log, segmentBytes, onSync, onFailure }: MemberStorageOptions,
   path: string,
   identity: MemberIdentity,
+  walDir?: WalDir,
 ): WalOptions {
   return {
     ...{ fs, clock, log, segmentBytes, onSync, onFailure, ...identity },
-    directory: path,
-    assertHeld: () => directory.assertHeld(),
+    directory: walDir?.path ?? path,
+    assertHeld: () => directory.assertHeld().then(() => walDir?.assertHeld()),
   };
 }
 

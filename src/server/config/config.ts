@@ -22,13 +22,16 @@ import { type AutoCompaction, parseAutoCompaction } from "./sections/auto-compac
 import { type CorruptionChecks, corruptionChecksOf } from "./sections/corruption-checks.ts";
 import { type Discovery, discoveryOf, type SrvDiscovery, srvDiscoveryOf } from "./sections/discovery.ts";
 import { type FailpointConfig, failpointsOf } from "./sections/failpoints.ts";
+import { type LogConfig, logOf } from "./sections/logging.ts";
 import { type TlsConfig, tlsConfigOf } from "./sections/tls.ts";
-import { memberHostsOf, type Topology, topologyOf } from "./sections/topology.ts";
+import { memberHostsOf, type Topology, topologyLogFields, topologyOf } from "./sections/topology.ts";
 import { type TracingConfig, tracingOf } from "./sections/tracing.ts";
 
 /** The validated configuration of a member. Times are in milliseconds and sizes in bytes. */
 export interface Config extends Topology {
   readonly dataDir: string;
+  /** The directory of the write-ahead log (--wal-dir). Undefined if the log is in the data directory. */
+  readonly walDir: string | undefined;
   readonly engine: EngineKind;
   /** Settings for discovery through another cluster. Undefined without --discovery-endpoints. */
   readonly discovery: Discovery | undefined;
@@ -120,16 +123,8 @@ export interface Config extends Topology {
   readonly warnings: readonly string[];
 }
 
-export interface LogConfig {
-  /** True if a flag, a variable or the config file selects the format. */
-  readonly isFormatSet: boolean;
-  readonly level: "debug" | "info" | "warn" | "error";
-  readonly format: "json" | "console";
-  /** Log destinations: "stderr", "stdout" or file paths. */
-  readonly outputs: readonly string[];
-}
-
-const progressIntervalDefaultMs = 600_000;
+/** The largest stream limit that HTTP/2 can express. As in etcd, --max-concurrent-streams=0 selects it. */
+const streamsMax = 4_294_967_295;
 
 /**
  * Merges the command line, the environment and the config file into a validated Config.
@@ -139,50 +134,54 @@ const progressIntervalDefaultMs = 600_000;
 export function loadConfig(input: ConfigInput): Config {
   const resolved = resolveValues(input);
   const warnings = [...resolved.warnings];
-  const settings = new Settings(resolved.values);
+  const settings = new Settings(resolved.values, warnings);
   const topology = topologyOf(settings, warnings);
   const heartbeatIntervalMs = settings.integer("heartbeat-interval", { min: 1, max: 10_000 });
-  const watchProgressIntervalMs = watchProgressIntervalOf(settings);
+  const dataDir = dataDirOf(settings, topology.name);
   return {
     ...topology,
     discovery: discoveryOf(settings),
     srvDiscovery: srvDiscoveryOf(settings),
-    dataDir: dataDirOf(settings, topology.name),
+    dataDir,
+    walDir: settings.text("wal-dir") || undefined,
     ...storageOf(settings, memoryBudgetOf(input.memory ?? availableMemory()), warnings),
     forceNewCluster: settings.boolean("force-new-cluster"),
-    snapshotCount: settings.integer("snapshot-count", { min: 1, max: Number.MAX_SAFE_INTEGER }),
+    snapshotCount: settings.clamped("snapshot-count", { zero: 10_000 }),
     heartbeatIntervalMs,
     electionTimeoutMs: electionTimeoutOf(settings, heartbeatIntervalMs),
     slowApplyMs: settings.durationMs("warning-apply-duration"),
-    slowRequestMs: settings.durationMs("warning-unary-request-duration"),
+    slowRequestMs: settings.intervalMs("warning-unary-request-duration", 300),
     startDefragBytesMin: startDefragOf(settings),
     isQuotaAlarmClearing: settings.boolean("quota-auto-clear"),
     autoCompaction: parseAutoCompaction(
       settings.choice("auto-compaction-mode"),
       settings.raw("auto-compaction-retention"),
+      warnings,
     ),
     compactionThrottle: compactionThrottleOf(settings),
     corruptionChecks: corruptionChecksOf(settings, warnings),
-    txnOpsMax: settings.integer("max-txn-ops", { min: 1, max: 1_000_000 }),
-    requestSizeBytesMax: settings.integer("max-request-bytes", {
+    txnOpsMax: settings.clamped("max-txn-ops", { max: 1_000_000 }),
+    requestSizeBytesMax: settings.clamped("max-request-bytes", {
       min: limits.requestSizeBytesMin,
       max: limits.proposalBytesInFlightMax / 2,
     }),
-    concurrentStreamsMax: settings.integer("max-concurrent-streams", { min: 1, max: 4_294_967_295 }),
+    concurrentStreamsMax:
+      settings.integer("max-concurrent-streams", { min: 0, max: streamsMax }) || streamsMax,
     keepalive: keepaliveOf(settings),
-    watchProgressIntervalMs,
+    watchProgressIntervalMs: settings.intervalMs("watch-progress-notify-interval", 600_000, 100),
     tls: tlsOf(settings, topology, warnings),
-    authentication: authenticationOf(settings),
-    selfSignedYears: settings.integer("self-signed-cert-validity", { min: 1, max: 100 }),
+    authentication: authenticationOf(settings, warnings),
+    selfSignedYears: settings.clamped("self-signed-cert-validity", { min: 1, max: 100 }),
     ...webAccessOf(settings, topology),
-    isMetricsExtensive: settings.choice("metrics") === "extensive",
+    isMetricsExtensive: isMetricsExtensive(settings),
     isHeaderDebugged: isHeaderDebugOn(input.env["GODEBUG"]),
     failpoints: failpointsOf(input.env),
     tracing: tracingOf(settings),
     auditOutputs: settings.list("audit-log"),
     log: logOf(settings, input.isTerminal === true),
-    settings: settings.toLogFields(),
-    warnings,
+    settings: { ...settings.toLogFields(), "data-dir": dataDir, ...topologyLogFields(topology) },
+    // Flags that apply to both client and peer connections are read twice.
+    warnings: [...new Set(warnings)],
   };
 }
 
@@ -228,22 +227,24 @@ function electionTimeoutOf(settings: Settings, heartbeatIntervalMs: number): num
   return electionTimeoutMs;
 }
 
-function watchProgressIntervalOf(settings: Settings): number {
-  const intervalMs = settings.durationMs("watch-progress-notify-interval");
-  if (intervalMs !== 0 && intervalMs < 100) {
-    throw new UsageError(
-      "--watch-progress-notify-interval must be at least 100ms",
-      "Use 100ms or more, or 0 for the default of 10m.",
-    );
-  }
-  return intervalMs === 0 ? progressIntervalDefaultMs : intervalMs;
+/** Returns whether --metrics is "extensive". As in etcd, every other value selects the basic metrics. */
+function isMetricsExtensive(settings: Settings): boolean {
+  const level = settings.text("metrics");
+  if (level !== "basic" && level !== "extensive")
+    settings.warnReplaced("metrics", "is not a known level", "basic");
+  return level === "extensive";
 }
 
+/** Returns the keepalive settings. As in etcd, 0 selects gRPC's own defaults, and pings are at least 1 s apart. */
 function keepaliveOf(settings: Settings): Config["keepalive"] {
+  const minTimeMs = settings.intervalMs("grpc-keepalive-min-time", 300_000);
+  const intervalMs = settings.durationMs("grpc-keepalive-interval");
+  const timeoutMs = settings.durationMs("grpc-keepalive-timeout");
+  if (intervalMs === 0 || timeoutMs === 0) return { minTimeMs, intervalMs: 7_200_000, timeoutMs: 20_000 };
   return {
-    minTimeMs: settings.durationMs("grpc-keepalive-min-time"),
-    intervalMs: settings.durationMs("grpc-keepalive-interval"),
-    timeoutMs: settings.durationMs("grpc-keepalive-timeout"),
+    minTimeMs,
+    intervalMs: settings.intervalMs("grpc-keepalive-interval", intervalMs, 1_000),
+    timeoutMs,
   };
 }
 
@@ -262,7 +263,7 @@ function webAccessOf(
 }
 
 function compactionThrottleOf(settings: Settings): Config["compactionThrottle"] {
-  const records = settings.integer("compaction-batch-limit", { min: 0, max: Number.MAX_SAFE_INTEGER });
+  const records = settings.clamped("compaction-batch-limit", { isSigned: true });
   return {
     batchRecordsMax: records === 0 ? undefined : records,
     pauseMsMin: settings.durationMs("compaction-sleep-interval"),
@@ -270,7 +271,7 @@ function compactionThrottleOf(settings: Settings): Config["compactionThrottle"] 
 }
 
 function startDefragOf(settings: Settings): number | undefined {
-  const mebibytes = settings.integer("bootstrap-defrag-threshold-megabytes", { min: 0, max: 2 ** 32 });
+  const mebibytes = settings.clamped("bootstrap-defrag-threshold-megabytes", { max: 2 ** 32 });
   return mebibytes === 0 ? undefined : mebibytes * 1_048_576;
 }
 
@@ -293,10 +294,7 @@ export function storageOf(
  * does not fit in memory is capped rather than rejected, so that command lines written for etcd still start.
  */
 function quotaOf(settings: Settings, engine: EngineKind, memory: MemoryBudget, warnings: string[]): number {
-  const given = settings.integer("quota-backend-bytes", {
-    min: Number.MIN_SAFE_INTEGER,
-    max: Number.MAX_SAFE_INTEGER,
-  });
+  const given = settings.clamped("quota-backend-bytes", { min: Number.MIN_SAFE_INTEGER, isSigned: true });
   if (given === 0) return defaultQuotaBytes(engine, memory);
   const requestedBytes = given < 0 ? Number.MAX_SAFE_INTEGER : given;
   const bytesMax = quotaBytesMax(engine, memory);
@@ -309,11 +307,12 @@ function quotaOf(settings: Settings, engine: EngineKind, memory: MemoryBudget, w
 }
 
 function tlsOf(settings: Settings, topology: Topology, warnings: string[]): TlsConfig | undefined {
-  const tls = tlsConfigOf(settings, "client", warnings);
   const secureClient = [...topology.clientListeners, ...topology.clientHttpListeners].find((at) => at.isTls);
   const secureMetrics = topology.metricsListeners.find((at) => at.isTls);
+  const isUsed = secureClient !== undefined || secureMetrics !== undefined;
+  const tls = tlsConfigOf(settings, "client", warnings, isUsed);
   if (tls !== undefined) {
-    if (secureClient !== undefined || secureMetrics !== undefined) return tls;
+    if (isUsed) return tls;
     warnings.push(
       "a server certificate is configured, but no client or metrics listen URL uses https; client traffic is not encrypted",
     );
@@ -333,22 +332,4 @@ function tlsOf(settings: Settings, topology: Topology, warnings: string[]): TlsC
     );
   }
   return undefined;
-}
-
-/**
- * Returns the logging settings. Without --log-format, the console format is used if all output goes to a
- * terminal's stderr.
- */
-function logOf(settings: Settings, isTerminal: boolean): LogConfig {
-  const level = settings.choice("log-level");
-  const outputs = settings.list("log-outputs").map((output) => (output === "default" ? "stderr" : output));
-  const isConsole = settings.isSet("log-format")
-    ? settings.choice("log-format") === "console"
-    : isTerminal && outputs.every((output) => output === "stderr");
-  return {
-    level: level === "debug" || level === "info" || level === "warn" ? level : "error",
-    format: isConsole ? "console" : "json",
-    isFormatSet: settings.isSet("log-format"),
-    outputs: outputs.length === 0 ? ["stderr"] : [...new Set(outputs)],
-  };
 }

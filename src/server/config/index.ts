@@ -22,6 +22,7 @@ export type { AuthenticationConfig } from "./sections/authentication.ts";
 export type { Discovery, SrvDiscovery } from "./sections/discovery.ts";
 export type { FailpointConfig } from "./sections/failpoints.ts";
 export { type InitialMember, type InitialMembers, initialMembersOf } from "./sections/members.ts";
+export { withResolvedHosts } from "./sections/mismatch.ts";
 export type { NamedFile, PairFiles, TlsConfig, TlsFiles } from "./sections/tls.ts";
 export { clientUrlsOf } from "./sections/topology.ts";
 export type { TracingConfig } from "./sections/tracing.ts";

@@ -161,7 +161,9 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
   httpHandlers.loadSoon();
   for (const [i, at] of config.clientListeners.entries()) {
     const address = formatAddress(at, transport.ports[i] ?? at.port);
-    log.info(`serving client traffic ${at.isTls ? "with" : "without"} TLS`, { address });
+    // These are etcd's messages, which wrappers and test containers wait for.
+    const how = at.isTls ? "securely" : "insecurely; this is strongly discouraged!";
+    log.info(`serving client traffic ${how}`, { address });
   }
   return {
     addresses: addressesInUse(config, transport.ports, separate),

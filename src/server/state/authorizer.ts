@@ -122,6 +122,19 @@ export class Authorizer {
     if (this.users.isEnabled) this.users.assertKnown(caller);
   }
 
+  /**
+   * Checks that the caller has valid credentials. As in etcd, a client certificate is enough even if its name is
+   * not a user, which health probes rely on.
+   */
+  assertAuthenticated(caller: Caller | undefined): void {
+    if (!this.isWithoutAccount(caller)) this.assertKnown(caller);
+  }
+
+  /** Returns whether the caller has a name, from a client certificate, that is not the name of a user. */
+  isWithoutAccount(caller: Caller | undefined): boolean {
+    return caller?.checkedAt === Number.MAX_SAFE_INTEGER && this.users.user(caller.user) === undefined;
+  }
+
   assertRead(range: KeyRange, caller: Caller | undefined): void {
     if (this.users.isEnabled) this.users.assertReads(caller, range);
   }

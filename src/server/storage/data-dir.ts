@@ -3,7 +3,7 @@
 import { dirname, join, resolve } from "node:path";
 import { assert } from "../../lib/assert.ts";
 import { isDiskFull, StorageFailure, UsageError } from "../../lib/errors.ts";
-import { readWhole, writeAtomically } from "../../lib/fs/file-operations.ts";
+import { readWhole, syncAncestors, writeAtomically } from "../../lib/fs/file-operations.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
 import { crc32 } from "../../lib/hash/crc32.ts";
 import type { Logger } from "../../lib/logger.ts";
@@ -54,6 +54,7 @@ interface Metadata {
  * - `lock.*`: the lock of the process that uses the directory (lib/fs/file-lock.ts)
  * - `member/metadata`: format version, cluster id, member id and engine
  * - `member/wal`, `member/snap`: the write-ahead log and the snapshots
+ * - `member/wal-location`: identifies the separate WAL directory, if there is one (wal-dir.ts)
  * - `member/db`: the database of the RocksDB engine
  * - marker files in `member` (see MemberPaths)
  * - `member.etcd`: the files that etcdutl restored, if the member was converted from them; never read again
@@ -286,22 +287,6 @@ export class DataDir {
 /** Returns whether `name` is one of the files of the directory lock (lib/fs/file-lock.ts). */
 function isLockFile(name: string): boolean {
   return name === lockName || name.startsWith(`${lockName}.`);
-}
-
-/**
- * Syncs the ancestors of `path` that this process may open, so that the path survives a power loss. A killed
- * process may have created these directories without syncing them.
- */
-async function syncAncestors(fs: Fs, path: string): Promise<void> {
-  const parent = dirname(path);
-  if (parent === path) return;
-  try {
-    await fs.syncDirectory(parent);
-  } catch (error) {
-    // A directory that this process may not open cannot be synced, so it is skipped.
-    if (errorCode(error) !== "EACCES" && errorCode(error) !== "EPERM") throw error;
-  }
-  await syncAncestors(fs, parent);
 }
 
 async function takeLock(fs: Fs, path: string): Promise<FsLock> {

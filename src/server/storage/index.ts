@@ -26,9 +26,10 @@ export {
 } from "./disk/index.ts";
 export * from "./engine.ts";
 export { etcdPathsIn, usedByEtcd, wasTakenOver } from "./etcd-files.ts";
-export type { MemberPaths } from "./member-paths.ts";
+export { type MemberPaths, pathsIn } from "./member-paths.ts";
 export * from "./memory-engine.ts";
 export { contentBytesOf, costOf, RECORD_OVERHEAD_BYTES } from "./record-cost.ts";
+export { recoveryHint } from "./recovery-hint.ts";
 export {
   blocksOf,
   encodeSnapshot,
@@ -40,4 +41,5 @@ export {
   snapshotChunkBytesMax,
 } from "./snapshot/index.ts";
 export type { WalBatch, WalOptions, WalStats, WalSync } from "./wal/index.ts";
-export { createWal, type OpenedWal, openWal, readWal, Wal } from "./wal/index.ts";
+export { createWal, isAuxiliaryFile, type OpenedWal, openWal, readWal, Wal } from "./wal/index.ts";
+export { WalDir } from "./wal-dir.ts";

@@ -11,7 +11,10 @@ export interface MemberPaths {
    * snapshots, the database and the marker files.
    */
   readonly member: string;
+  /** The folder of the write-ahead log. It is empty if the log is in a separate directory (wal-dir.ts). */
   readonly wal: string;
+  /** The file that identifies the separate WAL directory. It exists only if --wal-dir has been used. */
+  readonly walLocation: string;
   readonly snapshots: string;
   /** The RocksDB directory. It exists only with the disk engine. */
   readonly database: string;
@@ -28,6 +31,7 @@ export function pathsIn(member: string): MemberPaths {
   return {
     member,
     wal: join(member, "wal"),
+    walLocation: join(member, "wal-location"),
     snapshots: join(member, "snap"),
     database: join(member, "db"),
     quotaMarker: join(member, "quota-full"),

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
-import { symlinkSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 import { heapGrowthPercentMax } from "../../../src/lib/gc-tuning.ts";
+import { skipIf } from "../../support/harness/skip.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 
@@ -38,6 +40,37 @@ describe("serve", function () {
     assert.match(stdout, /^etcd Version: 3\.\d+\.\d+\n/);
     const failing = promisify(execFile)(link, ["-name=a", "--name=a", "--data-dir", "/dev/null/data"]);
     await assert.rejects(failing, ({ stderr }: { stderr: string }) => stderr.includes("/dev/null/data"));
+  });
+
+  it("has etcd's process name and command line when it runs through a link named etcd", async function () {
+    skipIf(this, process.platform !== "linux" && "needs /proc");
+    const folder = temporaryFolder();
+    symlinkSync(join(await buildCli(), "bin/run.js"), join(folder, "etcd"));
+    const args = ["client", "peer"].map((side) => `--listen-${side}-urls=http://127.0.0.1:0`);
+    const server = spawn(join(folder, "etcd"), args, { cwd: folder });
+    try {
+      for await (const line of createInterface({ input: server.stderr }))
+        if (line.includes("ready to serve client requests")) break;
+      assert.equal(readFileSync(`/proc/${server.pid}/comm`, "utf8"), "etcd\n");
+      assert.ok(readFileSync(`/proc/${server.pid}/cmdline`, "utf8").startsWith(`etcd ${args.join(" ")}`));
+    } finally {
+      server.kill("SIGKILL");
+      await once(server, "exit");
+    }
+  });
+
+  it("prints its version and help for a user id without a passwd entry", async () => {
+    const noEntry = `import os from "node:os";
+      os.userInfo = os.homedir = () => { throw new Error("no passwd entry"); };`;
+    const program = [
+      `--import=data:text/javascript,${encodeURIComponent(noEntry)}`,
+      join(await buildCli(), "bin/run.js"),
+    ];
+    for (const flag of ["--version", "--help"])
+      assert.match(
+        (await promisify(execFile)(process.execPath, [...program, flag], { env: {} })).stdout,
+        /metastore/i,
+      );
   });
 
   for (const source of ["a flag", "a variable", "the config file"]) {

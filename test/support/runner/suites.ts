@@ -111,6 +111,11 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {
+    name: "Configurations that start etcd also start MetaStore",
+    command: ["env", `METASTORE_SEED=${seed}`, ...mocha("test/compatibility/flags/start.test.ts")],
+    requires: ["go"],
+  },
+  {
     name: "etcd's black-box tests, a sample",
     command: script("test:etcd-suites", `--minutes 3 --seed ${seed}`),
     requires: ["go"],

@@ -309,7 +309,7 @@ describe("startServer", () => {
     for (const message of [
       "starting an etcd server",
       "Skipping defragmentation",
-      "serving client traffic without TLS",
+      "serving client traffic insecurely; this is strongly discouraged!",
       "ready to serve client requests",
       "request stats",
     ]) {
@@ -324,6 +324,6 @@ describe("startServer", () => {
     await Promise.all([server.close(), server.close()]);
     await server.close();
     await assert.rejects(fetch(`http://${server.addresses.client[0]}/health`));
-    assert.equal(fixture.logged().filter((message) => message === "closed the server").length, 1);
+    assert.equal(fixture.logged().filter((message) => message === "closed etcd server").length, 1);
   });
 });

@@ -66,7 +66,7 @@ describe("startCluster", function () {
     await clientOf(cluster, next).kv.put("a", "while down");
     assert.ok(lines.some((line) => line.includes("leader elected")));
     assert.deepEqual(
-      lines.filter((line) => /transfer|closing the server/i.test(line)),
+      lines.filter((line) => /transfer|closing etcd server/i.test(line)),
       [],
     );
     await leader.restart();

@@ -110,7 +110,7 @@ function withAccessCheck(
   const { node, credentials } = operations;
   const check = (caller: Caller | undefined): void => {
     if (access === "root") node.authorizer.assertRoot(caller);
-    else node.authorizer.assertKnown(caller);
+    else node.authorizer.assertAuthenticated(caller);
   };
   switch (handler.kind) {
     case "unary":

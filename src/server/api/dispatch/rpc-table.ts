@@ -7,7 +7,7 @@ export type MethodKind = MethodHandler["kind"];
 /**
  * Who may call an RPC when authentication is enabled.
  * - "anyone": no credentials are needed.
- * - "user": any authenticated user.
+ * - "user": any authenticated user, or any name in a client certificate.
  * - "root": users with the root role.
  * - "request": the RPC's handler checks the permission, which can depend on the request's content.
  */

@@ -58,6 +58,16 @@ const ignoredFlags: readonly FlagSpec[] = [
     reason: "the storage engine is not bbolt",
   },
   {
+    name: "memory-mlock",
+    family: "etcd",
+    group: "STORAGE",
+    type: "boolean",
+    default: "false",
+    support: "ignored",
+    help: "Lock the data in memory.",
+    reason: "Node cannot lock its memory; to prevent swapping, set MemorySwapMax=0 in the systemd unit",
+  },
+  {
     name: "raft-read-timeout",
     family: "etcd",
     group: "CLUSTER",
@@ -194,26 +204,6 @@ const ignoredFlags: readonly FlagSpec[] = [
  */
 const unsupportedFlags: readonly FlagSpec[] = [
   {
-    name: "wal-dir",
-    family: "etcd",
-    group: "STORAGE",
-    type: "string",
-    default: "",
-    support: "unsupported",
-    help: "Separate directory for the WAL.",
-    reason: "the WAL is always stored in the data directory",
-  },
-  {
-    name: "memory-mlock",
-    family: "etcd",
-    group: "STORAGE",
-    type: "boolean",
-    default: "false",
-    support: "unsupported",
-    help: "Lock the data in memory.",
-    reason: "Node cannot lock its memory; to prevent swapping, set MemorySwapMax=0 in the systemd unit",
-  },
-  {
     name: "enable-log-rotation",
     family: "etcd",
     group: "LOGGING",
@@ -242,11 +232,14 @@ const legacyFlags: readonly FlagSpec[] = [
   "snapshot",
   "v",
   "vv",
+  "test.coverprofile",
+  "test.outputdir",
 ].map((name) => ({
   name,
   family: "etcd",
   group: "LIMITS",
-  type: "string",
+  // In etcd, these flags take a value only after "=".
+  type: "boolean",
   default: "",
   support: "legacy",
   help: "Ignored, as in etcd.",

@@ -190,7 +190,7 @@ export const limitFlags: readonly FlagSpec[] = [
     default: "0s",
     support: "supported",
     help:
-      "Interval between progress notifications to idle watchers that request them. At least 100ms; 0 " +
+      "Interval between progress notifications to idle watchers that request them. A value below 100ms is raised to 100ms; 0 " +
       "selects 10m.",
   },
 ];

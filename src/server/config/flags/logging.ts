@@ -42,7 +42,7 @@ export const loggingFlags: readonly FlagSpec[] = [
     type: "list",
     default: "default",
     support: "supported",
-    help: "Comma-separated log destinations: stderr, stdout or file paths. The value default means stderr.",
+    help: "Comma-separated log destinations: stderr, stdout or file paths. The values default and systemd/journal mean stderr.",
   },
   {
     name: "warning-apply-duration",

@@ -29,6 +29,15 @@ export const memberFlags: readonly FlagSpec[] = [
     help: "Path of the data directory. Defaults to NAME.metastore in the working directory.",
   },
   {
+    name: "wal-dir",
+    family: "etcd",
+    group: "STORAGE",
+    type: "string",
+    default: "",
+    support: "supported",
+    help: "Directory for the write-ahead log, for example on a dedicated disk. Defaults to member/wal in the data directory. It must be empty when it is first used, and an existing log is then moved into it.",
+  },
+  {
     name: "listen-client-urls",
     family: "etcd",
     group: "MEMBER",

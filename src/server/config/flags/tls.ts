@@ -195,7 +195,7 @@ export const tlsFlags: readonly FlagSpec[] = [
     support: "supported",
     help:
       "Comma-separated TLS 1.2 cipher suites, by their Go names, in order of preference. Defaults to the " +
-      "suites that HTTP/2 allows.",
+      "suites that HTTP/2 allows. Weak suites, such as TLS_RSA_*, are left out with a warning.",
   },
   {
     name: "tls-min-version",

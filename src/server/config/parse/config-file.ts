@@ -1,6 +1,6 @@
 /** Parses the YAML file given to --config-file, which has the same format as etcd's config file. */
 
-import { type Document, parseDocument } from "yaml";
+import { type Document, parseAllDocuments, type Tags } from "yaml";
 import { UsageError } from "../../../lib/errors.ts";
 import type { FlagSpec } from "../flags/flag-spec.ts";
 import type { RawValue } from "./values.ts";
@@ -14,8 +14,13 @@ export interface ConfigFile {
   readonly warnings: readonly string[];
 }
 
-/** etcd's config file nests the TLS settings in two sections. This maps each section's keys to flag names. */
-const tlsSections: Record<string, Record<string, string>> = {
+/** Maps the keys of a section of the config file to flag names, or to nested sections. */
+interface Section {
+  readonly [key: string]: string | Section;
+}
+
+/** The settings that etcd's config file nests in sections. All other keys are flag names. */
+const sections: Section = {
   "client-transport-security": {
     "cert-file": "cert-file",
     "key-file": "key-file",
@@ -40,45 +45,71 @@ const tlsSections: Record<string, Record<string, string>> = {
     "skip-client-san-verification": "peer-skip-client-san-verification",
     "crl-file": "peer-crl-file",
   },
+  "discovery-config": {
+    endpoints: "discovery-endpoints",
+    token: "discovery-token",
+    "dial-timeout": "discovery-dial-timeout",
+    "request-timeout": "discovery-request-timeout",
+    "keepalive-time": "discovery-keepalive-time",
+    "keepalive-timeout": "discovery-keepalive-timeout",
+    secure: {
+      cert: "discovery-cert",
+      key: "discovery-key",
+      cacert: "discovery-cacert",
+      "insecure-transport": "discovery-insecure-transport",
+      "insecure-skip-tls-verify": "discovery-insecure-skip-tls-verify",
+    },
+    auth: { username: "discovery-user", password: "discovery-password" },
+  },
+  "socket-options": { "reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address" },
 };
 
 /**
- * Parses a config file. Keys are flag names, except in the two TLS sections. A duration is a string or a
+ * Parses a config file. Keys are flag names, except in the sections above. A duration is a string or a
  * number of nanoseconds. A list is a comma-separated string or a YAML sequence. As in etcd, unknown keys are
- * not an error; they produce a warning.
+ * not an error; they produce a warning. Also as in etcd, the file is YAML 1.1 (`yes` is true and 010 is 8),
+ * keys ignore case, the last of two equal keys wins, and only the first document is read.
  *
  * @throws UsageError if the YAML is invalid or a value has the wrong type.
  */
 export function parseConfigFile(path: string, text: string, flags: readonly FlagSpec[]): ConfigFile {
-  const document = parseDocument(text, { uniqueKeys: true, prettyErrors: true });
-  const problem = document.errors[0];
+  const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
+  const [document] = parseAllDocuments(text, options);
+  const problem = document?.errors[0];
   if (problem !== undefined) throw invalidYamlError(path, problem);
-  const root = plainValue(path, document);
   const values = new Map<string, RawValue>();
   const warnings: string[] = [];
-  if (root === null || root === undefined) return { values, warnings };
   const known = new Map(flags.map((flag) => [flag.name, flag]));
-  const addValue = (key: string, flagName: string | undefined, value: unknown): void => {
-    const flag = flagName === undefined ? undefined : known.get(flagName);
-    if (flag === undefined) {
-      warnings.push(`${path}: ignoring unknown key ${key}`);
-      return;
-    }
-    const source = `${key} in ${path}`;
-    const scalar = scalarText(value, flag, source);
-    if (scalar !== "") values.set(flag.name, { text: scalar, source });
-  };
-  for (const [key, value] of Object.entries(asMapping(root, path))) {
-    const section = tlsSections[key];
-    if (section === undefined) {
-      addValue(key, key, value);
-    } else if (value !== null) {
-      for (const [inner, innerValue] of Object.entries(asMapping(value, `${key} in ${path}`))) {
-        addValue(`${key}.${inner}`, section[inner], innerValue);
+  const read = (mapping: unknown, section: Section, parents: readonly string[]): void => {
+    if (mapping === null || mapping === undefined) return;
+    const where = parents.length === 0 ? path : `${parents.join(".")} in ${path}`;
+    for (const [key, value] of Object.entries(asMapping(mapping, where))) {
+      const keys = [...parents, key];
+      const name = key.toLowerCase();
+      const target = Object.hasOwn(section, name) ? section[name] : undefined;
+      if (typeof target === "object") {
+        read(value, target, keys);
+        continue;
       }
+      const flag = known.get(target ?? keys.join(".").toLowerCase());
+      if (flag === undefined) {
+        warnings.push(`${path}: ignoring unknown key ${keys.join(".")}`);
+        continue;
+      }
+      const source = `${keys.join(".")} in ${path}`;
+      const scalar = scalarText(value, flag, source);
+      if (scalar !== "") values.set(flag.name, { text: scalar, source });
     }
-  }
+  };
+  read(document && plainValue(path, document), sections, []);
   return { values, warnings };
+}
+
+/** Removes the dates and base-60 numbers of YAML 1.1 from a schema, because etcd reads them as strings. */
+function withoutTimes(tags: Tags): Tags {
+  return tags.filter(
+    (tag) => typeof tag === "string" || !(tag.format === "TIME" || tag.tag.endsWith(":timestamp")),
+  );
 }
 
 /**
@@ -108,10 +139,9 @@ function asMapping(value: unknown, where: string): object {
 
 function scalarText(value: unknown, flag: FlagSpec, source: string): string {
   if (value === null || value === undefined) return "";
-  if (typeof value === "number" && flag.type === "duration") return `${value}ns`;
-  if (typeof value === "string" || typeof value === "number" || typeof value === "boolean") {
-    return String(value);
-  }
+  if ((typeof value === "number" || typeof value === "bigint") && flag.type === "duration")
+    return `${value}ns`;
+  if (typeof value !== "object") return String(value);
   const isList = flag.type === "list" || flag.type === "urls";
   if (isList && Array.isArray(value)) return value.map((item) => scalarText(item, flag, source)).join(",");
   throw new UsageError(`${source} has the wrong type`, `Write a plain ${flag.type} value.`);

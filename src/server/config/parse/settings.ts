@@ -9,9 +9,10 @@ import { serveFlags } from "../flags/flags.ts";
 import {
   parseBoolean,
   parseChoice,
-  parseDurationMs,
+  parseGoInteger,
   parseInteger,
   parseList,
+  parseSignedDurationMs,
   type RawValue,
 } from "./values.ts";
 
@@ -21,9 +22,12 @@ import {
  */
 export class Settings {
   readonly #values: ReadonlyMap<string, RawValue>;
+  readonly #warnings: string[];
 
-  constructor(values: ReadonlyMap<string, RawValue>) {
+  /** @param warnings - Receives a message for each value that is replaced by another. */
+  constructor(values: ReadonlyMap<string, RawValue>, warnings: string[] = []) {
     this.#values = values;
+    this.#warnings = warnings;
   }
 
   isSet(name: string): boolean {
@@ -43,11 +47,52 @@ export class Settings {
   }
 
   integer(name: string, bounds: { min: number; max: number }): number {
-    return parseInteger(this.raw(name), bounds);
+    const value = this.raw(name);
+    const isGo = specOf(name).family === "etcd";
+    return parseInteger(isGo ? { ...value, text: String(parseGoInteger(value)) } : value, bounds);
   }
 
+  /**
+   * Returns the value of one of etcd's integer flags. A value outside the range that MetaStore supports is
+   * replaced by the nearest bound, with a warning. Throws UsageError for a negative value unless `isSigned`.
+   *
+   * @param range - `zero` is the value that 0 stands for, if etcd gives 0 a special meaning.
+   */
+  clamped(
+    name: string,
+    range: { min?: number; max?: number; zero?: number; isSigned?: boolean } = {},
+  ): number {
+    const { min = 0, max = Number.MAX_SAFE_INTEGER, zero = 0, isSigned = false } = range;
+    const { text, source } = this.raw(name);
+    const given = parseGoInteger({ text, source }) || zero;
+    if (given < 0 && !isSigned)
+      throw new UsageError(
+        `${source}: ${JSON.stringify(text)} is negative`,
+        `Use a number from ${min} to ${max}.`,
+      );
+    const used = Math.min(max, Math.max(min, given));
+    if (used !== given) this.warnReplaced(name, `is not in the range from ${min} to ${max}`, used);
+    return used;
+  }
+
+  /** Returns a duration. A negative duration counts as 0, with a warning, because etcd accepts it. */
   durationMs(name: string): number {
-    return parseDurationMs(this.raw(name));
+    const durationMs = parseSignedDurationMs(this.raw(name));
+    if (durationMs < 0) this.warnReplaced(name, "is negative", 0);
+    return Math.max(0, durationMs);
+  }
+
+  /** Returns a duration for which 0 selects `defaultMs`. A shorter one than `minMs` is raised, with a warning. */
+  intervalMs(name: string, defaultMs: number, minMs = 0): number {
+    const givenMs = this.durationMs(name) || defaultMs;
+    if (givenMs < minMs) this.warnReplaced(name, "is below the minimum", `${minMs}ms`);
+    return Math.max(minMs, givenMs);
+  }
+
+  /** Records the warning that the flag's value has the given problem, and that `used` applies instead. */
+  warnReplaced(name: string, problem: string, used: string | number): void {
+    const { text, source } = this.raw(name);
+    this.#warnings.push(`${source}: ${JSON.stringify(text)} ${problem}; using ${used}`);
   }
 
   list(name: string): string[] {
@@ -77,9 +122,9 @@ export class Settings {
   }
 }
 
-function typedValue(value: RawValue, { type }: FlagSpec): unknown {
+function typedValue(value: RawValue, { type, family }: FlagSpec): unknown {
   if (type === "boolean") return parseBoolean(value);
-  if (type === "integer") return Number(value.text);
+  if (type === "integer") return family === "etcd" ? parseGoInteger(value) : Number(value.text);
   return type === "urls" ? parseList(value) : value.text;
 }
 

@@ -151,7 +151,7 @@ function checkSupport(flag: FlagSpec, value: RawValue, warnings: string[]): void
  * the same message, even though it ignores the flag.
  */
 function assertValidChoice({ name, choices }: FlagSpec, { text }: RawValue): void {
-  if (choices === undefined || choices.includes(text)) return;
+  if (choices === undefined || text.split(",").every((item) => choices.includes(item))) return;
   const quoted = JSON.stringify(text);
   throw new UsageError(
     `invalid value ${quoted} for flag -${name}: invalid value ${quoted}`,

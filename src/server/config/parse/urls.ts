@@ -28,14 +28,14 @@ interface UrlParts {
   readonly url: string;
 }
 
-const urlPattern = /^([a-z]+):\/\/(\[[0-9a-fA-F:.%\w]+\]|[^:/?#@[\]]*)(?::(\d{1,5}))?\/?$/;
+const urlPattern = /^([a-zA-Z]+):\/\/(\[[0-9a-fA-F:.%\w]+\]|[^:/?#@[\]]*)(?::(\d{1,5}))?\/?$/;
 
 /**
  * Parses a list of listen URLs. As in etcd, each must be a Unix socket, or an IP address or localhost with a
  * port. Throws UsageError otherwise.
  */
 export function parseListenUrls(value: RawValue): ListenAddress[] {
-  const addresses = parseList(value).map((url) => {
+  const addresses = distinctUrls(value).map((url) => {
     const { scheme, host, port, path } = parseUrl(url, value.source);
     if (path !== undefined) return { host, port, isTls: scheme === "unixs", path, url };
     if (host !== "localhost" && isIP(host) === 0) {
@@ -77,7 +77,7 @@ function isFixed({ port, path }: ListenAddress): boolean {
  * UsageError.
  */
 export function parseAdvertiseUrls(value: RawValue): string[] {
-  const urls = parseList(value).map((url) => {
+  const urls = distinctUrls(value).map((url) => {
     const { scheme, host, port, path } = parseUrl(url, value.source);
     if (path !== undefined) return url;
     return `${scheme}://${host.includes(":") ? `[${host}]` : host}:${port}`;
@@ -180,12 +180,12 @@ export function parseInitialCluster(value: RawValue): Map<string, string[]> {
 }
 
 function parseUrl(url: string, source: string): UrlParts {
-  const [, socketScheme, path] = /^(unixs?):\/\/(.+)$/.exec(url) ?? [];
+  const [, socketScheme, path] = /^(unixs?):(?:\/\/|(?!\/\/))(.+)$/.exec(url) ?? [];
   if (socketScheme !== undefined && path !== undefined) {
     return { scheme: socketScheme as "unix" | "unixs", host: "localhost", port: 0, path, url };
   }
   const match = urlPattern.exec(url);
-  const scheme = match?.[1];
+  const scheme = match?.[1]?.toLowerCase();
   if (match === null || (scheme !== "http" && scheme !== "https")) {
     throw new UsageError(
       `${source}: ${JSON.stringify(url)} is not a URL of the form http://HOST:PORT`,
@@ -204,6 +204,11 @@ function parseUrl(url: string, source: string): UrlParts {
     throw new UsageError(`${source}: port ${port} is out of range (${url})`, "Use a port from 0 to 65535.");
   }
   return { scheme, host, port, url };
+}
+
+/** Splits a list of URLs. As in etcd, a repeated URL counts once, but each URL with port 0 gets its own port. */
+function distinctUrls(value: RawValue): string[] {
+  return parseList(value).filter((url, i, all) => url.endsWith(":0") || all.indexOf(url) === i);
 }
 
 function assertNoDuplicates(items: readonly string[], source: string): void {

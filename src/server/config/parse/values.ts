@@ -36,6 +36,21 @@ export function parseInteger({ text, source }: RawValue, { min, max }: { min: nu
   return number;
 }
 
+/**
+ * Parses a 64-bit integer as Go's flag package does: the prefixes 0x, 0o, 0b and 0 select the base, and
+ * underscores may separate digits. A result beyond 2^53 is approximate. Throws UsageError.
+ */
+export function parseGoInteger({ text, source }: RawValue): number {
+  const [, sign, digits] =
+    /^([+-]?)(0x(?:_?[\da-f])+|0o(?:_?[0-7])+|0b(?:_?[01])+|0(?:_?[0-7])*|[1-9](?:_?\d)*)$/i.exec(text) ?? [];
+  const magnitude = Number(digits?.replaceAll("_", "").replace(/^0(?=\d)/, "0o"));
+  if (magnitude <= 2 ** 64) return sign === "-" ? 0 - magnitude : magnitude;
+  throw new UsageError(
+    `${source}: ${JSON.stringify(text)} is not an integer`,
+    "Use a number of at most 64 bits, written in digits without a unit or leading zeros.",
+  );
+}
+
 const unitMs: Record<string, number> = {
   ns: 1e-6,
   us: 1e-3,
@@ -71,6 +86,12 @@ export function parseDurationMs({ text, source }: RawValue): number {
   return totalMs;
 }
 
+/** Parses a duration like `parseDurationMs`, but also accepts a sign. Throws UsageError. */
+export function parseSignedDurationMs({ text, source }: RawValue): number {
+  const magnitudeMs = parseDurationMs({ text: text.replace(/^[+-](?=[\d.])/, ""), source });
+  return text.startsWith("-") ? 0 - magnitudeMs : magnitudeMs;
+}
+
 /** Splits a comma-separated list into trimmed, non-empty items. */
 export function parseList({ text }: RawValue): string[] {
   return text
@@ -90,8 +111,8 @@ export function parseChoice({ text, source }: RawValue, flag: FlagSpec): string 
 }
 
 /**
- * Returns whether a value equals the flag's default in any notation. Throws UsageError for an invalid boolean
- * or duration.
+ * Returns whether a value equals the flag's default in any notation. Throws UsageError for an invalid boolean,
+ * integer or duration.
  */
 export function isDefault(value: RawValue, flag: FlagSpec): boolean {
   const fallback: RawValue = { text: flag.default, source: value.source };
@@ -99,9 +120,9 @@ export function isDefault(value: RawValue, flag: FlagSpec): boolean {
     case "boolean":
       return parseBoolean(value) === parseBoolean(fallback);
     case "duration":
-      return parseDurationMs(value) === parseDurationMs(fallback);
+      return parseSignedDurationMs(value) === parseDurationMs(fallback);
     case "integer":
-      return Number(value.text) === Number(fallback.text);
+      return parseGoInteger(value) === Number(fallback.text);
     case "list":
     case "urls":
       return parseList(value).join() === parseList(fallback).join();

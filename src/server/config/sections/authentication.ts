@@ -30,6 +30,7 @@ export interface JwtConfig {
 }
 
 const TOKEN_TTL_SECONDS = 300;
+const BCRYPT_COST_DEFAULT = 10;
 /** Highest allowed bcrypt cost. Hashing one password takes about five seconds at this cost. */
 const BCRYPT_COST_MAX = 16;
 /** bcrypt ignores everything after the first 72 bytes of a password. */
@@ -43,18 +44,32 @@ const jwtHint =
  * Reads --auth-token, --auth-token-ttl, --bcrypt-cost, --password-min-length and --client-cert-auth. Throws
  * UsageError.
  */
-export function authenticationOf(settings: Settings): AuthenticationConfig {
-  const ttlSeconds = settings.integer("auth-token-ttl", { min: 0, max: 1_000_000_000 });
+export function authenticationOf(settings: Settings, warnings: string[] = []): AuthenticationConfig {
+  const ttlSeconds = settings.clamped("auth-token-ttl", { max: 1_000_000_000, zero: TOKEN_TTL_SECONDS });
   return {
-    jwt: jwtOf(settings.raw("auth-token")),
-    tokenTtlMs: (ttlSeconds === 0 ? TOKEN_TTL_SECONDS : ttlSeconds) * 1_000,
-    bcryptCost: settings.integer("bcrypt-cost", { min: 4, max: BCRYPT_COST_MAX }),
+    jwt: jwtOf(settings.raw("auth-token"), warnings),
+    tokenTtlMs: ttlSeconds * 1_000,
+    bcryptCost: bcryptCostOf(settings),
     passwordLengthMin: settings.integer("password-min-length", { min: 0, max: PASSWORD_LENGTH_MAX }),
     isCertificateUser: settings.boolean("client-cert-auth"),
   };
 }
 
-function jwtOf({ text, source }: RawValue): JwtConfig | undefined {
+/** Returns the bcrypt cost. As in etcd, a cost that bcrypt does not define selects the default. */
+function bcryptCostOf(settings: Settings): number {
+  const cost = settings.clamped("bcrypt-cost");
+  if (cost < 4 || cost > 31) {
+    settings.warnReplaced("bcrypt-cost", "is not a bcrypt cost", BCRYPT_COST_DEFAULT);
+    return BCRYPT_COST_DEFAULT;
+  }
+  if (cost <= BCRYPT_COST_MAX) return cost;
+  throw new UsageError(
+    `${settings.raw("bcrypt-cost").source}: a cost of ${cost} is not supported, because checking one password would take ten seconds or more`,
+    `Use a cost from 4 to ${BCRYPT_COST_MAX}.`,
+  );
+}
+
+function jwtOf({ text, source }: RawValue, warnings: string[]): JwtConfig | undefined {
   const [kind, ...pairs] = text.split(",");
   if (kind === "simple" || text === "") return undefined;
   const reject = (reason: string): never => {
@@ -64,8 +79,9 @@ function jwtOf({ text, source }: RawValue): JwtConfig | undefined {
   const options = new Map<string, string>();
   for (const pair of pairs) {
     const [name = "", value, ...rest] = pair.split("=");
-    if (value === undefined || rest.length > 0 || options.has(name) || !JWT_OPTIONS.includes(name))
-      reject(`JWT option ${JSON.stringify(pair)} is unknown, malformed or repeated`);
+    if (value === undefined || rest.length > 0 || options.has(name))
+      reject(`JWT option ${JSON.stringify(pair)} is malformed or repeated`);
+    if (!JWT_OPTIONS.includes(name)) warnings.push(`${source}: ignoring the unknown JWT option ${name}`);
     options.set(name, value as string);
   }
   const signMethod = options.get("sign-method") ?? "";
@@ -73,8 +89,8 @@ function jwtOf({ text, source }: RawValue): JwtConfig | undefined {
     reject(`missing or unsupported sign-method ${JSON.stringify(signMethod)}`);
   return {
     signMethod,
-    publicKeyFile: options.get("pub-key"),
-    privateKeyFile: options.get("priv-key"),
-    ttlMs: parseDurationMs({ text: options.get("ttl") ?? `${TOKEN_TTL_SECONDS}s`, source }),
+    publicKeyFile: options.get("pub-key") || undefined,
+    privateKeyFile: options.get("priv-key") || undefined,
+    ttlMs: parseDurationMs({ text: options.get("ttl") || `${TOKEN_TTL_SECONDS}s`, source }),
   };
 }

@@ -1,7 +1,6 @@
 /** Reads the flags for automatic compaction of the key history. */
 
-import { UsageError } from "../../../lib/errors.ts";
-import { parseDurationMs, parseInteger, type RawValue } from "../parse/values.ts";
+import { parseDurationMs, type RawValue } from "../parse/values.ts";
 
 /** How much history automatic compaction retains. */
 export type AutoCompaction =
@@ -10,7 +9,7 @@ export type AutoCompaction =
   | { readonly kind: "revision"; readonly retentionRevisions: number };
 
 const hourMs = 3_600_000;
-/** Maximum retention in hours (100 years). A longer retention is assumed to be a typo. */
+/** Maximum retention in hours (100 years). A longer retention is reduced to this. */
 const hoursMax = 876_000;
 
 /**
@@ -20,20 +19,25 @@ const hoursMax = 876_000;
  * @throws UsageError for an invalid value. This includes negative numbers, which once made etcd compact in a
  *   loop.
  */
-export function parseAutoCompaction(mode: string, retention: RawValue): AutoCompaction {
-  const isPlainNumber = /^[+-]?\d+$/.test(retention.text);
-  if (mode === "revision") {
-    if (!isPlainNumber) {
-      throw new UsageError(
-        `${retention.source}: ${JSON.stringify(retention.text)} is not a number of revisions`,
-        "Use an integer, or set --auto-compaction-mode=periodic to retain history by time.",
-      );
-    }
-    const retentionRevisions = parseInteger(retention, { min: 0, max: Number.MAX_SAFE_INTEGER });
-    return retentionRevisions === 0 ? { kind: "off" } : { kind: "revision", retentionRevisions };
+export function parseAutoCompaction(
+  mode: string,
+  retention: RawValue,
+  warnings: string[] = [],
+): AutoCompaction {
+  const count = /^\+?\d{1,19}$/.test(retention.text) ? Number(retention.text) : undefined;
+  if (mode === "periodic") {
+    const retentionMs = count === undefined ? parseDurationMs(retention) : Math.min(count, hoursMax) * hourMs;
+    return retentionMs === 0 ? { kind: "off" } : { kind: "periodic", retentionMs };
   }
-  const retentionMs = isPlainNumber
-    ? parseInteger(retention, { min: 0, max: hoursMax }) * hourMs
-    : parseDurationMs(retention);
-  return retentionMs === 0 ? { kind: "off" } : { kind: "periodic", retentionMs };
+  const retentionRevisions = Math.min(
+    count ?? Math.round(parseDurationMs(retention) * 1e6),
+    Number.MAX_SAFE_INTEGER,
+  );
+  if (retentionRevisions === 0) return { kind: "off" };
+  if (count === undefined) {
+    warnings.push(
+      `${retention.source}: as in etcd, the duration ${retention.text} retains one revision per nanosecond (${retentionRevisions}); set --auto-compaction-mode=periodic to retain history by time`,
+    );
+  }
+  return { kind: "revision", retentionRevisions };
 }

@@ -18,17 +18,39 @@ const suites = new Map([
   ["TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA", "ECDHE-RSA-AES256-SHA"],
 ]);
 
+/** The other suites that etcd accepts. They lack forward secrecy, or Go classifies them as insecure. */
+const weakSuites = new Set([
+  "TLS_RSA_WITH_AES_128_GCM_SHA256",
+  "TLS_RSA_WITH_AES_256_GCM_SHA384",
+  "TLS_RSA_WITH_AES_128_CBC_SHA",
+  "TLS_RSA_WITH_AES_256_CBC_SHA",
+  "TLS_RSA_WITH_AES_128_CBC_SHA256",
+  "TLS_RSA_WITH_3DES_EDE_CBC_SHA",
+  "TLS_RSA_WITH_RC4_128_SHA",
+  "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256",
+  "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256",
+  "TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
+  "TLS_ECDHE_ECDSA_WITH_RC4_128_SHA",
+  "TLS_ECDHE_RSA_WITH_RC4_128_SHA",
+]);
+
 /** The TLS 1.3 cipher suites. As in Go, a list of allowed suites (--cipher-suites) cannot disable them. */
 const tls13Suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
+/** The value of Node's `ciphers` option that enables no TLS 1.2 suite. */
+export const opensslTls13Ciphers = tls13Suites.join(":");
+
 /**
  * Returns the value for Node's `ciphers` option, in the given order of preference, or undefined if `names` is
- * empty. Throws UsageError for an unsupported suite.
+ * empty. Weak suites are left out with a warning. Throws UsageError for a suite that etcd does not know either.
  */
-export function opensslCiphers(names: readonly string[]): string | undefined {
+export function opensslCiphers(names: readonly string[], warnings: string[] = []): string | undefined {
   if (names.length === 0) return undefined;
+  const weak = names.filter((name) => weakSuites.has(name));
+  if (weak.length > 0)
+    warnings.push(`--cipher-suites: not enabling ${weak.join(", ")}, which MetaStore considers too weak`);
   const chosen = names
-    .filter((name) => !tls13Suites.includes(name))
+    .filter((name) => !tls13Suites.includes(name) && !weakSuites.has(name))
     .map((name) => {
       const suite = suites.get(name);
       if (suite !== undefined) return suite;

@@ -5,6 +5,7 @@
 
 import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
+import { parseBoolean } from "../parse/values.ts";
 
 /**
  * Settings for the corruption checks, in which members compare hashes of their data. An interval of 0
@@ -28,7 +29,7 @@ export interface CorruptionChecks {
 const supportedGates = ["CompactHashCheck", "InitialCorruptCheck"];
 /**
  * The names that etcd accepts in --feature-gates. MetaStore accepts them all, but only CompactHashCheck and
- * InitialCorruptCheck have an effect.
+ * InitialCorruptCheck have an effect. AllAlpha sets the default of both.
  */
 const featureGates = [
   ...supportedGates,
@@ -49,20 +50,22 @@ const featureGates = [
 export function corruptionChecksOf(settings: Settings, warnings: string[]): CorruptionChecks {
   const gates = new Map(settings.list("feature-gates").map(readGate));
   for (const name of gates.keys()) {
-    if (!supportedGates.includes(name)) warnings.push(`--feature-gates: ${name} has no effect in MetaStore`);
+    if (!supportedGates.includes(name) && name !== "AllAlpha")
+      warnings.push(`--feature-gates: ${name} has no effect in MetaStore`);
   }
   const compactionMs = settings.durationMs("compact-hash-check-time");
   if (compactionMs === 0)
     throw new UsageError("--compact-hash-check-time must be greater than 0", "Use a duration such as 1m.");
+  const isOn = (name: string): boolean => gates.get(name) ?? gates.get("AllAlpha") ?? false;
   return {
-    isAtStart: gates.get("InitialCorruptCheck") === true,
+    isAtStart: isOn("InitialCorruptCheck"),
     contentMs: settings.durationMs("corrupt-check-time"),
-    compactionMs: gates.get("CompactHashCheck") === true ? compactionMs : 0,
+    compactionMs: isOn("CompactHashCheck") ? compactionMs : 0,
   };
 }
 
 function readGate(text: string): [name: string, isOn: boolean] {
-  const [, name = "", value = ""] = /^(\w+)=(true|false)$/.exec(text) ?? [];
+  const [, name = "", value = ""] = /^(\w+)\s*=\s*(true|false|[tf10])$/i.exec(text) ?? [];
   if (value === "") {
     throw new UsageError(
       `--feature-gates: ${JSON.stringify(text)} is malformed`,
@@ -75,5 +78,5 @@ function readGate(text: string): [name: string, isOn: boolean] {
       `Known feature gates: ${featureGates.join(", ")}.`,
     );
   }
-  return [name, value === "true"];
+  return [name, parseBoolean({ text: value, source: "--feature-gates" })];
 }

@@ -67,8 +67,8 @@ export function discoveryOf(settings: Settings): Discovery | undefined {
     ...{ token, endpoints },
     tls: tlsOf(settings, endpoints),
     user: name === "" ? undefined : userOf(name, settings.text("discovery-password")),
-    dialTimeoutMs: settings.durationMs("discovery-dial-timeout"),
-    requestTimeoutMs: settings.durationMs("discovery-request-timeout"),
+    dialTimeoutMs: settings.intervalMs("discovery-dial-timeout", 2_000),
+    requestTimeoutMs: settings.intervalMs("discovery-request-timeout", 5_000),
   };
 }
 

@@ -25,6 +25,21 @@ export interface InitialMembers {
   readonly state: "new" | "existing";
   /** Token from which the member and cluster ids of a new cluster are derived. */
   readonly token: string;
+  /**
+   * Set if --initial-cluster does not list this member as its own flags describe it. `self` and `members` then
+   * describe this member alone, and must not be used to create or join a cluster.
+   */
+  readonly mismatch?: Mismatch | undefined;
+}
+
+/**
+ * A disagreement between --initial-cluster and --name or --initial-advertise-peer-urls. As in etcd, it is not
+ * an error on a restart, or if the differing host names resolve to the same addresses.
+ */
+export interface Mismatch {
+  readonly error: UsageError;
+  /** The membership according to --initial-cluster. Undefined if that flag lacks this member's name. */
+  readonly listed: Pick<InitialMembers, "self" | "members"> | undefined;
 }
 
 /** Reads the initial membership. Throws UsageError for conflicting flags. */
@@ -40,7 +55,7 @@ export function initialMembersOf(settings: Settings): InitialMembers {
   };
 }
 
-type Named = Pick<InitialMembers, "self" | "members">;
+type Named = Pick<InitialMembers, "self" | "members" | "mismatch">;
 
 /**
  * Reads the initial members from --cluster, a list of peer URLs. Members are named by their position in the
@@ -57,6 +72,12 @@ function membersByNumber(settings: Settings, name: string, number: number | unde
     );
   }
   const urls = parseAdvertiseUrls(settings.raw("cluster"));
+  if (urls.length < settings.list("cluster").length) {
+    throw new UsageError(
+      `${settings.raw("cluster").source}: a URL is listed more than once`,
+      "Give each member its own peer URL.",
+    );
+  }
   const position = ownPosition(settings, urls, number);
   const own = urls[position];
   if (own === undefined) {
@@ -102,39 +123,48 @@ function membersByName(settings: Settings, name: string): Named {
       "Set --initial-advertise-peer-urls=http://THIS-HOST:2380.",
     );
   }
-  if (!settings.isSet("initial-cluster")) {
-    const alone = { name, peerUrls: advertised };
-    return { self: alone, members: [alone] };
-  }
+  const advertisedSelf = { name, peerUrls: advertised };
+  const alone = { self: advertisedSelf, members: [advertisedSelf] };
+  if (!settings.isSet("initial-cluster")) return alone;
   const byName = parseInitialCluster(settings.raw("initial-cluster"));
   const own = byName.get(name);
   if (own === undefined) {
-    throw new UsageError(
+    const error = new UsageError(
       `couldn't find local name ${JSON.stringify(name)} in the initial cluster configuration`,
       `Add ${name}=${advertised[0] ?? "URL"} to --initial-cluster, or change --name.`,
     );
-  }
-  const notAdvertised = own.filter((url) => indexOfUrl(advertised, url) === -1);
-  if (notAdvertised.length > 0) {
-    throw new UsageError(
-      `--initial-cluster has ${notAdvertised.map((url) => `${name}=${url}`).join(",")} but missing from ` +
-        `--initial-advertise-peer-urls=${advertised.join(",")}`,
-      "List the same peer URLs for this member in both flags.",
-    );
-  }
-  const notInCluster = advertised.filter((url) => indexOfUrl(own, url) === -1);
-  if (notInCluster.length > 0) {
-    throw new UsageError(
-      `--initial-advertise-peer-urls has ${notInCluster.join(",")} but missing from ` +
-        `--initial-cluster=${own.map((url) => `${name}=${url}`).join(",")}`,
-      "List the same peer URLs for this member in both flags.",
-    );
+    return { ...alone, mismatch: { error, listed: undefined } };
   }
   // Use the spelling from --initial-cluster. Member ids are derived from it, so all members must use the same
   // text.
   const self = { name, peerUrls: own };
   const members = [...byName].map(([each, peerUrls]) => (each === name ? self : { name: each, peerUrls }));
-  return { self, members };
+  const error = differenceOf(self, advertised);
+  return error === undefined
+    ? { self, members }
+    : { ...alone, mismatch: { error, listed: { self, members } } };
+}
+
+/** Returns an error that names the peer URLs that are only listed or only advertised, if there are any. */
+function differenceOf(
+  { name, peerUrls }: InitialMember,
+  advertised: readonly string[],
+): UsageError | undefined {
+  const hint = "List the same peer URLs for this member in both flags.";
+  const entries = (urls: readonly string[]): string => urls.map((url) => `${name}=${url}`).join(",");
+  const notAdvertised = peerUrls.filter((url) => indexOfUrl(advertised, url) === -1);
+  if (notAdvertised.length > 0) {
+    return new UsageError(
+      `--initial-cluster has ${entries(notAdvertised)} but missing from --initial-advertise-peer-urls=${advertised.join(",")}`,
+      hint,
+    );
+  }
+  const notListed = advertised.filter((url) => indexOfUrl(peerUrls, url) === -1);
+  if (notListed.length === 0) return undefined;
+  return new UsageError(
+    `--initial-advertise-peer-urls has ${notListed.join(",")} but missing from --initial-cluster=${entries(peerUrls)}`,
+    hint,
+  );
 }
 
 function stateOf(settings: Settings): "new" | "existing" {

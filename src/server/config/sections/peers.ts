@@ -44,13 +44,10 @@ export function peerConfigOf(settings: Settings, warnings: string[]): PeerConfig
     listeners,
     tls: tlsOf(settings, initial, listeners, warnings),
     isStrictReconfig: settings.boolean("strict-reconfig-check"),
-    learnersMax: settings.integer("max-learners", { min: 1, max: 1_000 }),
+    learnersMax: settings.clamped("max-learners", { max: 1_000 }),
     isPreVote: settings.boolean("pre-vote"),
     isElectionTickAdvanced: settings.boolean("initial-election-tick-advance"),
-    snapshotCatchUpEntries: settings.integer("snapshot-catchup-entries", {
-      min: 0,
-      max: Number.MAX_SAFE_INTEGER,
-    }),
+    snapshotCatchUpEntries: settings.clamped("snapshot-catchup-entries", { zero: 5_000 }),
   };
 }
 
@@ -82,12 +79,17 @@ function listenersOf(settings: Settings, { self }: InitialMembers, warnings: str
 
 function tlsOf(
   settings: Settings,
-  { members }: InitialMembers,
+  { members, mismatch }: InitialMembers,
   listeners: readonly ListenAddress[],
   warnings: string[],
 ): TlsConfig | undefined {
-  const tls = tlsConfigOf(settings, "peer", warnings);
   const secureListener = listeners.find((at) => at.isTls);
+  const isSecure =
+    secureListener !== undefined ||
+    [...members, ...(mismatch?.listed?.members ?? [])].some(({ peerUrls }) =>
+      peerUrls.some((url) => url.startsWith("https:")),
+    );
+  const tls = tlsConfigOf(settings, "peer", warnings, isSecure);
   if (tls === undefined) {
     if (secureListener !== undefined) {
       throw new UsageError(
@@ -96,7 +98,7 @@ function tlsOf(
         "Set --peer-cert-file and --peer-key-file, or use --peer-auto-tls, or listen on an http:// URL.",
       );
     }
-    if (settings.text("peer-trusted-ca-file") !== "") {
+    if (isSecure && settings.text("peer-trusted-ca-file") !== "") {
       throw new UsageError(
         "--peer-trusted-ca-file is set, but this member has no peer certificate",
         "Add --peer-cert-file and --peer-key-file.",
@@ -104,9 +106,6 @@ function tlsOf(
     }
     return undefined;
   }
-  const isSecure =
-    secureListener !== undefined ||
-    members.some(({ peerUrls }) => peerUrls.some((url) => url.startsWith("https:")));
   if (!isSecure) {
     warnings.push(
       "a peer certificate is configured, but no peer URL uses https; peer traffic is not encrypted",

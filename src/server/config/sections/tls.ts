@@ -7,7 +7,7 @@ import type { SecureVersion } from "node:tls";
 import { UsageError } from "../../../lib/errors.ts";
 import type { TlsRules } from "../../../tls/index.ts";
 import type { Settings } from "../parse/settings.ts";
-import { opensslCiphers } from "./cipher-suites.ts";
+import { opensslCiphers, opensslTls13Ciphers } from "./cipher-suites.ts";
 
 /** TLS settings for either client or peer connections. */
 export interface TlsConfig {
@@ -65,16 +65,37 @@ type Flags = (typeof flagsOf)["client" | "peer"] & Partial<(typeof flagsOf)["pee
 /**
  * Reads the TLS settings for client or for peer connections. Returns undefined if no certificate is
  * configured or generated. Throws UsageError for conflicting flags.
+ *
+ * @param isUsed - Whether any URL of this side uses TLS. If none does, conflicting certificate flags only cause
+ *   a warning, as in etcd.
  */
 export function tlsConfigOf(
   settings: Settings,
   side: "client" | "peer",
   warnings: string[],
+  isUsed = true,
 ): TlsConfig | undefined {
-  const flags: Flags = flagsOf[side];
+  const protocol = protocolOf(settings, warnings);
+  try {
+    return certificatesOf(settings, flagsOf[side], protocol, warnings);
+  } catch (error) {
+    if (isUsed || !(error instanceof UsageError)) throw error;
+    warnings.push(`ignoring the ${side} TLS flags, because no ${side} URL uses https: ${error.message}`);
+    return undefined;
+  }
+}
+
+type Protocol = Pick<TlsRules, "versionMin" | "versionMax" | "ciphers">;
+
+function certificatesOf(
+  settings: Settings,
+  flags: Flags,
+  protocol: Protocol,
+  warnings: string[],
+): TlsConfig | undefined {
   const pair = pairOf(settings, flags.cert, flags.key);
   const isAuto = settings.boolean(flags.auto);
-  const rules = rulesOf(settings, flags);
+  const rules = { ...rulesOf(settings, flags), ...protocol };
   if (isAuto && pair === undefined) return selfSignedOf(settings, flags, rules);
   if (isAuto) warnings.push(`--${flags.auto} is ignored because --${flags.cert} is set`);
   if (pair === undefined) {
@@ -105,7 +126,7 @@ function optionalFiles(settings: Settings, flags: Flags): Omit<TlsFiles, "pair">
   };
 }
 
-function rulesOf(settings: Settings, flags: Flags): TlsRules {
+function rulesOf(settings: Settings, flags: Flags): Omit<TlsRules, keyof Protocol> {
   const allowedNames = flags.allowedNames === undefined ? [] : settings.list(flags.allowedNames);
   const allowedHosts = settings.list(flags.allowedHosts);
   if (allowedNames.length > 0 && allowedHosts.length > 0) {
@@ -120,7 +141,6 @@ function rulesOf(settings: Settings, flags: Flags): TlsRules {
     ...{ allowedNames, allowedHosts },
     isSanCheckSkipped:
       flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
-    ...protocolOf(settings),
   };
 }
 
@@ -159,7 +179,7 @@ function firstSetFlag(settings: Settings, names: readonly (string | undefined)[]
   return names.find((name) => name !== undefined && settings.text(name) !== "");
 }
 
-function protocolOf(settings: Settings): Pick<TlsRules, "versionMin" | "versionMax" | "ciphers"> {
+function protocolOf(settings: Settings, warnings: string[]): Protocol {
   const versionMin = versionOf(settings, "tls-min-version") ?? "TLSv1.2";
   const versionMax = versionOf(settings, "tls-max-version") ?? "TLSv1.3";
   if (versionMin > versionMax) {
@@ -168,11 +188,17 @@ function protocolOf(settings: Settings): Pick<TlsRules, "versionMin" | "versionM
       "Lower --tls-min-version, or remove --tls-max-version to allow the newest version.",
     );
   }
-  const ciphers = opensslCiphers(settings.list("cipher-suites"));
+  const ciphers = opensslCiphers(settings.list("cipher-suites"), warnings);
   if (ciphers !== undefined && versionMin === "TLSv1.3") {
     throw new UsageError(
       "--cipher-suites cannot be configured when only TLS1.3 is enabled (--tls-min-version)",
       "Remove --cipher-suites. It applies only to TLS 1.2.",
+    );
+  }
+  if (ciphers === opensslTls13Ciphers && versionMax === "TLSv1.2") {
+    throw new UsageError(
+      "--cipher-suites lists no TLS 1.2 suite that MetaStore supports, and --tls-max-version disables TLS 1.3",
+      "Add a suite such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256.",
     );
   }
   return { versionMin, versionMax, ciphers };

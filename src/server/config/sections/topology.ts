@@ -67,6 +67,23 @@ export function memberHostsOf(topology: Topology): string[] {
   return [...new Set(["localhost", ...named])];
 }
 
+/** Returns the name and URLs that are in effect, by the names of etcd's flags, for the first line of the log. */
+export function topologyLogFields(topology: Topology): Record<string, unknown> {
+  const { name, clientListeners, advertiseClientUrls, peers } = topology;
+  const urlsOf = (listeners: readonly ListenAddress[]): string[] =>
+    listeners.flatMap(({ url, acceptsPlaintext }) =>
+      acceptsPlaintext ? [url.replace("https:", "http:"), url] : url,
+    );
+  return {
+    name,
+    "listen-client-urls": urlsOf(clientListeners),
+    "advertise-client-urls": advertiseClientUrls,
+    "listen-peer-urls": urlsOf(peers.listeners),
+    "initial-advertise-peer-urls": peers.self.peerUrls,
+    "initial-cluster-state": peers.state,
+  };
+}
+
 function clientListenersOf(settings: Settings): ListenAddress[] {
   if (!settings.isSet("grpc-addr")) {
     const listeners = parseClientListenUrls(settings.raw("listen-client-urls"));
@@ -98,7 +115,7 @@ function withClientTls(address: ListenAddress, settings: Settings): ListenAddres
 /**
  * Returns the client URLs that this member advertises. Without --advertise-client-urls, they are derived from
  * the listen addresses, whereas etcd would require the flag. Throws UsageError if the flag is missing and
- * --listen-client-urls has only wildcard addresses such as 0.0.0.0.
+ * --listen-client-urls has only wildcard addresses such as 0.0.0.0, unless a config file is used.
  */
 function advertisedClientUrls(
   settings: Settings,
@@ -108,7 +125,8 @@ function advertisedClientUrls(
   if (settings.isSet("advertise-client-urls"))
     return parseAdvertiseUrls(settings.raw("advertise-client-urls"));
   if (listeners.some((address) => !isWildcard(address))) return clientUrlsOf(listeners);
-  if (settings.isSet("grpc-addr")) {
+  // etcd requires the advertised URLs on the command line, but not in a config file.
+  if (settings.isSet("grpc-addr") || settings.isSet("config-file")) {
     warnings.push(
       "this member advertises localhost as its client URL; set --advertise-client-urls if clients run on other hosts",
     );

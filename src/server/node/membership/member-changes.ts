@@ -72,6 +72,8 @@ export class MemberChanges {
     call?: ClientCall,
   ): Promise<{ member: Member; members: Member[] }> {
     const { newMemberId, learnersMax, membership } = this.#options;
+    // In the log, a maximum of 0 stands for no limit, so --max-learners=0 is enforced here.
+    if (isLearner && learnersMax === 0) throw new RequestError("learnerTooMany");
     if (this.#options.isStrict) this.#assertSafeToAdd(isLearner);
     const sorted = [...peerUrls].sort();
     const id = newMemberId(sorted);

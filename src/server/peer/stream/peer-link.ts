@@ -257,11 +257,12 @@ export class PeerLink {
     if (isConnected) {
       this.#errorsLogged.clear();
       observer.connected(peer);
-      log.info("connected to peer", fields);
+      // Scripts that wrap etcd, such as those of the Bitnami image, wait for this exact text.
+      log.info("established TCP streaming connection with remote peer", fields);
       onConnected();
     } else {
       observer.disconnected(peer);
-      if (!this.#isClosed) log.warn("lost the connection to peer", fields);
+      if (!this.#isClosed) log.warn("lost TCP streaming connection with remote peer", fields);
     }
   }
 

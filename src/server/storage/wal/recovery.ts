@@ -13,6 +13,7 @@ import { slotBytes } from "./format/frame.ts";
 import {
   corruptSegment,
   decodeSegmentHeader,
+  isAuxiliaryFile,
   parseSegmentName,
   type SegmentHeader,
   type SegmentName,
@@ -150,7 +151,7 @@ async function listSegments({ fs, directory, log, keepsTempFiles }: RecoveryOpti
   for (const name of await reading(directory, fs.readDirectory(directory))) {
     const segment = parseSegmentName(name);
     if (segment !== undefined) names.push(segment);
-    else if (keepsTempFiles) continue;
+    else if (keepsTempFiles || isAuxiliaryFile(name)) continue;
     else if (name.endsWith(".tmp")) await reading(directory, fs.unlink(join(directory, name)));
     else log.warn("ignoring an unexpected file in the write-ahead log directory", { directory, name });
   }

@@ -63,6 +63,19 @@ describe("Importing a data directory that etcdutl has restored", function () {
     return all["data-dir"];
   }
 
+  it("imports a directory whose log etcdutl wrote to --wal-dir, and then uses that directory", async () => {
+    const walDir = join(folder, "separate");
+    const flags = { "data-dir": restore({ "wal-dir": walDir }), "wal-dir": walDir };
+    const server = await fixture.start(flags);
+    await fixture.connect(server).kv.put("after", "import");
+    await server.close();
+    assert.ok(readdirSync(walDir).includes("0000000000000000-0000000000000000.wal.etcd"));
+    assert.equal(
+      (await fixture.connect(await fixture.start(flags)).kv.get("after"))?.value.toString(),
+      "import",
+    );
+  });
+
   /**
    * Reads the database and the WAL segment of a restored directory, dropping most of their trailing zeros.
    */

@@ -75,17 +75,17 @@ describe("loadConfig", () => {
 
   it("accepts integers within bounds and rejects other values for the snapshot count, Raft timing and request limit flags", () => {
     const bounded: [string, keyof ReturnType<typeof load>, string, string[]][] = [
-      ["snapshot-count", "snapshotCount", "7", ["0", "-1"]],
+      ["snapshot-count", "snapshotCount", "7", ["-1"]],
       ["heartbeat-interval", "heartbeatIntervalMs", "10", ["0", "-1", "10001"]],
       ["election-timeout", "electionTimeoutMs", "500", ["0", "50001", "-5"]],
-      ["max-txn-ops", "txnOpsMax", "1", ["0", "-1", "1000001"]],
-      ["max-request-bytes", "requestSizeBytesMax", "2000000", ["0", "-1", "1023"]],
-      ["max-concurrent-streams", "concurrentStreamsMax", "1", ["0", "-1", "4294967296"]],
+      ["max-txn-ops", "txnOpsMax", "1", ["-1"]],
+      ["max-request-bytes", "requestSizeBytesMax", "2000000", ["-1"]],
+      ["max-concurrent-streams", "concurrentStreamsMax", "1", ["-1", "4294967296"]],
     ];
     for (const [flag, field, good, bad] of bounded) {
       assert.equal(load({ flags: { [flag]: good } })[field], Number(good), flag);
-      for (const text of [...bad, "NaN", "1e99", "1.5", "0x10", "many", "99999999999999999999"]) {
-        const wrong = usageError(/not an integer/);
+      for (const text of [...bad, "NaN", "1e99", "1.5", "08", "many", "99999999999999999999"]) {
+        const wrong = usageError(/not an integer|is negative/);
         assert.throws(() => load({ flags: { [flag]: text } }), wrong, `${flag}=${text}`);
       }
     }
@@ -128,10 +128,6 @@ describe("loadConfig", () => {
     });
     assert.deepEqual(config.keepalive, { minTimeMs: 1_000, intervalMs: 90_000, timeoutMs: 500 });
     assert.equal(config.watchProgressIntervalMs, 100);
-    assert.throws(
-      () => load({ flags: { "watch-progress-notify-interval": "99ms" } }),
-      usageError(/must be at least 100ms/),
-    );
     assert.throws(
       () => load({ flags: { "grpc-keepalive-timeout": "20" } }),
       usageError(/not a valid duration/),
@@ -202,9 +198,73 @@ describe("loadConfig", () => {
     assert.throws(() => load({ flags: { "log-level": "loud" } }), usageError(/not a valid value/));
   });
 
-  it("accepts --metrics=extensive and rejects unknown values", () => {
+  it("accepts --metrics=extensive and treats other values as basic", () => {
     assert.equal(load({ flags: { metrics: "extensive" } }).isMetricsExtensive, true);
-    assert.throws(() => load({ flags: { metrics: "some" } }), usageError(/not a valid value/));
+    assert.equal(load({ flags: { metrics: "some" } }).isMetricsExtensive, false);
+  });
+
+  it("gives zero, other bases and other spellings the meaning that they have in etcd", () => {
+    const of = (name: string, value: string) => load({ flags: { [name]: value } });
+    assert.deepEqual(
+      ["0", "010", "0x10", "0b11", "1_000"].map((text) => of("snapshot-count", text).snapshotCount),
+      [10_000, 8, 16, 3, 1_000],
+    );
+    assert.equal(of("snapshot-catchup-entries", "0").peers.snapshotCatchUpEntries, 5_000);
+    assert.equal(of("max-concurrent-streams", "0").concurrentStreamsMax, 2 ** 32 - 1);
+    assert.equal(of("warning-unary-request-duration", "0").slowRequestMs, 300);
+    assert.equal(of("grpc-keepalive-min-time", "0").keepalive.minTimeMs, 300_000);
+    for (const name of ["grpc-keepalive-interval", "grpc-keepalive-timeout"])
+      assert.deepEqual(of(name, "0").keepalive, load().keepalive);
+    assert.deepEqual(of("feature-gates", "AllAlpha=T, CompactHashCheck = 0").corruptionChecks, {
+      isAtStart: true,
+      contentMs: 0,
+      compactionMs: 0,
+    });
+    assert.equal(of("log-level", "WARN").log.level, "warn");
+    assert.deepEqual(of("log-outputs", "systemd/journal,file:///a.log").log.outputs, ["stderr", "/a.log"]);
+    assert.equal(
+      of("listen-client-urls", "unix:/s,unix:/s")
+        .clientListeners.map(({ path }) => path)
+        .join(),
+      "/s",
+    );
+  });
+
+  it("replaces a value that etcd accepts and MetaStore cannot use, with one warning", () => {
+    const cases: [string, string, (config: ReturnType<typeof load>) => unknown, number][] = [
+      ["watch-progress-notify-interval", "10ms", (config) => config.watchProgressIntervalMs, 100],
+      ["grpc-keepalive-interval", "1ms", (config) => config.keepalive.intervalMs, 1_000],
+      ["corrupt-check-time", "-1m", (config) => config.corruptionChecks.contentMs, 0],
+      ["max-request-bytes", "1000", (config) => config.requestSizeBytesMax, 1_024],
+      ["max-txn-ops", "18446744073709551615", (config) => config.txnOpsMax, 1_000_000],
+      ["bcrypt-cost", "32", (config) => config.authentication.bcryptCost, 10],
+    ];
+    for (const [name, text, read, used] of cases) {
+      const config = load({ flags: { [name]: text } });
+      assert.equal(read(config), used, name);
+      assert.match(config.warnings.join("\n"), new RegExp(`^--${name}: "${text}" .*; using ${used}(ms)?$`));
+    }
+  });
+
+  it("logs the URLs that are in effect, not the defaults of the flags", () => {
+    const { settings } = load({ flags: { id: 1, cluster: "http://10.0.0.1:1", "grpc-addr": "10.0.0.1:2" } });
+    const names = [
+      "listen-client-urls",
+      "advertise-client-urls",
+      "listen-peer-urls",
+      "initial-advertise-peer-urls",
+    ];
+    assert.deepEqual(
+      [...names, "name", "data-dir"].map((name) => String(settings[name])),
+      [
+        "http://10.0.0.1:2",
+        "http://10.0.0.1:2",
+        "http://10.0.0.1:1",
+        "http://10.0.0.1:1",
+        "1",
+        "1.metastore",
+      ],
+    );
   });
 
   it("throws only UsageError when any flag is given a nonsensical value", () => {

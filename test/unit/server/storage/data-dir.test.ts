@@ -42,6 +42,7 @@ describe("DataDir", () => {
     assert.deepEqual(again.identity, identity);
     assert.deepEqual(again.paths, {
       wal: `${path}/member/wal`,
+      walLocation: `${path}/member/wal-location`,
       snapshots: `${path}/member/snap`,
       database: `${path}/member/db`,
       quotaMarker: `${path}/member/quota-full`,

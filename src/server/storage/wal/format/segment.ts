@@ -155,3 +155,11 @@ export function corruptSegment(path: string, what: string, options?: ErrorOption
 function hex(value: number): string {
   return value.toString(16).padStart(16, "0");
 }
+
+/**
+ * Returns whether a separate WAL directory (--wal-dir) may contain `name` in addition to the log: its owner and
+ * lock files, the files of a mount point, and etcd's log after an import.
+ */
+export function isAuxiliaryFile(name: string): boolean {
+  return /^(?:owner(?:\.tmp)?|lock(?:\..*)?|lost\+found|\..*|.*\.etcd)$/.test(name);
+}

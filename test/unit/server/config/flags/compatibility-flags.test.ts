@@ -43,11 +43,11 @@ describe("Flags that the server accepts only for compatibility with etcd", () =>
     }
   });
 
-  it("mark --wal-dir, --memory-mlock and --enable-log-rotation as unsupported", () => {
-    const unsupported = compatibilityFlags
-      .filter(({ support }) => support === "unsupported")
-      .map(({ name }) => name);
-    for (const name of ["wal-dir", "memory-mlock", "enable-log-rotation"])
-      assert.ok(unsupported.includes(name), name);
+  it("mark only --enable-log-rotation as unsupported", () => {
+    const unsupported = compatibilityFlags.filter(({ support }) => support === "unsupported");
+    assert.deepEqual(
+      unsupported.map(({ name }) => name),
+      ["enable-log-rotation"],
+    );
   });
 });

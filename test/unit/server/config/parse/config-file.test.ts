@@ -60,7 +60,10 @@ peer-transport-security:
 
   it("validates settings in a TLS section like the equivalent flags", () => {
     assert.throws(
-      () => loadFile("client-transport-security:\n  auto-tls: true\n  trusted-ca-file: ca.pem\n"),
+      () =>
+        loadFile(
+          "listen-client-urls: https://localhost:1\nclient-transport-security:\n  auto-tls: true\n  trusted-ca-file: ca.pem\n",
+        ),
       usageError(/^--trusted-ca-file cannot be used with --auto-tls/),
     );
   });
@@ -86,10 +89,29 @@ peer-transport-security:
 
   it("reports the line of a YAML error and the key of a value with the wrong type", () => {
     assert.throws(() => loadFile("name: [unclosed"), usageError(/c\.yml is not valid YAML: .*line 1/));
-    assert.throws(() => loadFile("a: 1\na: 2"), usageError(/not valid YAML/));
     assert.throws(() => loadFile("- a\n- b"), usageError(/is not a YAML mapping/));
     assert.throws(() => loadFile("client-transport-security: 3"), usageError(/is not a YAML mapping/));
     assert.throws(() => loadFile("name:\n  first: x"), usageError(/name in c\.yml has the wrong type/));
+  });
+
+  it("reads YAML as etcd does: version 1.1 without dates, keys in any case, and the first document only", () => {
+    const config = loadFile(
+      "name: a\nname: b\npre-vote: no\nMax-Txn-Ops: 010\ninitial-cluster-token: 2024-01-01\ndata-dir: 12:30\n---\nname: c",
+    );
+    assert.deepEqual(
+      [config.name, config.peers.isPreVote, config.txnOpsMax, config.peers.token, config.dataDir],
+      ["b", false, 8, "2024-01-01", "12:30"],
+    );
+  });
+
+  it("reads the discovery-config section", () => {
+    const { discovery } = loadFile(
+      "discovery-config:\n  token: t\n  endpoints: [a:1, b:1]\n  dial-timeout: 3000000000\n  auth: {username: u, password: p}",
+    );
+    assert.deepEqual(
+      [discovery?.token, discovery?.endpoints, discovery?.dialTimeoutMs, discovery?.user],
+      ["t", ["a:1", "b:1"], 3_000, { name: "u", password: "p" }],
+    );
   });
 
   it("rejects exponential alias expansion", () => {

@@ -17,6 +17,11 @@ describe("readGoFlags", () => {
     });
   });
 
+  it("adds up repeated --feature-gates, and takes no value after a flag that etcd ignores", () => {
+    const { flags } = read("--feature-gates=A=true", "-v", "--feature-gates", "B=true");
+    assert.deepEqual(flags, { "feature-gates": "A=true,B=true", v: "true" });
+  });
+
   it("takes the value of a boolean flag only after an equals sign", () => {
     assert.deepEqual(read("--pre-vote", "--strict-reconfig-check=false", "word"), {
       flags: { "pre-vote": "true", "strict-reconfig-check": "false" },

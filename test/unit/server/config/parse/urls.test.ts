@@ -37,8 +37,7 @@ describe("Parsing of listen URLs", () => {
       ["http://u:p@127.0.0.1:1", /is not a URL/],
       ["http://127.0.0.1:65536", /is out of range/],
       ["unix://", /is not a URL/],
-      ["unix:///tmp/x.sock,unix:///tmp/x.sock", /listed more than once/],
-      ["http://127.0.0.1:1,http://127.0.0.1:1", /listed more than once/],
+      ["unix:///tmp/x.sock,unixs:///tmp/x.sock", /listed more than once/],
     ] as const) {
       assert.throws(() => parseListenUrls(raw(url)), usageError(reason), url);
     }
@@ -69,7 +68,7 @@ describe("Parsing of listen URLs", () => {
       ["https://localhost:1", true, true],
       ["http://localhost:2", false, undefined],
     ]);
-    assert.throws(() => shape("http://localhost:1,http://localhost:1"), usageError(/listed more than once/));
+    assert.equal(shape("http://localhost:1,http://localhost:1").length, 1);
     assert.throws(
       () => parseListenUrls(raw("http://localhost:1,https://localhost:1")),
       usageError(/listed more than once/),

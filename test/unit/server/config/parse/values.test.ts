@@ -80,7 +80,7 @@ describe("Parsing of flag values", () => {
     });
     assert.equal(isDefault(raw("F"), spec("boolean", "false")), true);
     assert.equal(isDefault(raw("60s"), spec("duration", "1m")), true);
-    assert.equal(isDefault(raw("010"), spec("integer", "10")), true);
+    assert.equal(isDefault(raw("0xa"), spec("integer", "10")), true);
     assert.equal(isDefault(raw("a, b"), spec("list", "a,b")), true);
     assert.equal(isDefault(raw("A"), spec("string", "a")), false);
   });

@@ -36,7 +36,6 @@ describe("authenticationOf", () => {
       "jwt,sign-method=none",
       "jwt,sign-method=RS256,ttl",
       "jwt,sign-method=RS256,sign-method=RS256",
-      "jwt,sign-method=RS256,key=x",
     ])
       assert.throws(() => read({ "auth-token": text }), usageError(/^--auth-token/), text);
     assert.throws(() => read({ "bcrypt-cost": "31" }), usageError(/bcrypt-cost/));

@@ -22,12 +22,17 @@ describe("opensslCiphers", () => {
     assert.equal(opensslCiphers([]), undefined);
   });
 
-  it("rejects unknown and insecure suites by name (GHSA-5x4g-q5rc-36jp)", () => {
-    for (const name of ["x", "TLS_RSA_WITH_AES_128_CBC_SHA256"]) {
-      assert.throws(
-        () => opensslCiphers([name]),
-        usageError(new RegExp(`unexpected TLS cipher suite "${name}"`)),
-      );
-    }
+  it("rejects unknown suites by name", () => {
+    assert.throws(() => opensslCiphers(["x"]), usageError(/unexpected TLS cipher suite "x"/));
+  });
+
+  it("leaves out weak suites with a warning (GHSA-5x4g-q5rc-36jp)", () => {
+    const strong = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
+    const warnings: string[] = [];
+    assert.equal(
+      opensslCiphers(["TLS_RSA_WITH_AES_128_CBC_SHA256", strong], warnings),
+      opensslCiphers([strong]),
+    );
+    assert.match(warnings.join(), /not enabling TLS_RSA_WITH_AES_128_CBC_SHA256,/);
   });
 });

@@ -77,7 +77,7 @@ describe("Reading the initial cluster members from the flags", () => {
     assert.equal(peers.token, "t");
   });
 
-  it("requires --initial-cluster to list this member with its advertised peer URLs", () => {
+  it("reports if --initial-cluster does not list this member with its advertised peer URLs", () => {
     const given = (name: string, initialCluster: string, advertised?: string) => () =>
       load({
         flags: {
@@ -86,21 +86,17 @@ describe("Reading the initial cluster members from the flags", () => {
           ...(advertised === undefined ? {} : { "initial-advertise-peer-urls": advertised }),
         },
       });
-    assert.throws(
-      given("n", "m=http://h:1,o=http://h:2"),
-      usageError(/couldn't find local name "n" in the initial cluster configuration/),
+    assert.match(
+      given("n", "m=http://h:1,o=http://h:2")().peers.mismatch?.error.message ?? "",
+      /couldn't find local name "n" in the initial cluster configuration/,
     );
-    assert.throws(
-      given("n", "n=http://h:1,m=http://h:2"),
-      usageError(
-        /^--initial-cluster has n=http:\/\/h:1 but missing from --initial-advertise-peer-urls=http:\/\/localhost:2380$/,
-      ),
+    assert.match(
+      given("n", "n=http://h:1,m=http://h:2")().peers.mismatch?.error.message ?? "",
+      /^--initial-cluster has n=http:\/\/h:1 but missing from --initial-advertise-peer-urls=http:\/\/localhost:2380$/,
     );
-    assert.throws(
-      given("n", "n=http://h:1,m=http://h:2", "http://h:1,http://h:3"),
-      usageError(
-        /^--initial-advertise-peer-urls has http:\/\/h:3 but missing from --initial-cluster=n=http:\/\/h:1$/,
-      ),
+    assert.match(
+      given("n", "n=http://h:1,m=http://h:2", "http://h:1,http://h:3")().peers.mismatch?.error.message ?? "",
+      /^--initial-advertise-peer-urls has http:\/\/h:3 but missing from --initial-cluster=n=http:\/\/h:1$/,
     );
     assert.throws(
       given("n", "n=http://h:1,m=http://H:1", "http://h:1"),

@@ -27,7 +27,7 @@ describe("A member's peer configuration", () => {
         "max-learners": "2",
         "pre-vote": "false",
         "initial-election-tick-advance": false,
-        "snapshot-catchup-entries": "0",
+        "snapshot-catchup-entries": "7",
       },
     });
     assert.deepEqual(
@@ -38,11 +38,11 @@ describe("A member's peer configuration", () => {
         peers.isElectionTickAdvanced,
         peers.snapshotCatchUpEntries,
       ],
-      [false, 2, false, false, 0],
+      [false, 2, false, false, 7],
     );
     assert.deepEqual(warnings, []);
-    assert.throws(() => load({ flags: { "max-learners": "0" } }), usageError(/not an integer/));
-    assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), usageError(/not an integer/));
+    assert.throws(() => load({ flags: { "max-learners": "-1" } }), usageError(/is negative/));
+    assert.throws(() => load({ flags: { "snapshot-catchup-entries": "-1" } }), usageError(/is negative/));
   });
 
   it("listens on the advertised IP address, or on all interfaces for an advertised host name", () => {
@@ -114,7 +114,13 @@ describe("A member's peer configuration", () => {
     const tls = load({ flags: { ...https, "peer-trusted-ca-file": "ca" } }).peers.tls;
     assert.deepEqual([tls?.files.ca?.path, tls?.rules.isClientCertRequired], ["ca", true]);
     assert.throws(
-      () => load({ flags: { "peer-trusted-ca-file": "ca" } }),
+      () =>
+        load({
+          flags: {
+            "peer-trusted-ca-file": "ca",
+            "initial-cluster": "default=http://localhost:2380,b=https://b:1",
+          },
+        }),
       usageError(/this member has no peer certificate/),
     );
   });

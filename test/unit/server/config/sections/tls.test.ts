@@ -110,7 +110,10 @@ describe("Parsing the TLS flags", () => {
       [{ "tls-min-version": "TLS1.1" }, /^--tls-min-version: unexpected TLS version "TLS1.1"/],
       [{ "tls-min-version": "TLS1.3", "tls-max-version": "TLS1.2" }, /^--tls-min-version is greater/],
       [{ "tls-min-version": "TLS1.3", "cipher-suites": "TLS_AES_128_GCM_SHA256" }, /^--cipher-suites cannot/],
-      [{ "cipher-suites": "TLS_RSA_WITH_RC4_128_SHA" }, /^--cipher-suites: unexpected TLS cipher suite/],
+      [
+        { "cipher-suites": "TLS_RSA_WITH_RC4_128_SHA", "tls-max-version": "TLS1.2" },
+        /^--cipher-suites lists no/,
+      ],
     ] as const) {
       assert.throws(() => load({ flags: { ...flags, ...wrong } }), usageError(message));
     }

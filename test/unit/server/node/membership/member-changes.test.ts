@@ -22,7 +22,10 @@ interface Member {
   readonly match?: number;
 }
 
-function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?: boolean } = {}) {
+function setUp(
+  members: readonly Member[],
+  options: { isStrict?: boolean; leads?: boolean; learnersMax?: number } = {},
+) {
   const { membership } = createState();
   const put = (type: ConfChangeType, id: bigint, change: Omit<MemberChange, "id">): void =>
     membership.applyConfChange({
@@ -45,7 +48,7 @@ function setUp(members: readonly Member[], options: { isStrict?: boolean; leads?
     memberId: SELF,
     membership,
     isStrict: options.isStrict ?? true,
-    learnersMax: 1,
+    learnersMax: options.learnersMax ?? 1,
     newMemberId: () => 99n,
     connectedForMs: (id) => members.find((member) => member.id === id)?.connectedForMs,
     raftStatus: () =>
@@ -137,6 +140,12 @@ describe("Handling of membership change requests", () => {
     assert.equal(ready.changes.promotedTotal, 1);
     assert.equal(members.find(({ id }) => id === 4n)?.isLearner, false);
     await assert.rejects(setUp(withLearner(900), { leads: false }).changes.promote(4n), /not leader/);
+  });
+
+  it("rejects adding a learner if the maximum is 0", async () => {
+    await assert.rejects(setUp(three, { learnersMax: 0 }).changes.add(["http://x:1"], true), {
+      code: "learnerTooMany",
+    });
   });
 
   it("rejects adding a learner if the cluster already has the maximum number of learners (learnersMax)", async () => {

@@ -109,10 +109,10 @@ describe("The link to another member", () => {
     );
     b.network.setPeers([{ id: 1n, peerUrls: [a.url] }]);
     await until(() => isConnected(a, 2n), "connected");
-    assert.equal(a.log.count("connected to peer"), 1);
+    assert.equal(a.log.count("established TCP streaming connection with remote peer"), 1);
     await b.network.close();
     await until(() => !isConnected(a, 2n), "lost");
-    assert.equal(a.log.count("lost the connection to peer"), 1);
+    assert.equal(a.log.count("lost TCP streaming connection with remote peer"), 1);
     assert.equal(a.observer.count("connected", 2n), 1);
     assert.equal(a.observer.count("disconnected", 2n), 1);
   });

@@ -139,7 +139,10 @@ describe("A member connecting to a peer", () => {
 
   it("dials again if a half-open connection stays silent", async () => {
     const member = await open([await peer(accept)]);
-    await until(() => member.log.count("connected to peer") >= 2, "connected again");
+    await until(
+      () => member.log.count("established TCP streaming connection with remote peer") >= 2,
+      "connected again",
+    );
     assert.match(logged(member, "lost the connection").join(), /did not respond in time/);
   });
 

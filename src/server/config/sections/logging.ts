@@ -1,0 +1,57 @@
+/** Reads the flags for the level, format and destinations of the server's log. */
+
+import { UsageError } from "../../../lib/errors.ts";
+import type { Settings } from "../parse/settings.ts";
+
+export interface LogConfig {
+  /** True if a flag, a variable or the config file selects the format. */
+  readonly isFormatSet: boolean;
+  readonly level: "debug" | "info" | "warn" | "error";
+  readonly format: "json" | "console";
+  /** Log destinations: "stderr", "stdout" or file paths. */
+  readonly outputs: readonly string[];
+}
+
+/** The level that applies for each level name that etcd accepts. */
+const levels = new Map<string, LogConfig["level"]>([
+  ["debug", "debug"],
+  ["info", "info"],
+  ["warn", "warn"],
+  ["warning", "warn"],
+  ["error", "error"],
+  ["dpanic", "error"],
+  ["panic", "error"],
+  ["fatal", "error"],
+]);
+
+/**
+ * Returns the logging settings. Without --log-format, the console format is used if all output goes to a
+ * terminal's stderr. Throws UsageError for an unknown level or format.
+ */
+export function logOf(settings: Settings, isTerminal: boolean): LogConfig {
+  const { text, source } = settings.raw("log-level");
+  const level = levels.get(text.toLowerCase());
+  if (level === undefined) {
+    throw new UsageError(
+      `${source}: ${JSON.stringify(text)} is not a valid value`,
+      "Use one of: debug, info, warn, error, panic, fatal.",
+    );
+  }
+  const outputs = settings.list("log-outputs").map(outputOf);
+  const isConsole = settings.isSet("log-format")
+    ? settings.choice("log-format") === "console"
+    : isTerminal && outputs.every((output) => output === "stderr");
+  return {
+    level,
+    format: isConsole ? "console" : "json",
+    isFormatSet: settings.isSet("log-format"),
+    outputs: outputs.length === 0 ? ["stderr"] : [...new Set(outputs)],
+  };
+}
+
+/** Translates one of etcd's log destinations. systemd connects a service's stderr to the journal. */
+function outputOf(name: string): string {
+  return name === "default" || name === "systemd/journal"
+    ? "stderr"
+    : name.replace(/^file:\/\/(?:localhost)?(?=\/)/, "");
+}

@@ -1,0 +1,133 @@
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../../src/lib/logger.ts";
+import { type MemberStorage, openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
+import { emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
+import { SimClock } from "../../../simulation/environment/clock.ts";
+import { SimFs } from "../../../simulation/environment/disk.ts";
+import { createState, inMemory } from "../../../simulation/members/state-member.ts";
+import { usageError } from "../config/config-fixture.ts";
+
+function open(fs: SimFs, walDir: string | undefined, path = "/data"): Promise<MemberStorage> {
+  return openMemberStorage({
+    ...{ fs, path, walDir, clock: new SimClock(), log: silentLogger, segmentBytes: 4_096 },
+    engine: "memory",
+    identify: async () => ({ clusterId: 1n, memberId: 2n }),
+    openState: async () => inMemory(createState()),
+    onSync: () => {},
+    onFailure: () => {},
+  });
+}
+
+function append({ opened }: MemberStorage): Promise<void> {
+  const index = opened.entries.length + 1;
+  const entries = [{ term: 1, index, type: entryType.normal, data: Buffer.alloc(3_000, 1) }];
+  return new Promise((resolve) =>
+    opened.wal.append({ hardState: { term: 1, vote: 2n, commit: 0 }, entries }, resolve),
+  );
+}
+
+/** Opens the member, appends one entry and closes it. Returns the number of entries that it found. */
+async function run(fs: SimFs, walDir: string | undefined, path?: string): Promise<number> {
+  const storage = await open(fs, walDir, path);
+  await append(storage);
+  await storage.close();
+  return storage.opened.entries.length;
+}
+
+async function copy(fs: SimFs, from: string, to: string): Promise<void> {
+  await fs.createDirectory(to);
+  for (const name of await fs.readDirectory(from)) {
+    if ((await fs.stat(`${from}/${name}`))?.kind === "directory")
+      await copy(fs, `${from}/${name}`, `${to}/${name}`);
+    else if (!name.startsWith("lock")) fs.place(`${to}/${name}`, fs.contentOf(`${from}/${name}`));
+  }
+}
+
+describe("A separate WAL directory", () => {
+  let fs: SimFs;
+
+  beforeEach(() => {
+    fs = new SimFs({ seed: 1 });
+  });
+
+  it("takes over the log of an existing member, and may be renamed afterwards", async () => {
+    await run(fs, undefined);
+    assert.equal(await run(fs, "/data/member/wal"), 1);
+    await fs.createDirectory("/wal/lost+found");
+    assert.equal(await run(fs, "/wal"), 2);
+    assert.deepEqual(await fs.readDirectory("/data/member/wal"), []);
+    await fs.rename("/wal", "/moved");
+    assert.equal(await run(fs, "/moved"), 3);
+  });
+
+  it("is required once it has been used, and is not created again if it is missing", async () => {
+    await run(fs, "/wal");
+    await assert.rejects(open(fs, undefined), usageError(/is in the separate directory \/wal$/));
+    await assert.rejects(open(fs, "/other"), usageError(/\/other is missing or does not contain the log/));
+    assert.equal(await fs.stat("/other"), undefined);
+    assert.equal(await run(fs, "/wal"), 1);
+  });
+
+  it("is rejected for any other data directory, even one with the same member id", async () => {
+    await run(fs, "/wal");
+    await run(fs, "/wal2", "/data2");
+    await run(fs, undefined, "/data3");
+    await assert.rejects(open(fs, "/wal", "/data2"), usageError(/belongs to a different data directory/));
+    for (const path of ["/data3", "/new"])
+      await assert.rejects(open(fs, "/wal", path), usageError(/is not empty/));
+    assert.equal(await fs.stat("/new"), undefined);
+    assert.equal(await run(fs, "/wal"), 1);
+  });
+
+  it("is rejected if it or the data directory was copied before the last shutdown", async () => {
+    await run(fs, "/wal");
+    await copy(fs, "/data", "/old-data");
+    const storage = await open(fs, "/wal");
+    await copy(fs, "/wal", "/old-wal");
+    await append(storage);
+    await storage.close();
+    await assert.rejects(open(fs, "/old-wal"), usageError(/is an outdated copy of the log/));
+    await assert.rejects(open(fs, "/wal", "/old-data"), usageError(/is newer than \/old-data/));
+    assert.equal(await run(fs, "/wal"), 2);
+  });
+
+  it("is rejected, and no snapshot is removed, if its log needs a snapshot that no longer exists", async () => {
+    await run(fs, "/wal");
+    const storage = await open(fs, "/wal");
+    await storage.opened.wal.appendSnapshotRecord({ index: 1, term: 1, confState: emptyConfState });
+    await storage.close();
+    const newer = "0000000000000009-0000000000000001.snap";
+    fs.place(`/data/member/snap/${newer}`, Buffer.alloc(1));
+    await assert.rejects(open(fs, "/wal"), /continues from a snapshot at index 1/);
+    assert.deepEqual(await fs.readDirectory("/data/member/snap"), [newer]);
+  });
+
+  it("is locked against a copy of its data directory", async () => {
+    const storage = await open(fs, "/wal");
+    await copy(fs, "/data", "/copy");
+    await assert.rejects(open(fs, "/wal", "/copy"), usageError(/WAL directory \/wal is in use/));
+    await storage.close();
+  });
+
+  it("is emptied together with a data directory that is discarded", async () => {
+    const storage = await open(fs, "/wal");
+    storage.discardOnClose();
+    await storage.close();
+    assert.equal(await run(fs, "/wal"), 0);
+  });
+
+  it("loses no entry if the power fails at any point of the move, the start or the shutdown", async function () {
+    this.timeout(60_000);
+    for (let i = 0; i < 3; i++) await run(fs, undefined);
+    const move = async (disk: SimFs): Promise<void> => (await open(disk, "/wal")).close();
+    const counted = fs.reboot("clean", { seed: 1 });
+    await move(counted);
+    assert.ok(counted.operations > 30);
+    for (let crashAt = 1; crashAt <= counted.operations; crashAt++) {
+      const disk = fs.reboot("clean", { seed: crashAt, crashAt });
+      await Promise.race([move(disk), disk.crashed]);
+      for (const mode of ["clean", "dropped", "torn"] as const)
+        assert.equal(await run(disk.reboot(mode, { seed: crashAt }), "/wal"), 3, `${mode}, seed ${crashAt}`);
+    }
+  });
+});
