@@ -1,8 +1,8 @@
 /** The requests that `bench` measures. Every key that they write is attached to the benchmark's lease. */
 
-import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import type { Namespace } from "../../client/index.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 import type { Request } from "./load.ts";
 
 export const workloads = ["put", "get", "watch"] as const;
@@ -22,7 +22,7 @@ export interface Setup {
  */
 export async function prepare(workload: (typeof workloads)[number], setup: Setup): Promise<Request> {
   const { store, lease, clients, timeoutMs } = setup;
-  const value = randomBytes(setup.valueBytes);
+  const value = secretBytes(setup.valueBytes);
   const put = (client: number) => store.kv.put(String(client), value, { lease });
   await Promise.all(Array.from({ length: clients }, (_, client) => put(client)));
   if (workload === "put") return put;

@@ -1,9 +1,9 @@
 /** The two clusters of a mirror, and the comparison of their keys. */
 
-import { randomBytes } from "node:crypto";
 import type { KeyRange, KeyValue, MetaStoreClient, MetaStoreError } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
 export const leaseModes = ["skip", "ignore"] as const;
@@ -46,7 +46,7 @@ export async function readHeader(client: MetaStoreClient, range: KeyRange) {
 export async function assertDistinct({ source, destination, range }: Clusters): Promise<void> {
   const [from, to] = await Promise.all([readHeader(source, range), readHeader(destination, range)]);
   if (from.clusterId !== to.clusterId) return;
-  const id = (randomBytes(8).readBigUInt64BE() >> 1n) | 1n;
+  const id = (secretBytes(8).readBigUInt64BE() >> 1n) | 1n;
   await destination.leases.grant(MARKER_TTL_SECONDS, { id }).catch((error: MetaStoreError) => {
     if (error.code !== "PERMISSION_DENIED") throw error;
     throw new UsageError(

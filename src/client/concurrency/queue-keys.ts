@@ -7,7 +7,7 @@
  * Released keys can thus be recognized without remembering them.
  */
 
-import { randomBytes } from "node:crypto";
+import { secretBytes } from "../../lib/secure-random.ts";
 import type { Scope } from "../scope.ts";
 
 /** The queue keys of one shared lease. */
@@ -28,7 +28,7 @@ export class QueueKeys {
 
   /** Returns the last segment of a new key. */
   reserve(): string {
-    this.#stem ??= `${this.#leaseId.toString(16)}-${randomBytes(4).toString("hex")}-`;
+    this.#stem ??= `${this.#leaseId.toString(16)}-${secretBytes(4).toString("hex")}-`;
     this.#count += 1;
     const segment = `${this.#stem}${this.#count}`;
     this.#inUse.add(segment);

@@ -1,6 +1,5 @@
 /** Implements `metastore bench`, which measures the throughput and latency of puts, gets or watches. */
 
-import { randomUUID } from "node:crypto";
 import { Args, Flags } from "@oclif/core";
 import { type Load, prepare, reportLines, reportRecord, runLoad, workloads } from "../../cli/bench/index.ts";
 import {
@@ -13,6 +12,7 @@ import {
 } from "../../cli/index.ts";
 import { Progress } from "../../cli/terminal/progress.ts";
 import { UsageError } from "../../lib/errors.ts";
+import { secretBytes } from "../../lib/secure-random.ts";
 
 const LEASE_TTL_SECONDS = 30;
 const CLIENTS_MAX = 10_000;
@@ -72,7 +72,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     const { clients } = load;
     const { client, timeoutMs } = await this.connect(flags);
     await client.ready();
-    const prefix = `${flags.prefix}${randomUUID()}/`;
+    const prefix = `${flags.prefix}${secretBytes(8).toString("hex")}/`;
     const lease = await client.lease({ ttl: LEASE_TTL_SECONDS });
     this.#hasLease = true;
     const progress = new Progress(out, workload, { unit: "requests" });

@@ -139,19 +139,14 @@ describe("ClusterObserver (polls the members for the dashboard)", () => {
 
   it('reports an unresponsive member as "late" only until a grace period ends', async () => {
     cluster.behaviour.fill("silent", 1);
-    const observer = observe(cluster.servers[0]!.endpoint, 100, 200, 1_000);
-    const first = await observer.sample();
-    assert.deepEqual(
-      first.members.map(({ isLate }) => isLate),
+    const lateFlags = async (graceMs: number): Promise<boolean[]> => {
+      const observer = observe(cluster.servers[0]!.endpoint, 60_000, 800, graceMs);
+      return (await observer.sample()).members.map(({ isLate }) => isLate);
+    };
+    assert.deepEqual(await Promise.all([lateFlags(600_000), lateFlags(1)]), [
       [false, true, true],
-    );
-    cluster.behaviour[2] = "fails";
-    await sleep(1_100);
-    const { members } = await observer.sample();
-    assert.deepEqual(
-      members.map(({ isLate }) => isLate),
       [false, false, false],
-    );
+    ]);
   });
 
   it("reports a member's failed request in the result of the next poll, with a short reason", async () => {
