@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import * as library from "../../../src/client/index.ts";
 import { encodeMemberListResponse, encodeStatusResponse, type Member } from "../../../src/codec/index.ts";
 import { ClusterObserver } from "../../../src/monitor/cluster-observer.ts";
