@@ -70,6 +70,19 @@ describe("snapshot commands", function () {
     cleanUp();
   });
 
+  it("save in --dir, report what --keep removed, and remove nothing if the server is unreachable", async () => {
+    const dir = join(folder, "scheduled", "backups");
+    const args = ["snapshot", "save", "--dir", dir, "--keep", "1"];
+    const first = JSON.parse(await succeeds([...args, "-o", "json"], server.endpoint));
+    assert.deepEqual(first.removed, []);
+    const failed = await run([...args, "--timeout", "200ms"], `127.0.0.1:${await freePort()}`);
+    assert.equal(failed.exitCode, 4, failed.err);
+    const files = (): string[] => readdirSync(dir).map((name) => join(dir, name));
+    assert.deepEqual(files(), [first.file]);
+    const lines = (await succeeds(args, server.endpoint)).split("\n");
+    assert.deepEqual([lines[0], lines[2]], [`Snapshot saved at ${files().join()}`, `Removed ${first.file}`]);
+  });
+
   it("save a snapshot and report the same summary as a line, a table and JSON", async () => {
     const { kv } = clientOf(server.endpoint);
     const { revision } = (await kv.range("none")).header;
@@ -326,6 +339,11 @@ describe("snapshot commands", function () {
       [["snapshot", "status", join(folder, "none")], /cannot read .*none/],
       [["snapshot", "save", folder], /is a directory/],
       [["snapshot", "save", ""], /the file name is empty/],
+      [["snapshot", "save"], /the file to save to is missing/],
+      [["snapshot", "save", "-", "--dir", folder], /FILE and --dir cannot be combined/],
+      [["snapshot", "save", "--dir", folder, "--keep", "0"], /greater than or equal to 1/],
+      [["snapshot", "save", backup, "--keep", "1"], /--dir/],
+      [["snapshot", "save", "--dir", backup], /cannot create a file in/],
       [["snapshot", "save", join(folder, "none", "b.snap")], /cannot create/],
     ];
     for (const [args, pattern] of cases) {

@@ -1,0 +1,169 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { createDeferred } from "../../../../src/lib/async/deferred.ts";
+import { StorageFailure } from "../../../../src/lib/errors.ts";
+import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
+import { type RotationOptions, saveAndRotate } from "../../../../src/server/backup/rotation.ts";
+import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
+import { backupOf, blocksOf, busyState } from "./backup-fixture.ts";
+
+const directory = "/var/backups";
+const now = new Date("2026-03-01T14:00:00.250Z");
+const nameOf = (sequence: number): string =>
+  `metastore-${String(sequence).padStart(6, "0")}-20260301T140000Z.snap`;
+const pathOf = (sequence: number): string => join(directory, nameOf(sequence));
+
+describe("saveAndRotate", () => {
+  let bytes: Buffer;
+  before(async () => {
+    bytes = await backupOf(busyState(1, 30));
+  });
+  const save = (fs: Fs, options: Partial<RotationOptions> = {}, blocks = blocksOf(bytes)) =>
+    saveAndRotate(fs, blocks, { directory, now, keep: 1, ...options });
+
+  /** Returns a disk that holds backups 1 and 2. */
+  async function withTwoBackups(options: Partial<SimFsOptions> = {}): Promise<SimFs> {
+    const fs = new SimFs({ seed: 1 });
+    for (let i = 0; i < 2; i++) await save(fs, { keep: undefined });
+    return fs.reboot("clean", { seed: 1, ...options });
+  }
+
+  it("creates the directory and its parents durably", async () => {
+    const fs = new SimFs({ seed: 1 });
+    await save(fs);
+    assert.deepEqual(fs.reboot("dropped", { seed: 1 }).contentOf(pathOf(1)), bytes);
+  });
+
+  it("removes the oldest backups, so that the given number remain", async () => {
+    const fs = await withTwoBackups();
+    assert.deepEqual((await save(fs, { keep: 4 })).removed, []);
+    assert.deepEqual((await save(fs, { keep: 2 })).removed, [pathOf(1), pathOf(2)]);
+    assert.deepEqual(await fs.readDirectory(directory), [nameOf(3), nameOf(4)]);
+  });
+
+  it("keeps the backups that were saved last if the clock jumps back", async () => {
+    const fs = await withTwoBackups();
+    const files: string[] = [];
+    for (const year of ["2020", "2010", "1970"])
+      files.push((await save(fs, { keep: 2, now: new Date(year) })).file);
+    assert.deepEqual(
+      await fs.readDirectory(directory),
+      files.slice(1).map((file) => basename(file)),
+    );
+  });
+
+  it("orders sequence numbers numerically when they gain a digit", async () => {
+    const fs = await withTwoBackups();
+    fs.place(pathOf(999_999), bytes);
+    await save(fs, { keep: 2 });
+    assert.deepEqual((await save(fs, { keep: 2 })).removed, [pathOf(999_999)]);
+  });
+
+  it("removes its own temporary files, but no file with another name and no directory", async () => {
+    const fs = await withTwoBackups();
+    const others = [
+      "a.snap",
+      "a.snap.0123abcd.part",
+      `${nameOf(1)}.gz`,
+      `keep-${nameOf(1)}`,
+      "metastore-1.snap",
+    ];
+    for (const name of [...others, `${nameOf(3)}.0123abcd.part`]) fs.place(join(directory, name), bytes);
+    await fs.createDirectory(pathOf(0));
+    await save(fs);
+    assert.deepEqual(await fs.readDirectory(directory), [...others, nameOf(0), nameOf(3)].sort());
+  });
+
+  it("removes nothing if the stream is truncated, the disk is full, or the file reads back differently", async () => {
+    const [truncated, full, faulty] = [
+      await withTwoBackups(),
+      await withTwoBackups(),
+      await withTwoBackups(),
+    ];
+    await assert.rejects(save(truncated, {}, blocksOf(bytes.subarray(0, -1))), StorageFailure);
+    full.capacityBytes = full.usedBytes + bytes.length / 2;
+    await assert.rejects(save(full), /ENOSPC/);
+    const { open } = faulty;
+    faulty.open = async (path, options) => {
+      const file = await open.call(faulty, path, options);
+      const { write } = file;
+      file.write = (buffers, position, done) =>
+        write.call(
+          file,
+          buffers.map((buffer) => Buffer.from(buffer).fill(1, 100, 101)),
+          position,
+          done,
+        );
+      return file;
+    };
+    await assert.rejects(save(faulty), StorageFailure);
+    for (const fs of [truncated, full, faulty])
+      assert.deepEqual(await fs.readDirectory(directory), [nameOf(1), nameOf(2)]);
+  });
+
+  it("leaves the new backup or both old ones after a disk error or a power failure at any operation", async () => {
+    const whole = await withTwoBackups();
+    await save(whole);
+    for (let operation = 1; operation <= whole.operations; operation++) {
+      for (const mode of ["clean", "dropped", "torn"] as const) {
+        const failing = await withTwoBackups({ failAt: { operation, code: "EIO" } });
+        await assert.rejects(save(failing), /EIO/);
+        const crashing = await withTwoBackups({ crashAt: operation });
+        await Promise.race([save(crashing), crashing.crashed]);
+        for (const fs of [failing, crashing].map((disk) => disk.reboot(mode, { seed: operation }))) {
+          const survivors = (await fs.stat(pathOf(3))) ? [3] : [1, 2];
+          for (const sequence of survivors)
+            assert.ok(fs.contentOf(pathOf(sequence)).equals(bytes), `operation ${operation}, ${mode}`);
+          const { file } = await save(fs);
+          assert.deepEqual(await fs.readDirectory(directory), [basename(file)]);
+        }
+      }
+    }
+  });
+
+  it("removes nothing if the new file's directory entry cannot be synced", async () => {
+    const fs = await withTwoBackups();
+    fs.syncDirectory = (path) => Promise.reject(new SimFsError("EIO", "fsync", path));
+    await assert.rejects(save(fs), /EIO/);
+    assert.deepEqual((await fs.readDirectory(directory)).slice(0, 2), [nameOf(1), nameOf(2)]);
+  });
+
+  it("reports that the backup was saved if an old one cannot be removed", async () => {
+    const fs = await withTwoBackups();
+    fs.unlink = (path) => Promise.reject(new SimFsError("EPERM", "unlink", path));
+    await assert.rejects(
+      save(fs),
+      /saved and verified \S+000003\S+, but cannot remove the old backup \S+000001/,
+    );
+  });
+
+  it("rejects a second save while one is in progress on a real file system", async () => {
+    const options = { directory: mkdtempSync(join(tmpdir(), "rotation-")) };
+    const [started, resumed] = [createDeferred<void>(), createDeferred<void>()];
+    async function* paused(): AsyncGenerator<Uint8Array> {
+      started.resolve();
+      await resumed.promise;
+      yield bytes;
+    }
+    try {
+      const first = save(new NodeFs(), options, paused());
+      await started.promise;
+      await assert
+        .rejects(save(new NodeFs(), options), /is already saving a snapshot/)
+        .finally(() => resumed.resolve());
+      await first;
+      assert.deepEqual(readdirSync(options.directory), [nameOf(1)]);
+    } finally {
+      rmSync(options.directory, { recursive: true });
+    }
+  });
+
+  it("keeps a backup if two hosts save concurrently because the lock does not exclude them", async () => {
+    const fs = await withTwoBackups();
+    fs.lock = async () => ({ isHeld: async () => true, release: async () => {} });
+    const results = await Promise.all([save(fs), save(fs, { now: new Date(0) })]);
+    for (const { file } of results) assert.deepEqual(fs.contentOf(file), bytes);
+  });
+});
