@@ -1,24 +1,42 @@
+/** Checks deploy/prometheus/alerts.yaml with promtool, and against the metrics of real members in trouble. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { connect } from "../../../src/client/index.ts";
-import { ServerProcess } from "../../support/harness/index.ts";
-import { Cluster, type Member, readCommandBlocks, until } from "../cluster/harness/index.ts";
+import { findProgram, repositoryRoot, ServerProcess } from "../../support/harness/index.ts";
+import { skipIf } from "../../support/harness/skip.ts";
+import { Cluster, type Member, until } from "../cluster/harness/index.ts";
 
 interface Rule {
   readonly alert: string;
   readonly expr: string;
+  readonly labels: { readonly severity: string };
+  readonly annotations: { readonly runbook_url: string };
 }
 
-const [block = ""] = readCommandBlocks("docs/operations/monitoring.md").get("Alert rules") ?? [];
-const [, file = ""] = /^cat > alerts.yml <<'END'\n(.*?)^END$/ms.exec(block) ?? [];
-const rules: readonly Rule[] = parse(file).groups[0].rules;
+interface RuleTest {
+  readonly alert_rule_test: readonly {
+    readonly alertname: string;
+    readonly exp_alerts: readonly unknown[];
+  }[];
+}
 
-/** Matches the subset of PromQL that the rules use: one metric, or its increase, compared with a number. */
+const read = (path: string): string => readFileSync(join(repositoryRoot, path), "utf8");
+const promtoolTests = "deploy/prometheus/alerts.test.yaml";
+const allRules: readonly Rule[] = parse(read("deploy/prometheus/alerts.yaml")).groups.flatMap(
+  (group: { rules: Rule[] }) => group.rules,
+);
+
+/** Matches the subset of PromQL that this file can evaluate: one metric, or its increase, compared with a number. */
 const expressionPattern =
-  /^(?:(?<increase>increase)\()?(?<metric>\w+)(?:\{job="metastore"\})?(?:\[15m\]\))? (?<operator>==|>) (?<bound>[\d.]+)$/;
+  /^(?:(?<increase>increase)\()?(?<metric>\w+)\{job="metastore"(?:, (?<label>\w+="[^"]*"))?\}(?:\[15m\]\))? (?<operator>==|>) (?<bound>[\d.]+)$/;
+
+/** Rules that this file does not trigger on real members. test/e2e/cluster/prometheus.test.ts checks that their queries find data. */
+const untriggered = ["AllMembersDown", "RequestsFailing", "SlowDisk", "EventLoopBlocked", "CorruptAlarm"];
+const rules = allRules.filter(({ alert }) => !untriggered.includes(alert.replace("MetaStore", "")));
 
 /** Returns the metrics of a member, with the `up` metric that Prometheus adds to each scrape. */
 async function scrape(server: ServerProcess): Promise<string> {
@@ -31,16 +49,58 @@ async function scrape(server: ServerProcess): Promise<string> {
 
 function isFiring(alert: string, now: string, before = now): boolean {
   const { expr } = rules.find((rule) => rule.alert === alert) ?? assert.fail(`no rule is named ${alert}`);
-  const { increase, metric, operator, bound } = expressionPattern.exec(expr)?.groups ?? assert.fail(expr);
+  const {
+    increase,
+    metric,
+    label = "",
+    operator,
+    bound,
+  } = expressionPattern.exec(expr)?.groups ?? assert.fail(expr);
   const values = (text: string): number[] =>
-    [...text.matchAll(new RegExp(`^${metric}(?:\\{.*\\})? (\\S+)$`, "gm"))].map(([, value]) => Number(value));
+    [...text.matchAll(new RegExp(`^${metric}(?:\\{.*\\})? (\\S+)$`, "gm"))]
+      .filter(([line]) => line.includes(label))
+      .map(([, value]) => Number(value));
   const earlier = values(before);
   return values(now)
     .map((value, i) => (increase ? value - earlier[i]! : value))
     .some((value) => (operator === ">" ? value > Number(bound) : value === Number(bound)));
 }
 
-describe("Alert rules of docs/operations/monitoring.md", function () {
+describe("The alert rules", () => {
+  it("pass their promtool tests", function () {
+    skipIf(this, !findProgram("promtool") && "promtool is not installed");
+    this.timeout(60_000);
+    const options = { cwd: repositoryRoot, encoding: "utf8" } as const;
+    const { status, stdout, stderr } = spawnSync("promtool", ["test", "rules", promtoolTests], options);
+    assert.equal(status, 0, stdout + stderr);
+  });
+
+  it("each have a promtool test in which they fire, and one in which they do not", () => {
+    const cases = parse(read(promtoolTests)).tests.flatMap(
+      (test: RuleTest) => test.alert_rule_test,
+    ) as RuleTest["alert_rule_test"];
+    for (const { alert } of allRules) {
+      const outcomes = cases
+        .filter(({ alertname }) => alertname === alert)
+        .map(({ exp_alerts }) => exp_alerts.length > 0);
+      assert.deepEqual(new Set(outcomes), new Set([true, false]), alert);
+    }
+  });
+
+  it("each link to an existing runbook section, and are listed in the monitoring guide with their severity", () => {
+    const guide = read("docs/operations/monitoring.md");
+    for (const { alert, labels, annotations } of allRules) {
+      const [path = "", anchor] = annotations.runbook_url.split("#");
+      const anchors = [...read(path).matchAll(/^#+ (.*)$/gm)].map(([, title]) =>
+        title!.toLowerCase().replaceAll(" ", "-"),
+      );
+      assert.ok(anchors.includes(anchor!), `${alert}: ${path} has no section ${anchor}`);
+      assert.ok(guide.includes(`[\`${alert}\`](troubleshooting.md#${anchor}) | ${labels.severity} |`), alert);
+    }
+  });
+});
+
+describe("The threshold alert rules on real members", function () {
   this.timeout(60_000);
   const fired = new Set<string>();
   let folder: string;
@@ -85,9 +145,9 @@ describe("Alert rules of docs/operations/monitoring.md", function () {
     try {
       await client.kv.put("a", Buffer.alloc(280_000));
       await waitUntilFiring("MetaStoreQuotaFilling", server);
-      assert.equal(isFiring("MetaStoreAlarm", await scrape(server)), false);
+      assert.equal(isFiring("MetaStoreNoSpaceAlarm", await scrape(server)), false);
       await assert.rejects(client.kv.put("b", Buffer.alloc(100_000)), /database space exceeded/);
-      await waitUntilFiring("MetaStoreAlarm", server);
+      await waitUntilFiring("MetaStoreNoSpaceAlarm", server);
     } finally {
       client.destroy();
       await server.kill();

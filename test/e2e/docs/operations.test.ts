@@ -1,8 +1,11 @@
 /** Runs the commands of the operations guides, which all work on the TLS cluster that deployment.md creates. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { findProgram, repositoryRoot } from "../../support/harness/programs.ts";
+import { skipIf } from "../../support/harness/skip.ts";
 import { readCommandBlocks, Terminal } from "../cluster/harness/index.ts";
 
 /** The command blocks of all guides by section heading, in the order in which they run. */
@@ -19,20 +22,26 @@ const expectedOutput: Record<string, RegExp> = {
   "Restore a cluster": /^hello/m,
 };
 
+/** With METASTORE_FULL=1, the guide's Prometheus runs for real, and the test waits over a minute for an alert. */
+const prometheusStubs =
+  process.env["METASTORE_FULL"] === "1" && findProgram("prometheus") && findProgram("promtool")
+    ? ""
+    : "prometheus() { :; }; promtool() { echo MetaStoreMemberDown; }";
+
 /**
- * Replaces what a test cannot use: root privileges, Prometheus and systemd. The `systemctl` stub runs a service once when it
- * is enabled. alert-rules.test.ts evaluates the alert rules.
+ * Replaces what a test cannot use: root privileges, a global installation and systemd. The `systemctl` stub runs a service
+ * once when it is enabled.
  */
 const stubs = `
 useradd() { :; }
 chown() { :; }
-prometheus() { :; }
-promtool() { echo MetaStoreMemberDown; }
+npm() { echo "$HOME/global"; }
+${prometheusStubs}
 systemctl() {
   [ "$1" = enable ] || return 0
   local file=\${3%.timer}.service name=\${3#*@}
   file=\${file/@*/@.service}
-  setting() { sed -n "s/^$1=//p" "units/$file" | sed "s/%i/$name/g"; }
+  setting() { sed -n "s/^$1=//p" "units/$file" | sed "s/%i/$name/g; s|/var/lib|$HOME/var|"; }
   local command=$(setting ExecStart) folder=$(setting WorkingDirectory) environment=$(setting EnvironmentFile)
   (cd "$folder" && exec env -i "PATH=$PATH" $(cat $environment /dev/null) $command 2>>"$name.log") &
 }
@@ -42,6 +51,8 @@ describe("The shell commands in the operations guides", () => {
   let terminal: Terminal;
   beforeEach(() => {
     terminal = new Terminal(mkdtempSync(join(tmpdir(), "metastore-operations-")));
+    mkdirSync(join(terminal.folder, "global"));
+    symlinkSync(repositoryRoot, join(terminal.folder, "global", "metastore-kv"));
   });
   afterEach(async () => {
     await terminal.close();
@@ -49,11 +60,13 @@ describe("The shell commands in the operations guides", () => {
   });
 
   it("work when run in order without the systemd steps, from deploying a TLS cluster to restoring it from a backup", async function () {
-    this.timeout(240_000);
+    this.timeout(420_000);
     // Fails if a heading in `expectedOutput` has been renamed.
     Object.keys(expectedOutput).forEach(blocksOf);
     await terminal.type(stubs);
     for (const [heading, blocks] of sections) {
+      // This section needs rclone, and has a test of its own.
+      if (heading === "Upload backups") continue;
       // A reader is never fast enough to change the membership within five seconds of a member's start.
       if (/^(Replace|Add) a member$/.test(heading)) await terminal.type("sleep 6");
       let output = "";
@@ -63,7 +76,7 @@ describe("The shell commands in the operations guides", () => {
     }
   });
 
-  it("define systemd units that start a member and save a backup when run by a stand-in for systemctl", async function () {
+  it("install systemd units that start a member and save a backup when run by a stand-in for systemctl", async function () {
     this.timeout(60_000);
     /** Redirects system paths to the test folder, and reduces the cluster to n1, which is enough to test the units. */
     const localize = (block = ""): string =>
@@ -71,8 +84,8 @@ describe("The shell commands in the operations guides", () => {
         .replaceAll("/etc/systemd/system", "units")
         .replaceAll("/var/lib", join(terminal.folder, "var"))
         .replace(/^(initial-cluster: n1|METASTORE_ENDPOINTS)(=[^,]+),.*$/gm, "$1$2");
+    await terminal.type(stubs);
     const blocks = [
-      stubs,
       ...blocksOf("Create the certificates"),
       ...blocksOf("Write the config files"),
       "mkdir units",
@@ -85,6 +98,40 @@ describe("The shell commands in the operations guides", () => {
       "until ls /var/lib/metastore/backups/*.snap; do sleep 0.1; done",
     ];
     for (const block of blocks) await terminal.type(localize(block));
+  });
+
+  it("upload a backup with rclone, and leave no file on the remote if the save breaks off", async function () {
+    skipIf(this, !findProgram("rclone") && "rclone is not installed");
+    this.timeout(120_000);
+    await terminal.type(`
+      metastore serve --grpc-addr 127.0.0.1:2379 --listen-peer-urls http://127.0.0.1:2380 2>>member.log &
+      export METASTORE_ENDPOINTS=127.0.0.1:2379
+      until metastore put greeting hello; do sleep 0.1; done`);
+    for (const block of blocksOf("Upload backups")) await terminal.type(block);
+    assert.match(await terminal.type("metastore snapshot ls downloaded.snap"), /greeting/);
+    const uploaded = (): string[] => readdirSync(join(terminal.folder, "offsite", "metastore"));
+    const before = uploaded();
+    assert.match(before.join(), /^\d{8}T\d{6}Z\.snap$/);
+    // The stand-in truncates the backup but reports success, so that only the verification can detect the fault.
+    const output = await terminal.type(`
+      metastore() { if [ "$2" = save ]; then head -c 5000 downloaded.snap; else command metastore "$@"; fi; }
+      export -f metastore
+      bash upload.sh || echo "exit code $?"`);
+    assert.match(output, /exit code 74/);
+    assert.deepEqual(uploaded(), before);
+  });
+});
+
+describe("The units in deploy/systemd", () => {
+  it("pass systemd-analyze verify without warnings", function () {
+    skipIf(this, !findProgram("systemd-analyze") && "systemd-analyze is not installed");
+    this.timeout(60_000);
+    const folder = join(repositoryRoot, "deploy", "systemd");
+    const units = readdirSync(folder).map((name) => join(folder, name));
+    const { status, stderr } = spawnSync("systemd-analyze", ["verify", ...units], { encoding: "utf8" });
+    assert.equal(status, 0, stderr);
+    // An unknown setting is only a warning. Warnings about the host's own units are ignored.
+    assert.doesNotMatch(stderr, /metastore/);
   });
 });
 

@@ -29,7 +29,10 @@ const toolFiles = matching(
 const runbookFiles = matching(/^test\/e2e\/docs\/troubleshooting\.test/);
 const guideFiles = matching(/^test\/e2e\/docs\//).filter((file) => !runbookFiles.includes(file));
 const operatorFiles = matching(/^test\/e2e\/cluster\/operator\//);
-const clusterFiles = matching(/^test\/e2e\/cluster\//).filter((file) => !operatorFiles.includes(file));
+const prometheusFiles = matching(/^test\/e2e\/cluster\/prometheus\.test/);
+const clusterFiles = matching(/^test\/e2e\/cluster\//).filter(
+  (file) => ![...operatorFiles, ...prometheusFiles].includes(file),
+);
 
 /** Every test file that is in no other group, so that a new file cannot be left out by accident. */
 const unitFiles = matching(/^test\/(?!e2e\/(cluster|deploy|docs)|compatibility)/).filter(
@@ -150,6 +153,15 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: script("test:locks", `--minutes 15 --seed ${seed} --control`),
     requires: ["go"],
     isOneTest: true,
+  },
+  {
+    name: "Dashboard, alerts and operations guides with a real Prometheus",
+    command: [
+      "env",
+      "METASTORE_FULL=1",
+      ...mocha(...prometheusFiles, ...matching(/^test\/e2e\/docs\/(alert-rules|operations)\.test/)),
+    ],
+    requires: ["bash", "curl", "prometheus", "promtool"],
   },
   { name: "Operator scenarios", command: mocha(...operatorFiles) },
   { name: "Operator scenarios on one cluster under load", command: script("test:operator") },

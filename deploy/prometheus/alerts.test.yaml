@@ -1,0 +1,269 @@
+# Tests of alerts.yaml: promtool test rules deploy/prometheus/alerts.test.yaml
+# The samples are one minute apart. No rule may fire for the job "etcd", which has metrics with the same names.
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: MetaStoreAllMembersDown fires only after the last member has been unreachable for a minute
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore", instance="n1"}'
+        values: 0x6
+      - series: 'up{job="metastore", instance="n2"}'
+        values: 1 1 1 0 0 0 0
+      - series: 'up{job="etcd", instance="other"}'
+        values: 1x6
+    alert_rule_test:
+      - { alertname: MetaStoreAllMembersDown, eval_time: 3m, exp_alerts: [] }
+      - alertname: MetaStoreAllMembersDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "Prometheus cannot scrape any member. Check whether the members are running and reachable."
+              runbook_url: docs/operations/troubleshooting.md#no-member-can-be-scraped
+
+  - name: MetaStoreAllMembersDown fires if the job has no targets
+    interval: 1m
+    input_series:
+      - series: 'up{job="etcd", instance="other"}'
+        values: 1x6
+    alert_rule_test:
+      - { alertname: MetaStoreAllMembersDown, eval_time: 0m, exp_alerts: [] }
+      - alertname: MetaStoreAllMembersDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "Prometheus cannot scrape any member. Check whether the members are running and reachable."
+              runbook_url: docs/operations/troubleshooting.md#no-member-can-be-scraped
+
+  - name: MetaStoreMemberDown fires after a minute, and not for one failed scrape
+    interval: 1m
+    input_series:
+      - series: 'up{job="metastore", instance="n1"}'
+        values: 1 0 0 0
+      - series: 'up{job="metastore", instance="n2"}'
+        values: 1 1 0 1
+      - series: 'up{job="etcd", instance="other"}'
+        values: 1 0 0 0
+    alert_rule_test:
+      - { alertname: MetaStoreMemberDown, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreMemberDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 is unreachable. Restart or replace it."
+              runbook_url: docs/operations/troubleshooting.md#one-member-is-down
+
+  - name: MetaStoreNoLeader fires after a minute, and not during a short election
+    interval: 1m
+    input_series:
+      - series: 'etcd_server_has_leader{job="metastore", instance="n1"}'
+        values: 1 0 0 0
+      - series: 'etcd_server_has_leader{job="metastore", instance="n2"}'
+        values: 1 1 0 1
+      - series: 'etcd_server_has_leader{job="etcd", instance="other"}'
+        values: 1 0 0 0
+    alert_rule_test:
+      - { alertname: MetaStoreNoLeader, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreNoLeader
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 has no leader. It cannot reach a majority of the members."
+              runbook_url: docs/operations/troubleshooting.md#the-cluster-has-no-leader
+
+  - name: MetaStoreManyLeaders fires for four leader changes, and not for a restart of a member
+    interval: 1m
+    input_series:
+      - series: 'etcd_server_leader_changes_seen_total{job="metastore", instance="n1"}'
+        values: 1x15 2 3 4 5
+      - series: 'etcd_server_leader_changes_seen_total{job="metastore", instance="n2"}'
+        values: 9x15 1 1 1 1
+      - series: 'etcd_server_leader_changes_seen_total{job="etcd", instance="other"}'
+        values: 1x15 2 3 4 5
+    alert_rule_test:
+      - { alertname: MetaStoreManyLeaders, eval_time: 17m, exp_alerts: [] }
+      - alertname: MetaStoreManyLeaders
+        eval_time: 19m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 has seen more than 3 leader changes in 15 minutes. Check disk latency, the network and CPU load."
+              runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+
+  - name: MetaStoreRequestsFailing fires for server errors, and not for client errors or cancelled streams
+    interval: 1m
+    input_series:
+      - series: 'grpc_server_handled_total{job="metastore", instance="n1", grpc_type="unary", grpc_code="OK"}'
+        values: 0+94x20
+      - series: 'grpc_server_handled_total{job="metastore", instance="n1", grpc_type="unary", grpc_code="Unavailable"}'
+        values: 0+6x20
+      - series: 'grpc_server_handled_total{job="metastore", instance="n2", grpc_type="unary", grpc_code="OK"}'
+        values: 0+46x20
+      - series: 'grpc_server_handled_total{job="metastore", instance="n2", grpc_type="unary", grpc_code="Unavailable"}'
+        values: 0+4x20
+      - series: 'grpc_server_handled_total{job="metastore", instance="n2", grpc_type="unary", grpc_code="NotFound"}'
+        values: 0+50x20
+      - series: 'grpc_server_handled_total{job="metastore", instance="n2", grpc_type="bidi_stream", grpc_code="Unavailable"}'
+        values: 0+50x20
+      - series: 'grpc_server_handled_total{job="etcd", instance="other", grpc_type="unary", grpc_code="Unavailable"}'
+        values: 0+6x20
+    alert_rule_test:
+      - { alertname: MetaStoreRequestsFailing, eval_time: 5m, exp_alerts: [] }
+      - alertname: MetaStoreRequestsFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 fails more than 5% of its requests. Check the leader, alarms and load."
+              runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+
+  - name: MetaStoreSlowDisk fires if a tenth of the syncs is slow for ten minutes
+    interval: 1m
+    input_series:
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore", instance="n1", le="0.128"}'
+        values: 0+90x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore", instance="n1", le="0.512"}'
+        values: 0+100x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore", instance="n1", le="+Inf"}'
+        values: 0+100x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore", instance="n2", le="0.128"}'
+        values: 0+100x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore", instance="n2", le="0.512"}'
+        values: 0+100x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="metastore", instance="n2", le="+Inf"}'
+        values: 0+100x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="other", le="0.128"}'
+        values: 0+90x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="other", le="0.512"}'
+        values: 0+100x20
+      - series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="etcd", instance="other", le="+Inf"}'
+        values: 0+100x20
+    alert_rule_test:
+      - { alertname: MetaStoreSlowDisk, eval_time: 10m, exp_alerts: [] }
+      - alertname: MetaStoreSlowDisk
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "The p99 WAL sync latency of n1 is above 250 ms. Give it a faster or dedicated disk."
+              runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+
+  - name: MetaStoreEventLoopBlocked fires for the 99th percentile, and not for the maximum
+    interval: 1m
+    input_series:
+      - series: 'metastore_event_loop_lag_seconds{job="metastore", instance="n1", quantile="0.99"}'
+        values: 0.26x20
+      - series: 'metastore_event_loop_lag_seconds{job="metastore", instance="n2", quantile="0.99"}'
+        values: 0.24x20
+      - series: 'metastore_event_loop_lag_seconds{job="etcd", instance="other", quantile="0.99"}'
+        values: 0.26x20
+      - series: 'metastore_event_loop_lag_seconds{job="metastore", instance="n2", quantile="1"}'
+        values: 2x20
+    alert_rule_test:
+      - { alertname: MetaStoreEventLoopBlocked, eval_time: 9m, exp_alerts: [] }
+      - alertname: MetaStoreEventLoopBlocked
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1, quantile: "0.99" }
+            exp_annotations:
+              summary: "The p99 event loop delay of n1 is above 250 ms. Give it more CPU or reduce the load."
+              runbook_url: docs/operations/troubleshooting.md#requests-are-slow-or-the-leader-changes-often
+
+  - name: MetaStoreQuotaFilling fires after five minutes above 80%
+    interval: 1m
+    input_series:
+      - series: 'metastore_quota_used_ratio{job="metastore", instance="n1"}'
+        values: 0.81x10
+      - series: 'metastore_quota_used_ratio{job="metastore", instance="n2"}'
+        values: 0.79x10
+      - series: 'metastore_quota_used_ratio{job="etcd", instance="other"}'
+        values: 0.81x10
+    alert_rule_test:
+      - { alertname: MetaStoreQuotaFilling, eval_time: 4m, exp_alerts: [] }
+      - alertname: MetaStoreQuotaFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 has used over 80% of its quota. Delete keys and compact."
+              runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
+
+  - name: MetaStoreNoSpaceAlarm fires immediately, and only for NOSPACE
+    interval: 1m
+    input_series:
+      - series: 'etcd_debugging_server_alarms{job="metastore", instance="n1", server_id="a1", alarm_type="NOSPACE"}'
+        values: 0 0 1 1
+      - series: 'etcd_debugging_server_alarms{job="metastore", instance="n1", server_id="a1", alarm_type="CORRUPT"}'
+        values: 1x3
+      - series: 'etcd_debugging_server_alarms{job="etcd", instance="other", server_id="b1", alarm_type="NOSPACE"}'
+        values: 1x3
+    alert_rule_test:
+      - { alertname: MetaStoreNoSpaceAlarm, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreNoSpaceAlarm
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore, instance: n1, server_id: a1, alarm_type: NOSPACE }
+            exp_annotations:
+              summary: "Member a1 has exceeded its quota, and the cluster rejects writes. Free space and disarm the alarm."
+              runbook_url: docs/operations/troubleshooting.md#the-storage-quota-is-exceeded
+
+  - name: MetaStoreCorruptAlarm fires immediately, and only for CORRUPT
+    interval: 1m
+    input_series:
+      - series: 'etcd_debugging_server_alarms{job="metastore", instance="n1", server_id="a1", alarm_type="CORRUPT"}'
+        values: 0 0 1 1
+      - series: 'etcd_debugging_server_alarms{job="metastore", instance="n1", server_id="a1", alarm_type="NOSPACE"}'
+        values: 1x3
+      - series: 'etcd_debugging_server_alarms{job="etcd", instance="other", server_id="b1", alarm_type="CORRUPT"}'
+        values: 1x3
+    alert_rule_test:
+      - { alertname: MetaStoreCorruptAlarm, eval_time: 1m, exp_alerts: [] }
+      - alertname: MetaStoreCorruptAlarm
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: metastore, instance: n1, server_id: a1, alarm_type: CORRUPT }
+            exp_annotations:
+              summary: "The members have inconsistent data, and the cluster rejects writes. Replace the member that differs."
+              runbook_url: docs/operations/troubleshooting.md#members-have-inconsistent-data
+
+  - name: MetaStoreHeapFilling fires after five minutes above 85%
+    interval: 1m
+    input_series:
+      - series: 'metastore_heap_used_ratio{job="metastore", instance="n1"}'
+        values: 0.86x10
+      - series: 'metastore_heap_used_ratio{job="metastore", instance="n2"}'
+        values: 0.84x10
+      - series: 'metastore_heap_used_ratio{job="etcd", instance="other"}'
+        values: 0.86x10
+    alert_rule_test:
+      - { alertname: MetaStoreHeapFilling, eval_time: 4m, exp_alerts: [] }
+      - alertname: MetaStoreHeapFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 is close to its heap limit. Raise --max-old-space-size."
+              runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
+
+  - name: MetaStoreMemoryFilling fires after five minutes above 90%
+    interval: 1m
+    input_series:
+      - series: 'metastore_memory_used_ratio{job="metastore", instance="n1"}'
+        values: 0.91x10
+      - series: 'metastore_memory_used_ratio{job="metastore", instance="n2"}'
+        values: 0.89x10
+      - series: 'metastore_memory_used_ratio{job="etcd", instance="other"}'
+        values: 0.91x10
+    alert_rule_test:
+      - { alertname: MetaStoreMemoryFilling, eval_time: 4m, exp_alerts: [] }
+      - alertname: MetaStoreMemoryFilling
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: metastore, instance: n1 }
+            exp_annotations:
+              summary: "n1 is close to its memory limit. Give it more memory."
+              runbook_url: docs/operations/troubleshooting.md#a-member-runs-out-of-memory
