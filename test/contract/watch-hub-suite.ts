@@ -229,14 +229,14 @@ function name(record: VersionedRecord): string {
   return `${record.tombstone ? 1 : 0}:${record.key}@${record.modRevision}`;
 }
 
-/** Asserts that no revision is split across responses and that no response exceeds the revision limit. */
+/** Asserts that every event is newer than the previous header and that no response exceeds the revision limit. */
 function checkBatches({ seen }: Expectation): void {
   let last = 0;
-  for (const { events } of seen) {
+  for (const { events, revision } of seen) {
     const revisions = new Set(events.map(({ event }) => event.kv.modRevision));
     assert(revisions.size <= 3);
-    assert(Math.min(...revisions) > last, "a revision must never be split");
-    last = Math.max(...revisions);
+    assert(Math.min(...revisions) > last, "no event may follow a header revision that covers it");
+    last = revision;
   }
 }
 

@@ -435,7 +435,8 @@ export class CatchUpPass {
   #cancelTooLarge(watcher: Watcher, batch: WatchBatch<Watcher>, revision: number): void {
     this.remove(watcher);
     const before = batch.eventsBeforeLastRevision();
-    if (before.length > 0) deliverEvents(watcher, this.#source.currentRevision, before);
+    const last = before.at(-1);
+    if (last !== undefined) deliverEvents(watcher, last.event.kv.modRevision, before);
     this.#outcome.tooLarge(watcher, revision);
   }
 
@@ -456,8 +457,11 @@ export class CatchUpPass {
   /**
    * Sends a watcher the events collected for it. If its stream applies backpressure, suspends the watcher
    * instead and returns false.
+   *
+   * The header has the current revision only if these events bring the watcher up to date (`isUpToDate`).
+   * Otherwise it has the revision of the last event, because some clients resume after the header's revision.
    */
-  #send(watcher: Watcher): boolean {
+  #send(watcher: Watcher, isUpToDate = false): boolean {
     const { batch } = watcher;
     if (batch === undefined) return true;
     if (watcher.stream.isFull) {
@@ -469,7 +473,7 @@ export class CatchUpPass {
     this.#finish(batch);
     watcher.batch = undefined;
     watcher.nextRevision = batch.lastRevision + 1;
-    deliverEvents(watcher, this.#source.currentRevision, batch.events);
+    deliverEvents(watcher, isUpToDate ? this.#source.currentRevision : batch.lastRevision, batch.events);
     return true;
   }
 
@@ -486,9 +490,10 @@ export class CatchUpPass {
    */
   #settle(isTimeUp: () => boolean): boolean {
     for (const watcher of this.#watchers) {
+      const isUpToDate = this.#revision > this.#source.currentRevision;
       // Check that the watcher is still in the pass, because the receiver of a response may have closed the
       // watcher's stream.
-      if (this.#send(watcher) && this.#watchers.has(watcher)) {
+      if (this.#send(watcher, isUpToDate) && this.#watchers.has(watcher)) {
         watcher.nextRevision = Math.max(watcher.nextRevision, this.#revision);
         this.remove(watcher);
         if (watcher.nextRevision > this.#source.currentRevision) this.#outcome.synced(watcher);

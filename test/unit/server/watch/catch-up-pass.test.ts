@@ -13,19 +13,20 @@ function revisionsOf(
 const everything = { key: bytes("\0"), rangeEnd: OPEN_END };
 
 describe("Sending past events to watchers that are behind", () => {
-  it("puts at most 1,000 revisions in one response, with the current revision in the header", () => {
+  it("puts at most 1,000 revisions in one response, and only the last header has the current revision", () => {
     const fixture = new WatchFixture();
     for (let i = 0; i < 2_100; i++) fixture.put("a");
+    fixture.put("unwatched");
     const { stream, sink } = fixture.open();
-    stream.create(createRequest({ ...everything, startRevision: 1 }));
+    stream.create(createRequest({ key: bytes("a"), startRevision: 1 }));
     fixture.clock.advance(100);
     const deliveries = sink.take().slice(1);
     assert.deepEqual(
       deliveries.map(({ events, revision }) => [events.length, revision]),
       [
-        [1_000, 2_101],
-        [1_000, 2_101],
-        [100, 2_101],
+        [1_000, 1_001],
+        [1_000, 2_001],
+        [100, 2_102],
       ],
     );
   });
