@@ -43,7 +43,7 @@ export interface PeerServerOptions {
   readonly tls: TlsSource | undefined;
   /**
    * Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name.
-   * HTTP upgrade requests are not checked.
+   * Requests that open a Raft stream are not checked.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   readonly serverVersion: string;
@@ -224,8 +224,8 @@ export class PeerServer {
 
   /**
    * Returns an error message if a request without TLS has a Host header that --host-whitelist does not allow.
-   * The check protects against requests from web browsers. It is skipped for HTTP upgrade requests, such as
-   * those that open a Raft message stream.
+   * The check protects against requests from web browsers. It is skipped only for a request that opens a Raft
+   * stream, because a browser cannot send the headers of such a request.
    */
   #validateHost({ socket, headers }: IncomingMessage): string | undefined {
     const { hostWhitelist } = this.#options;
@@ -235,14 +235,14 @@ export class PeerServer {
 
   #onUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const path = request.url ?? "";
-    if (path !== paths.stream) {
-      // Some clients use the Upgrade header to offer HTTP/2. Ignore the offer and respond over HTTP/1.1.
-      sendRaw(socket, this.#infoResponse(request.method ?? "", path));
-      return;
-    }
     const channel = channels.find((each) => each === request.headers[CHANNEL_HEADER]);
-    if (request.method !== "GET" || request.headers.upgrade !== STREAM_PROTOCOL || channel === undefined) {
-      sendRaw(socket, upgradeRequired);
+    const isRaftUpgrade = request.method === "GET" && request.headers.upgrade === STREAM_PROTOCOL;
+    if (path !== paths.stream || !isRaftUpgrade || channel === undefined) {
+      const hostError = this.#validateHost(request);
+      if (hostError !== undefined) sendRaw(socket, textResponse(421, hostError));
+      else if (path === paths.stream) sendRaw(socket, upgradeRequired);
+      // Some clients use the Upgrade header to offer HTTP/2. Ignore the offer and respond over HTTP/1.1.
+      else sendRaw(socket, this.#infoResponse(request.method ?? "", path));
       return;
     }
     const admission = this.#options.admit(request);

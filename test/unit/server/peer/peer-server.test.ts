@@ -59,6 +59,19 @@ describe("The HTTP server on the peer port", () => {
     (await rawStream(member, 2n)).socket.destroy();
   });
 
+  it("applies --host-whitelist to requests with an Upgrade header", async () => {
+    const { url } = await fixture.member(1n, { hostWhitelist: ["listed.example"] });
+    const statusFor = async (path: string, host: string, protocol: string): Promise<number> => {
+      const headers = `Host: ${host}\r\nConnection: Upgrade\r\nUpgrade: ${protocol}`;
+      return statusOf(await rawRequest(url, `GET ${path} HTTP/1.1\r\n${headers}\r\n\r\n`));
+    };
+    for (const protocol of ["websocket", "h2c"]) {
+      for (const path of ["/members", "/version", "/health", "/raft/stream"])
+        assert.equal(await statusFor(path, "rebound.example", protocol), 421, `${protocol} ${path}`);
+      assert.equal(await statusFor("/members", "listed.example", protocol), 200);
+    }
+  });
+
   it("responds to /health with 503 if the member is unhealthy", async () => {
     const { url } = await fixture.member(1n, {
       status: () => ({
