@@ -296,16 +296,6 @@ export const limits = {
    */
   httpUnreadBytesMax: 134_217_728,
   /**
-   * Maximum size of the response to a read through the JSON gateway, in bytes. Encoding it as JSON blocks the
-   * event loop.
-   */
-  httpGatewayResponseBytesMax: 4 << 20,
-  /**
-   * Maximum number of key-value pairs and other messages in the response to a read through the JSON gateway.
-   * Each takes about 10 microseconds to encode.
-   */
-  httpGatewayResponseMessagesMax: 10_000,
-  /**
    * Maximum total number of list entries in one JSON gateway request. Without it, a body could hold a million
    * empty entries.
    */

@@ -39,27 +39,12 @@ export function fromJson(
 }
 
 /**
- * Decodes a protobuf message into its JSON form. Returns undefined if it embeds more than `messagesMax`
- * messages.
+ * Decodes a protobuf message into its JSON form.
  *
  * @throws DecodeError if the bytes are malformed.
  */
-export function toJson(
-  type: string,
-  bytes: Uint8Array,
-  messagesMax = Number.POSITIVE_INFINITY,
-): JsonObject | undefined {
-  const budget = { messages: messagesMax };
-  const message = decoder((reader) => readMessage(reader, type, budget))(bytes);
-  return budget.messages < 0 ? undefined : message;
-}
-
-/**
- * Counts how many more embedded protobuf messages may be converted to JSON. Once the count is negative, the
- * conversion skips all remaining fields.
- */
-interface MessageBudget {
-  messages: number;
+export function toJson(type: string, bytes: Uint8Array): JsonObject {
+  return decoder((reader) => readMessage(reader, type))(bytes);
 }
 
 /** Limits the total number of array elements in one JSON request, counted over all of its arrays. */
@@ -141,35 +126,31 @@ function writeField(
   if (isPresent || integer !== 0n) writer.presentBigInt64(varint, integer);
 }
 
-function readMessage(reader: Reader, type: string, budget: MessageBudget): JsonObject {
+function readMessage(reader: Reader, type: string): JsonObject {
   const message: Record<string, unknown> = {};
   const fields = fieldsOf(type);
   while (reader.hasMore) {
     const tag = reader.tag();
     const field = fields.find(([number]) => number === tag >>> 3);
-    if (field === undefined || budget.messages < 0) {
+    if (field === undefined) {
       reader.skip(tag);
       continue;
     }
     const [, name, fieldType, kind] = field;
     if (kind !== "list") {
-      message[name] = readValue(reader, fieldType, budget);
+      message[name] = readValue(reader, fieldType);
       continue;
     }
     message[name] ??= [];
     const list = message[name] as unknown[];
     if (fieldType in enumValues && (tag & 7) === 2)
-      reader.packed(list, (inner) => readValue(inner, fieldType, budget));
-    else list.push(readValue(reader, fieldType, budget));
+      reader.packed(list, (inner) => readValue(inner, fieldType));
+    else list.push(readValue(reader, fieldType));
   }
   return message;
 }
 
-export function readValue(
-  reader: Reader,
-  type: string,
-  budget: MessageBudget = { messages: Number.POSITIVE_INFINITY },
-): unknown {
+export function readValue(reader: Reader, type: string): unknown {
   switch (type) {
     case "bytes":
       return reader.view().toString("base64");
@@ -185,8 +166,7 @@ export function readValue(
       return reader.uint32();
   }
   if (type in messageFields) {
-    budget.messages--;
-    return reader.message((inner) => readMessage(inner, type, budget));
+    return reader.message((inner) => readMessage(inner, type));
   }
   const number = reader.int32();
   const known = Object.entries(enumValues[type] ?? {}).find(([, value]) => value === number);

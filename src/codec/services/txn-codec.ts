@@ -203,25 +203,6 @@ function readTxnResponse(reader: Reader): TxnResponse {
 export const encodeTxnResponse = encoder(writeTxnResponse);
 export const decodeTxnResponse = decoder(readTxnResponse);
 
-/**
- * Returns whether an encoded TxnResponse contains a put or a delete, at any depth. Range results are not
- * decoded.
- */
-export function hasWritten(txnResponse: Uint8Array): boolean {
-  const reader = new Reader(txnResponse);
-  while (reader.hasMore) {
-    const tag = reader.tag();
-    if (tag !== 0x1a) {
-      reader.skip(tag);
-      continue;
-    }
-    const operation = new Reader(reader.view());
-    const kind = operation.tag();
-    if (kind === 0x12 || kind === 0x1a || (kind === 0x22 && hasWritten(operation.view()))) return true;
-  }
-  return false;
-}
-
 function writeNested<T>(
   writer: Writer,
   tag: number,

@@ -89,6 +89,8 @@ export interface Config extends Topology {
   readonly authentication: AuthenticationConfig;
   /** Whether the JSON gateway to the etcd API is enabled. */
   readonly hasGateway: boolean;
+  /** Whether the JSON gateway authenticates a request without a token by its client certificate. */
+  readonly isGatewayCertificateUser: boolean;
   /** Allowed CORS origins for the client and metrics listeners. */
   readonly corsOrigins: readonly string[];
   /**
@@ -251,10 +253,19 @@ function keepaliveOf(settings: Settings): Config["keepalive"] {
 function webAccessOf(
   settings: Settings,
   topology: Topology,
-): Pick<Config, "hasGateway" | "corsOrigins" | "keyApiCorsOrigins" | "hostWhitelist" | "keyApiHosts"> {
+): Pick<
+  Config,
+  | "hasGateway"
+  | "isGatewayCertificateUser"
+  | "corsOrigins"
+  | "keyApiCorsOrigins"
+  | "hostWhitelist"
+  | "keyApiHosts"
+> {
   const corsOrigins = settings.list("cors");
   return {
     hasGateway: settings.boolean("enable-grpc-gateway"),
+    isGatewayCertificateUser: settings.boolean("gateway-cert-auth"),
     corsOrigins,
     keyApiCorsOrigins: settings.isSet("cors") ? corsOrigins : [],
     hostWhitelist: settings.list("host-whitelist"),

@@ -19,6 +19,7 @@ import {
   metricsConnectionsMax,
   type Operations,
   type StreamLimit,
+  type TransportObserver,
 } from "../api/index.ts";
 import type { Config, ListenAddress } from "../config/index.ts";
 import type { ServerMetrics } from "../metrics/index.ts";
@@ -37,6 +38,8 @@ export interface HttpHandlersOptions {
   /** The audit log that records client requests. Undefined unless --audit-log is set. */
   readonly auditLog: AuditSink | undefined;
   readonly metrics: ServerMetrics;
+  /** Counts the calls of the gRPC server and the JSON gateway, and logs slow ones. */
+  readonly observer: TransportObserver;
   readonly tls: TlsSource | undefined;
   /** The connection limit that all client listeners share. */
   readonly connectionLimiter: ConnectionLimiter;
@@ -115,9 +118,14 @@ export class HttpHandlers {
   }
 
   #app(surface: HttpSurface) {
-    const { operations, methods, config, metrics, auditLog, clock, log } = this.#options;
+    const { operations, methods, config, metrics, observer, auditLog, clock, log } = this.#options;
     const isCertificateUser = (): boolean =>
       config.authentication.isCertificateUser && operations.node.authorizer.users.isEnabled;
+    const gateway = {
+      ...{ methods, isCertificateUser, observer, clock, log },
+      messageBytesMax: this.#messageBytesMax,
+      acceptsCertificateUser: config.isGatewayCertificateUser,
+    };
     const isKeys = surface === "keys";
     const hosts = isKeys ? [...config.keyApiHosts, hostname()] : config.hostWhitelist;
     const keys = {
@@ -132,9 +140,7 @@ export class HttpHandlers {
       corsOrigins: isKeys ? config.keyApiCorsOrigins : config.corsOrigins,
       hostWhitelist: hosts,
       ...(isKeys ? { keys } : {}),
-      ...(surface === "client" && config.hasGateway
-        ? { gateway: { methods, messageBytesMax: this.#messageBytesMax, isCertificateUser, clock, log } }
-        : {}),
+      ...(surface === "client" && config.hasGateway ? { gateway } : {}),
     };
   }
 }

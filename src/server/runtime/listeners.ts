@@ -113,8 +113,14 @@ async function createSharedServices(
     requestBytesMax: config.requestSizeBytesMax,
     spillFiles: new SpillFiles(fs, join(config.dataDir, "member", "backup"), freeBytesAt, log),
   });
+  const observer = withSlowRequestLog(metrics.transport, {
+    slowMs: config.slowRequestMs,
+    isUnary: (path) => methods.get(path)?.kind === "unary",
+    ...{ clock, log },
+  });
   return {
     operations,
+    observer,
     methods,
     config,
     metrics,
@@ -199,7 +205,7 @@ function openAuditLog({ config, metrics, isEmbedded, clock, log }: ListenersOpti
  * closed.
  */
 function createTransport(
-  { methods, config, metrics, tls, connectionLimiter, streamLimit, clock, log }: HttpHandlersOptions,
+  { methods, config, observer, tls, connectionLimiter, streamLimit, clock, log }: HttpHandlersOptions,
   sharedHttp: HttpServer | undefined,
   earlyPorts: EarlyPorts,
 ): Transport {
@@ -211,12 +217,7 @@ function createTransport(
     keepalive: config.keepalive,
     onHead: config.isHeaderDebugged ? (head) => process.stderr.write(headerDebugText(head)) : undefined,
     onHttp1: sharedHttp === undefined ? undefined : (socket) => sharedHttp.serve(socket),
-    observer: withSlowRequestLog(metrics.transport, {
-      slowMs: config.slowRequestMs,
-      isUnary: (path) => methods.get(path)?.kind === "unary",
-      ...{ clock, log },
-    }),
-    ...{ connectionLimiter, streamLimit, clock, log },
+    ...{ observer, connectionLimiter, streamLimit, clock, log },
   });
 }
 

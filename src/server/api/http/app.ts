@@ -105,7 +105,10 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       const body = JSON.stringify({ etcdserver: serverVersion, etcdcluster: cluster, storage: cluster });
       sendBody(res, "application/json", body);
     });
-    const gateway = surface === "keys" ? pointToGateway : options.gateway && createGateway(options.gateway);
+    const gateway =
+      surface === "keys"
+        ? pointToGateway
+        : options.gateway && createGateway(options.gateway, options.corsOrigins);
     if (gateway !== undefined) app.all(/^\/v3(?:beta)?(?:\/.*)?$/, (req, res) => gateway(req, res));
   }
   if (surface === "client") {

@@ -18,6 +18,7 @@ import type { WaitForPendingWrites } from "../transport/transport.ts";
 import { declaredLength } from "./io/body.ts";
 import { hasSentBytes, InFlightResponses } from "./io/in-flight-responses.ts";
 import { inRequestOrder } from "./io/pipelining.ts";
+import { handshakeResponse, SelectiveUpgradeRequest } from "./io/upgrade.ts";
 import { exposeWriteProgress } from "./io/write-progress.ts";
 import { withinStreamLimit } from "./request-limit.ts";
 
@@ -79,6 +80,7 @@ export class HttpServer {
       connectionsCheckingInterval: timeouts?.checkMs ?? 1_000,
       keepAliveTimeout: limits.httpKeepAliveTimeoutMs,
       requireHostHeader: true,
+      IncomingMessage: SelectiveUpgradeRequest,
     };
     this.#responses = new InFlightResponses(clock);
     const unlimited = inRequestOrder(listener);
@@ -104,6 +106,11 @@ export class HttpServer {
     this.#server.on("checkContinue", (req, res) => {
       if (declaredLength(req) <= bodyBytesMax) res.writeContinue();
       ordered(req, res);
+    });
+    this.#server.on("upgrade", (req, socket, head) => {
+      // A handshake cannot be pipelined, because the earlier response still needs the connection.
+      if (this.#responses.isBusy(socket)) socket.destroy();
+      else ordered(req, handshakeResponse(req, head));
     });
     this.#server.on("clientError", (error: NodeJS.ErrnoException, socket) =>
       this.#onClientError(error, socket),

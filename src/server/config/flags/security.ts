@@ -52,6 +52,15 @@ export const securityFlags: readonly FlagSpec[] = [
     help: "Also serve the etcd API as JSON over HTTP, under /v3/ on the client URLs.",
   },
   {
+    name: "gateway-cert-auth",
+    family: "metastore",
+    group: "SECURITY",
+    type: "boolean",
+    default: "false",
+    support: "supported",
+    help: "Authenticate JSON gateway requests that have no token as the common name of their client certificate, except cross-origin requests from browsers. Needs --client-cert-auth. Do not set it if a proxy with its own certificate forwards requests.",
+  },
+  {
     name: "cors",
     family: "etcd",
     group: "SECURITY",

@@ -46,6 +46,11 @@ const jwtHint =
  */
 export function authenticationOf(settings: Settings, warnings: string[] = []): AuthenticationConfig {
   const ttlSeconds = settings.clamped("auth-token-ttl", { max: 1_000_000_000, zero: TOKEN_TTL_SECONDS });
+  if (settings.boolean("gateway-cert-auth") && !settings.boolean("client-cert-auth"))
+    throw new UsageError(
+      "--gateway-cert-auth needs --client-cert-auth",
+      "Add --client-cert-auth, or remove --gateway-cert-auth.",
+    );
   return {
     jwt: jwtOf(settings.raw("auth-token"), warnings),
     tokenTtlMs: ttlSeconds * 1_000,

@@ -1,19 +1,18 @@
 /**
- * Presents a JSON gateway request to the gRPC handlers as a call, and converts their results and errors to
- * JSON.
+ * Presents a JSON gateway request to the gRPC handlers as a call, and converts their errors to JSON.
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
-import { DecodeError, grpcCode, StatusError } from "../../../../lib/errors.ts";
+import { DecodeError, type GrpcCode, grpcCode } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
-import { type CallStatus, toStatus } from "../../transport/status.ts";
-import type { CallContext } from "../../transport/transport.ts";
+import { type CallStatus, deadlineExceeded, toStatus } from "../../transport/status.ts";
+import type { CallContext, TransportObserver } from "../../transport/transport.ts";
 import { HttpError, sendBody, statusByCode } from "../errors.ts";
 import { markAuthenticated } from "../request-limit.ts";
+import { metadataOf } from "./caller.ts";
 
 /**
  * For this long after an HTTP request starts, a client that half-closes its connection is assumed to be
@@ -27,30 +26,43 @@ export function hasClientLeft(socket: Socket, elapsedMs: number): boolean {
   return socket.destroyed || (socket.readableEnded && elapsedMs >= HALF_CLOSE_GRACE_MS);
 }
 
-/** The context of a gRPC call that arrived as an HTTP request. */
+export interface GatewayCallOptions {
+  /** Path of the gRPC method, such as "/etcdserverpb.KV/Range". */
+  readonly path: string;
+  readonly timeoutMs: number | undefined;
+  /** The common name of the client certificate, if it may identify the user. */
+  readonly commonName: string | undefined;
+  readonly observer: TransportObserver;
+  readonly clock: Clock;
+}
+
+/** The context of a gRPC call that arrived as an HTTP request. It reports the call to the gRPC metrics. */
 export class GatewayCall implements CallContext {
   readonly metadata: ReadonlyMap<string, string>;
   readonly timeoutMs: number | undefined;
   readonly peer: string;
+  readonly commonName: string | undefined;
   isCancelled = false;
+  /** Sends the error when the client's deadline (`grpc-timeout`) passes. A streaming call replaces it. */
+  onTimeout: () => void;
+  #isFinished = false;
+  readonly #path: string;
+  readonly #observer: TransportObserver;
   readonly #socket: Socket;
   readonly #clock: Clock;
   readonly #startMs: number;
   readonly #listeners: (() => void)[] = [];
 
-  /**
-   * Creates the call context of an HTTP request. `onTimeout` is called when the client's deadline
-   * (`grpc-timeout`) passes.
-   */
-  constructor(
-    req: IncomingMessage,
-    res: ServerResponse,
-    timeoutMs: number | undefined,
-    clock: Clock,
-    onTimeout: () => void,
-  ) {
+  /** Creates the call context of an HTTP request, and counts the call as started. */
+  constructor(req: IncomingMessage, res: ServerResponse, options: GatewayCallOptions) {
+    const { path, timeoutMs, observer, clock } = options;
     this.metadata = metadataOf(req);
     this.timeoutMs = timeoutMs;
+    this.commonName = options.commonName;
+    this.#path = path;
+    this.#observer = observer;
+    this.onTimeout = () => sendStatus(res, deadlineExceeded);
+    observer.started(path, this.metadata);
     this.peer = `${req.socket.remoteAddress}:${req.socket.remotePort}`;
     const { socket } = req;
     this.#socket = socket;
@@ -71,7 +83,8 @@ export class GatewayCall implements CallContext {
         ? undefined
         : clock.after(this.timeoutMs, () => {
             // Report the timeout first, or the handler would respond with "cancelled".
-            onTimeout();
+            this.finish(grpcCode.deadlineExceeded);
+            this.onTimeout();
             this.#cancel();
           });
     res.once("close", () => {
@@ -105,34 +118,29 @@ export class GatewayCall implements CallContext {
     markAuthenticated(this.#socket);
   }
 
+  /** Counts a request message in its protobuf size, and returns it. */
+  countReceived(message: Buffer): Buffer {
+    this.#observer.received(this.#path, message.length);
+    return message;
+  }
+
+  /** Counts a response message in its protobuf size. */
+  countSent(message: Buffer): void {
+    this.#observer.sent(this.#path, message.length);
+  }
+
+  /** Counts the call as handled with `code`. Only the first outcome counts. */
+  finish(code: GrpcCode): void {
+    if (this.#isFinished) return;
+    this.#isFinished = true;
+    this.#observer.handled(this.#path, code, this.#clock.nowMs() - this.#startMs);
+  }
+
   #cancel(): void {
+    this.finish(grpcCode.canceled);
     this.isCancelled = true;
     for (const listener of this.#listeners.splice(0)) listener();
   }
-}
-
-/** Builds the call's metadata from the `Authorization` header and the `Grpc-Metadata-*` headers. */
-function metadataOf({ headers }: IncomingMessage): Map<string, string> {
-  const metadata = new Map<string, string>();
-  for (const [name, value] of Object.entries(headers)) {
-    const key = name.startsWith("grpc-metadata-") ? name.slice("grpc-metadata-".length) : undefined;
-    if (key !== undefined && value !== undefined) metadata.set(key, String(value));
-  }
-  const { authorization } = headers;
-  if (authorization !== undefined) metadata.set("authorization", authorization.replace(/^Bearer /i, ""));
-  return metadata;
-}
-
-/**
- * Converts a protobuf message to JSON. Throws StatusError if the message is so large that this would block
- * the event loop.
- */
-export function jsonText(type: string, message: Buffer): string {
-  const { httpGatewayResponseBytesMax: bytesMax, httpGatewayResponseMessagesMax: messagesMax } = limits;
-  const json = message.length > bytesMax ? undefined : toJson(type, message, messagesMax);
-  if (json !== undefined) return JSON.stringify(json);
-  const text = `the response exceeds the JSON gateway's limit of ${messagesMax} entries (such as keys) or ${bytesMax} bytes; request fewer keys at a time, or use gRPC`;
-  throw new StatusError(grpcCode.resourceExhausted, text);
 }
 
 /** Maps an error to the gRPC status that the JSON gateway reports to the client. Rethrows AssertionError. */
@@ -145,6 +153,11 @@ export function statusOf(error: unknown, log: Logger): CallStatus {
     return { code: isTooLarge ? grpcCode.resourceExhausted : grpcCode.unavailable, text: error.message };
   }
   return toStatus(error, log);
+}
+
+/** Logs that a connection is being closed because its client does not read. */
+export function logStalled(log: Logger, { peer }: CallContext, unreadBytes: number): void {
+  log.warn("closed a connection because the client is not reading its responses", { peer, unreadBytes });
 }
 
 export const errorBody = ({ code, text }: CallStatus): string => JSON.stringify({ code, message: text });

@@ -1,16 +1,19 @@
-/** Runs a streaming RPC, such as Watch or LeaseKeepAlive, over one HTTP request to the JSON gateway. */
+/** Runs a streaming RPC, such as Watch or LeaseKeepAlive, over one HTTP request or WebSocket of the JSON gateway. */
 
-import type { IncomingMessage, ServerResponse } from "node:http";
+import { ServerResponse } from "node:http";
 import { Socket } from "node:net";
+import type { Readable } from "node:stream";
 import { fromJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
+import { grpcCode } from "../../../../lib/errors.ts";
 import { limits } from "../../../../lib/limits.ts";
 import type { Logger } from "../../../../lib/logger.ts";
-import type { CallContext, DuplexStream } from "../../transport/transport.ts";
+import type { DuplexStream } from "../../transport/transport.ts";
 import { statusByCode } from "../errors.ts";
 import { tooSlow } from "../io/body.ts";
+import type { ResponseBody } from "../io/stream-backpressure.ts";
 import { requestYieldQueueOf } from "../io/yield-queue.ts";
-import { errorBody, statusOf } from "./gateway-call.ts";
+import { errorBody, type GatewayCall, logStalled, statusOf } from "./gateway-call.ts";
 import { JsonSplitter } from "./json-splitter.ts";
 import { NdjsonWriter } from "./ndjson-writer.ts";
 
@@ -21,9 +24,10 @@ import { NdjsonWriter } from "./ndjson-writer.ts";
 const MESSAGES_PER_BATCH = 32;
 
 export interface GatewayStreamOptions {
-  readonly req: IncomingMessage;
-  readonly res: ServerResponse;
-  readonly context: CallContext;
+  /** The bodies of the HTTP request and response. A WebSocket serves as both. */
+  readonly req: Readable & { readonly socket: Socket };
+  readonly res: ResponseBody;
+  readonly context: GatewayCall;
   /** Protobuf type names of the request and response messages. */
   readonly requestType: string;
   readonly responseType: string;
@@ -37,7 +41,7 @@ export interface GatewayStreamOptions {
  * response body is a response message, or the error that ends the call.
  */
 export class GatewayStream implements DuplexStream {
-  readonly context: CallContext;
+  readonly context: GatewayCall;
   readonly #options: GatewayStreamOptions;
   readonly #splitter: JsonSplitter;
   readonly #writer: NdjsonWriter;
@@ -62,22 +66,19 @@ export class GatewayStream implements DuplexStream {
       ...{ res: res, type, clock },
       onDrain: () => this.#onDrain?.(),
       onError: (error) => this.#fail(error),
-      onStalled: () =>
-        options.log.warn("closed a connection because the client is not reading its responses", {
-          peer: options.context.peer,
-          unreadBytes: this.queuedBytes,
-        }),
+      onStalled: () => logStalled(options.log, this.context, this.queuedBytes),
     });
     // A watch can be silent for hours, so TCP keepalive replaces the idle timeout. A request over HTTP/2
     // arrives on an in-memory stream, which has no timeout.
     if (req.socket instanceof Socket)
       req.socket.setTimeout(0).setKeepAlive(true, limits.httpSocketIdleTimeoutMs);
-    res.setHeader("Content-Type", "application/json");
+    if (res instanceof ServerResponse) res.setHeader("Content-Type", "application/json");
     res.once("close", () => this.#stopReading());
   }
 
   send(message: Buffer): boolean {
     if (this.#isEnded || this.context.isCancelled) return false;
+    this.context.countSent(message);
     try {
       return this.#writer.send(message);
     } catch (error) {
@@ -102,8 +103,9 @@ export class GatewayStream implements DuplexStream {
     if (this.#isEnded) return;
     this.#stopReading();
     this.#writer.whenSent(() => {
-      if (error === undefined) this.#options.res.end();
-      else this.#fail(error);
+      if (error !== undefined) return this.#fail(error);
+      this.context.finish(grpcCode.ok);
+      this.#options.res.end();
     });
   }
 
@@ -112,7 +114,8 @@ export class GatewayStream implements DuplexStream {
     this.#writer.discard();
     const { res, log } = this.#options;
     const status = statusOf(error, log);
-    if (!res.headersSent) res.statusCode = statusByCode[status.code];
+    this.context.finish(status.code);
+    if (res instanceof ServerResponse && !res.headersSent) res.statusCode = statusByCode[status.code];
     res.end(`{"error":${errorBody(status)}}\n`);
   }
 
@@ -170,7 +173,7 @@ export class GatewayStream implements DuplexStream {
           this.#onAllRead?.();
           return;
         }
-        this.#onMessage(fromJson(this.#options.requestType, json));
+        this.#onMessage(this.context.countReceived(fromJson(this.#options.requestType, json)));
       }
       this.#deliverLater();
     } catch (error) {

@@ -4,22 +4,28 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { fromJson, hasWritten, httpRoutes } from "../../../../codec/index.ts";
+import { fromJson, httpRoutes, toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import type { Logger } from "../../../../lib/logger.ts";
-import { verifiedCommonName } from "../../../../tls/index.ts";
 import { timeoutMsOf } from "../../grpc/index.ts";
-import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { deadlineExceeded } from "../../transport/status.ts";
-import type { MethodTable, UnaryHandler } from "../../transport/transport.ts";
+import type {
+  MethodHandler,
+  MethodTable,
+  TransportObserver,
+  UnaryHandler,
+} from "../../transport/transport.ts";
 import { sendBody, sendPlainError } from "../errors.ts";
 import { readBody } from "../io/body.ts";
-import { chunkedJson } from "../io/chunked-json.ts";
+import { LARGE_BYTES } from "../io/chunked-json.ts";
+import { isWebSocketHandshake } from "../io/upgrade.ts";
 import { jsonBytesMax } from "../keys/value-limit.ts";
-import { GatewayCall, jsonText, sendStatus, statusOf } from "./gateway-call.ts";
-import { GatewayStream } from "./gateway-stream.ts";
+import { commonNameOf, isCrossOrigin } from "./caller.ts";
+import { GatewayCall, type GatewayCallOptions, logStalled, sendStatus, statusOf } from "./gateway-call.ts";
+import { GatewayStream, type GatewayStreamOptions } from "./gateway-stream.ts";
 import { parseBody } from "./json-splitter.ts";
+import { sendLargeResponse } from "./large-response.ts";
 
 export interface GatewayOptions {
   readonly methods: MethodTable;
@@ -28,11 +34,15 @@ export interface GatewayOptions {
    * is 1.5 times this value.
    */
   readonly messageBytesMax: number;
-  /**
-   * Returns whether the server identifies gRPC users by their client certificates. The JSON gateway never
-   * identifies users that way, because a certificate may belong to a proxy that serves many users.
-   */
+  /** Returns whether the server currently identifies gRPC users by their client certificates. */
   isCertificateUser(): boolean;
+  /**
+   * Whether the gateway identifies users that way too (--gateway-cert-auth). It is off by default, because a
+   * certificate may belong to a proxy that serves many users.
+   */
+  readonly acceptsCertificateUser: boolean;
+  /** The observer of the gRPC server, so that both count in the same metrics. */
+  readonly observer: TransportObserver;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -44,126 +54,140 @@ export interface GatewayOptions {
 const COMMON_NAME_IGNORED =
   "CommonName of client sending a request against gateway will be ignored and not used as expected";
 
-/**
- * Maps the response types of Put, DeleteRange and Txn to a function that returns whether a response came from
- * a write rather than a read.
- */
-const isWriteResponse: Readonly<Record<string, (message: Buffer) => boolean>> = {
-  "etcdserverpb.PutResponse": () => true,
-  "etcdserverpb.DeleteRangeResponse": () => true,
-  "etcdserverpb.TxnResponse": hasWritten,
-};
+/** A request that has been matched to its gRPC method. */
+interface RoutedRequest extends GatewayCallOptions {
+  readonly req: IncomingMessage;
+  readonly res: ServerResponse;
+  /** Protobuf type names of the request and response messages. */
+  readonly requestType: string;
+  readonly responseType: string;
+  /** Maximum size of a request message in JSON, in bytes. */
+  readonly messageBytesMax: number;
+  readonly log: Logger;
+}
+
+type StreamingMethod = Exclude<MethodHandler, { readonly kind: "unary" }>;
 
 /**
  * Creates etcd's JSON gateway, which serves RPCs as POST /v3/... by calling the gRPC handlers in this
- * process.
+ * process. Streaming RPCs are also served over WebSocket, to pages from the origins in `corsOrigins`.
  */
-export function createGateway(options: GatewayOptions): (req: IncomingMessage, res: ServerResponse) => void {
-  const { methods, messageBytesMax, clock, log } = options;
-  const bodyBytesMax = jsonBytesMax(messageBytesMax);
+export function createGateway(
+  options: GatewayOptions,
+  corsOrigins: readonly string[],
+): (req: IncomingMessage, res: ServerResponse) => void | Promise<void> {
+  const { methods, acceptsCertificateUser, observer, clock, log } = options;
+  const messageBytesMax = jsonBytesMax(options.messageBytesMax);
 
   return (req, res) => {
-    if (options.isCertificateUser() && commonNameOf(req))
+    if (!acceptsCertificateUser && options.isCertificateUser() && commonNameOf(req))
       return sendPlainError(res, 400, COMMON_NAME_IGNORED);
-    const route = httpRoutes[pathOf(req)];
-    const [path = "", requestType = "", responseType = ""] = route ?? [];
+    const [path = "", requestType = "", responseType = ""] = httpRoutes[pathOf(req)] ?? [];
     const method = methods.get(path);
     if (method === undefined) return sendStatus(res, { code: grpcCode.notFound, text: "Not Found" });
-    if (req.method !== "POST")
+    const isWebSocket = isWebSocketHandshake(req) && method.kind !== "unary";
+    if (req.method !== "POST" && !isWebSocket)
       return sendStatus(res, { code: grpcCode.unimplemented, text: "Method Not Allowed" });
     const { "grpc-timeout": timeout } = req.headers;
     const timeoutMs = timeout === undefined ? undefined : timeoutMsOf(String(timeout));
     if (timeoutMs === "malformed")
       return sendStatus(res, { code: grpcCode.invalidArgument, text: `invalid grpc-timeout: ${timeout}` });
-    let expire = (): void => sendStatus(res, deadlineExceeded);
-    const call = new GatewayCall(req, res, timeoutMs, clock, () => expire());
-    if (method.kind === "unary") {
-      void serveUnary({ req, res, call }, method.handle, { requestType, responseType }, options);
-      return;
-    }
-    const types = { requestType, responseType, messageBytesMax: bodyBytesMax };
-    const stream = new GatewayStream({ req, res, context: call, ...types, clock, log });
-    expire = () => stream.end(new StatusError(deadlineExceeded.code, deadlineExceeded.text));
-    if (method.kind === "duplex") {
-      try {
-        method.handle(stream);
-      } catch (error) {
-        stream.end(error as Error);
-      }
-      return;
-    }
-    readBody(req, res, bodyBytesMax, clock)
-      .then((body) => method.handle(fromJson(requestType, parseBody(body) ?? {}), stream))
-      .catch((error: Error) => stream.end(error));
+    // A browser presents its certificate for any page, so a page of another origin must bring a token.
+    const commonName = acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined;
+    const routed: RoutedRequest = {
+      ...{ req, res, path, requestType, responseType, timeoutMs, commonName },
+      ...{ messageBytesMax, observer, clock, log },
+    };
+    if (method.kind === "unary") return void serveUnary(routed, method.handle);
+    return isWebSocket ? serveWebSocket(routed, method, corsOrigins) : serveStream(routed, method);
   };
 }
 
 /** Runs a unary call and sends its response or its error. */
-async function serveUnary(
-  { req, res, call }: { req: IncomingMessage; res: ServerResponse; call: GatewayCall },
-  handle: UnaryHandler,
-  { requestType, responseType }: { requestType: string; responseType: string },
-  { messageBytesMax, clock, log }: GatewayOptions,
-): Promise<void> {
+async function serveUnary(routed: RoutedRequest, handle: UnaryHandler): Promise<void> {
+  const { req, res, responseType: type, clock, log } = routed;
+  const call = new GatewayCall(req, res, routed);
   try {
-    const response = await invoke(
-      handle,
-      requestType,
-      readBody(req, res, jsonBytesMax(messageBytesMax), clock),
-      call,
+    // The request is not kept in a variable, so it can be garbage-collected while the handler runs.
+    const message = await readRequest(routed, call).then(
+      (request) => handle(request, call) as PromiseLike<Buffer> | Buffer,
     );
-    const json = await jsonOf(responseType, response, res, clock);
-    if (!res.headersSent) sendBody(res, "application/json", json);
+    if (res.headersSent || res.destroyed) return;
+    call.countSent(message);
+    call.finish(grpcCode.ok);
+    const onStalled = (): void => logStalled(log, call, message.length);
+    if (message.length < LARGE_BYTES)
+      sendBody(res, "application/json", JSON.stringify(toJson(type, message)));
+    else await sendLargeResponse(res, { type, message, onStalled, clock });
   } catch (error) {
-    sendStatus(res, statusOf(error, log));
+    const status = statusOf(error, log);
+    call.finish(status.code);
+    sendStatus(res, status);
   }
 }
 
-/**
- * Parses a JSON request body and passes it to a unary gRPC handler. The body is not kept in a variable, so it
- * can be garbage-collected while the handler runs.
- */
-function invoke(
-  handle: UnaryHandler,
-  type: string,
-  body: Promise<Buffer>,
-  call: GatewayCall,
-): Promise<Buffer> {
-  return body.then(
-    (bytes) => handle(fromJson(type, parseBody(bytes) ?? {}), call) as PromiseLike<Buffer> | Buffer,
-  );
+/** Reads a request body that holds one message, and converts it to protobuf. */
+async function readRequest(routed: RoutedRequest, call: GatewayCall): Promise<Buffer> {
+  const { req, res, requestType, messageBytesMax, clock } = routed;
+  const body = await readBody(req, res, messageBytesMax, clock);
+  return call.countReceived(fromJson(requestType, parseBody(body) ?? {}));
 }
 
-/**
- * Converts a unary gRPC response to JSON. Rejects with StatusError if the response is too large.
- *
- * The response to a call that puts or deletes keys is exempt from the size limit, because the client cannot
- * repeat the write in smaller parts. While such a response is being converted, it counts towards the server's
- * memory limit for responses that clients have not read yet.
- */
-async function jsonOf(
-  type: string,
-  message: Buffer,
-  res: ServerResponse,
-  clock: Clock,
-): Promise<string | Buffer> {
-  if (isWriteResponse[type]?.(message) !== true) return jsonText(type, message);
-  responseBudgetOf(clock).add(message.length);
+/** Runs a streaming call over the bodies of an HTTP request and its response. */
+function serveStream(routed: RoutedRequest, method: StreamingMethod): void {
+  const stream = openStream(routed, routed);
+  if (method.kind === "duplex") startDuplex(stream, method.handle);
+  else
+    readRequest(routed, stream.context)
+      .then((request) => method.handle(request, stream))
+      .catch((error: Error) => stream.end(error));
+}
+
+/** Accepts a WebSocket handshake and runs a streaming call over the connection. */
+async function serveWebSocket(
+  routed: RoutedRequest,
+  method: StreamingMethod,
+  corsOrigins: readonly string[],
+): Promise<void> {
+  const { req, res } = routed;
+  const { origin = "" } = req.headers;
+  // Browsers do not apply CORS to WebSockets, so the server has to reject the origin.
+  if (isCrossOrigin(req) && !corsOrigins.includes("*") && !corsOrigins.includes(origin)) {
+    const text = `origin ${JSON.stringify(origin)} may not open a WebSocket; to allow it, add it to --cors`;
+    return sendStatus(res, { code: grpcCode.permissionDenied, text });
+  }
+  const { acceptWebSocket } = await import("./websocket.ts");
+  acceptWebSocket(req, routed, (body) => {
+    const stream = openStream(routed, { req: body, res: body });
+    if (method.kind === "duplex") return startDuplex(stream, method.handle);
+    // The first message is the request, and later ones are ignored.
+    let isStarted = false;
+    stream.onMessage((request) => {
+      if (isStarted) return;
+      isStarted = true;
+      method.handle(request, stream);
+    });
+  });
+}
+
+function openStream(
+  routed: RoutedRequest,
+  { req, res }: Pick<GatewayStreamOptions, "req" | "res">,
+): GatewayStream {
+  const context = new GatewayCall(routed.req, routed.res, routed);
+  const stream = new GatewayStream({ ...routed, req, res, context });
+  context.onTimeout = () => stream.end(new StatusError(deadlineExceeded.code, deadlineExceeded.text));
+  return stream;
+}
+
+function startDuplex(stream: GatewayStream, handle: (stream: GatewayStream) => void): void {
   try {
-    return await chunkedJson(type, message, clock, () => !res.destroyed && !res.headersSent);
-  } finally {
-    responseBudgetOf(clock).add(-message.length);
+    handle(stream);
+  } catch (error) {
+    stream.end(error as Error);
   }
 }
 
 function pathOf({ url = "" }: IncomingMessage): string {
   return url.replace(/\?.*$/s, "").replace(/^\/v3beta\//, "/v3/");
-}
-
-/**
- * Returns the common name of the client certificate. A request over HTTP/2 arrives on an in-memory stream
- * that carries the name from its connection.
- */
-function commonNameOf({ socket }: IncomingMessage): string | undefined {
-  return verifiedCommonName(socket) ?? (socket as { commonName?: string }).commonName;
 }

@@ -3,19 +3,12 @@
  * object per line.
  */
 
-import type { ServerResponse } from "node:http";
 import { toJson } from "../../../../codec/index.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
-import { chunkedJson } from "../io/chunked-json.ts";
-import { StreamBackpressure } from "../io/stream-backpressure.ts";
+import { jsonBatches, LARGE_BYTES } from "../io/chunked-json.ts";
+import { type ResponseBody, StreamBackpressure } from "../io/stream-backpressure.ts";
 import { responseYieldQueueOf } from "../io/yield-queue.ts";
-
-/**
- * Response messages of at least this many bytes are converted to JSON incrementally, because the conversion
- * takes a millisecond or more.
- */
-const LARGE_BYTES = 1 << 16;
 
 const lines = new WeakMap<Buffer, Buffer>();
 const largeLines = new WeakMap<Buffer, Promise<Buffer>>();
@@ -40,16 +33,20 @@ export function lineOf(type: string, message: Buffer): Buffer {
 function largeLineOf(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
   let line = largeLines.get(message);
   if (line === undefined) {
-    const whole = (json: Buffer): Buffer =>
-      Buffer.concat([Buffer.from('{"result":'), json, Buffer.from("}\n")]);
-    line = chunkedJson(type, message, clock).then(whole);
+    line = convertLarge(type, message, clock);
     largeLines.set(message, line);
   }
   return line;
 }
 
+async function convertLarge(type: string, message: Buffer, clock: Clock): Promise<Buffer> {
+  const parts: Buffer[] = [Buffer.from('{"result":')];
+  for await (const batch of jsonBatches(type, message, clock)) parts.push(batch);
+  return Buffer.concat([...parts, Buffer.from("}\n")]);
+}
+
 export interface NdjsonWriterOptions {
-  readonly res: ServerResponse;
+  readonly res: ResponseBody;
   /** Protobuf type name of the stream's response messages, such as "etcdserverpb.WatchResponse". */
   readonly type: string;
   /** Called when all queued messages have been written to the connection. */

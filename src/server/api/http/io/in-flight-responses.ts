@@ -12,6 +12,16 @@ import { limits } from "../../../../lib/limits.ts";
 import type { WaitForPendingWrites } from "../../transport/transport.ts";
 import { responseBodyBudgetOf } from "./body-budget.ts";
 
+const knownResults = new WeakSet<ServerResponse>();
+
+/**
+ * Records that only the sending of this response remains. Shutdown then treats the response as finished,
+ * because it may acknowledge a write.
+ */
+export function markResultKnown(res: ServerResponse): void {
+  knownResults.add(res);
+}
+
 /**
  * Tracks an HTTP server's connections and the responses that have not been fully sent, so that shutdown can
  * wait for them.
@@ -68,6 +78,11 @@ export class InFlightResponses {
     return false;
   }
 
+  /** Returns whether any request on this connection is still waiting for the end of its response. */
+  isBusy(socket: Duplex): boolean {
+    return (this.#connections.get(socket)?.size ?? 0) > 0;
+  }
+
   /** Closes keep-alive connections that have served a request and have no response in flight. */
   closeIdle(): void {
     for (const [socket, responses] of this.#connections)
@@ -90,7 +105,7 @@ export class InFlightResponses {
       await this.#allClosed(graceMs);
       if (this.#connections.size > 0) await writesSettled?.();
       for (const responses of this.#connections.values())
-        for (const res of responses) if (!res.writableEnded) responses.delete(res);
+        for (const res of responses) if (!res.writableEnded && !knownResults.has(res)) responses.delete(res);
       this.#closeUnused();
       await this.#allClosed(limits.stopResponsesMsMax);
     }

@@ -3,7 +3,8 @@
  * short.
  */
 
-import type { ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import type { Writable } from "node:stream";
 import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
 
@@ -12,7 +13,10 @@ import { responseBudgetOf } from "../../transport/response-budget.ts";
  * for unread responses is reached, a client must read a tenth of its pending data in each interval, or it is
  * disconnected.
  */
-const CHECK_INTERVAL_MS = 10_000;
+export const CHECK_INTERVAL_MS = 10_000;
+
+/** The destination of a streaming call's responses: an HTTP response or a WebSocket. */
+export type ResponseBody = Writable & { readonly socket: Socket | null };
 
 /**
  * Tracks the data that has been written to a streaming HTTP response but not yet read by the client.
@@ -21,7 +25,7 @@ const CHECK_INTERVAL_MS = 10_000;
  * clients that read little or nothing are disconnected.
  */
 export class StreamBackpressure {
-  readonly #res: ServerResponse;
+  readonly #res: ResponseBody;
   readonly #clock: Clock;
   readonly #onStalled: () => void;
   #bytes = 0;
@@ -42,7 +46,7 @@ export class StreamBackpressure {
    * Starts tracking a streaming response. `onStalled` is called just before the connection is closed because
    * the client is not reading.
    */
-  constructor(res: ServerResponse, clock: Clock, onStalled: () => void) {
+  constructor(res: ResponseBody, clock: Clock, onStalled: () => void) {
     this.#res = res;
     this.#clock = clock;
     this.#onStalled = onStalled;
@@ -64,7 +68,8 @@ export class StreamBackpressure {
       this.#flushedBytes += message.length;
     };
     if (this.#res.write(message, onFlushed)) return true;
-    this.#count(this.#res.destroyed ? 0 : this.#res.writableLength);
+    if (this.#res.destroyed) return false;
+    this.#count(this.#res.writableLength);
     this.#messages++;
     if (this.#checkTimer === undefined) {
       this.#baselineBytes = 0;
@@ -110,7 +115,7 @@ export class StreamBackpressure {
  * Uses `writeQueueSize` of Node's native socket handle, which reflects partial writes. Falls back to
  * `writableLength` if there is no such handle, as for requests proxied from HTTP/2.
  */
-function unsentBytes(res: ServerResponse): number {
+function unsentBytes(res: ResponseBody): number {
   const socket = res.socket as { readonly _handle?: { readonly writeQueueSize?: number } } | null;
   return socket?._handle?.writeQueueSize || res.writableLength;
 }

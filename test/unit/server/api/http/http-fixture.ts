@@ -2,6 +2,7 @@
 
 import { type IncomingHttpHeaders, type RequestOptions, request } from "node:http";
 import { connect } from "node:net";
+import { basename } from "node:path/posix";
 import { SystemClock } from "../../../../../src/lib/clock.ts";
 import type { LogFields, Logger } from "../../../../../src/lib/logger.ts";
 import { createHttpApp } from "../../../../../src/server/api/http/app.ts";
@@ -13,7 +14,12 @@ import {
   type HttpServerOptions,
   keyOperationsOf,
 } from "../../../../../src/server/api/http/index.ts";
-import { createMethodTable, Operations } from "../../../../../src/server/api/index.ts";
+import {
+  createMethodTable,
+  Operations,
+  type StreamLimit,
+  type TransportObserver,
+} from "../../../../../src/server/api/index.ts";
 import { tableOptions } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 
@@ -51,6 +57,7 @@ export interface FixtureOptions {
   readonly corsOrigins?: readonly string[];
   readonly hostWhitelist?: readonly string[];
   readonly requestBytesMax?: number;
+  readonly streamLimit?: StreamLimit;
   readonly timeouts?: HttpServerOptions["timeouts"];
   readonly renderMetrics?: () => Promise<string>;
 }
@@ -60,6 +67,15 @@ export class HttpFixture {
   readonly node = new FakeNode();
   readonly health = new HealthRecorder();
   readonly lines: LogLine[] = [];
+  readonly clock = new SystemClock();
+  /** What the JSON gateway has reported to the metrics, such as "started Put" and "handled Put 0". */
+  readonly observed: string[] = [];
+  readonly observer: TransportObserver = {
+    started: (path) => this.observed.push(`started ${basename(path)}`),
+    received: (path) => this.observed.push(`received ${basename(path)}`),
+    sent: (path) => this.observed.push(`sent ${basename(path)}`),
+    handled: (path, code) => this.observed.push(`handled ${basename(path)} ${code}`),
+  };
   readonly server: HttpServer;
   port = 0;
 
@@ -76,7 +92,7 @@ export class HttpFixture {
       error: record("error"),
     };
     const requestBytesMax = options.requestBytesMax ?? 1_572_864;
-    const clock = new SystemClock();
+    const { clock } = this;
     const operations = new Operations(this.node, {
       electionTimeoutMs: 1_000,
       clock,
@@ -103,6 +119,8 @@ export class HttpFixture {
               methods: createMethodTable(operations, table),
               messageBytesMax: requestBytesMax,
               isCertificateUser: () => false,
+              acceptsCertificateUser: false,
+              observer: this.observer,
               clock,
               log,
             },
@@ -115,6 +133,7 @@ export class HttpFixture {
       address: { host: "127.0.0.1", port: 0 },
       tls: undefined,
       bodyBytesMax: requestBytesMax,
+      streamLimit: options.streamLimit,
       clock,
       log,
       ...(options.timeouts === undefined ? {} : { timeouts: options.timeouts }),

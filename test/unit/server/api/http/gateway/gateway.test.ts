@@ -4,7 +4,6 @@ import { connect, Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
-import { limits } from "../../../../../../src/lib/limits.ts";
 import { SimpleTokens } from "../../../../../../src/server/api/credentials/simple-tokens.ts";
 import { authChange } from "../../../../../../src/server/auth/index.ts";
 import { until } from "../../fake-call.ts";
@@ -185,7 +184,8 @@ describe("The JSON gateway", () => {
       await fixture.node.propose<"put">({ kind: "put", request: putRequest(key, value) });
     const body = JSON.stringify({ key: base64("k"), range_end: base64("l") });
     const socket = connect({ port: fixture.port, host: "127.0.0.1", allowHalfOpen: true });
-    socket.end(`POST /v3/kv/range HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+    // HTTP/1.0 keeps chunked encoding out of the response.
+    socket.end(`POST /v3/kv/range HTTP/1.0\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
     const [, json = ""] = (await text(socket)).split("\r\n\r\n");
     assert.equal((JSON.parse(json) as { kvs?: unknown[] }).kvs?.length, 3);
   });
@@ -225,38 +225,47 @@ describe("The JSON gateway", () => {
     assert.deepEqual(lines[1], { error: { code: 4, message: "context deadline exceeded" } });
   });
 
-  it("rejects a read whose response exceeds httpGatewayResponseBytesMax and suggests a remedy", async () => {
-    const value = "x".repeat(1 << 20);
-    const keys = limits.httpGatewayResponseBytesMax / value.length;
-    for (let i = 0; i <= keys; i++) {
-      await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, value) });
+  it("returns all keys of a range that has many keys or large values", async () => {
+    for (const [prefix, count, value] of [
+      ["a", 12_000, ""],
+      ["b", 6, "x".repeat(1 << 20)],
+    ] as const) {
+      for (let i = 0; i < count; i++)
+        await fixture.node.propose<"put">({ kind: "put", request: putRequest(`${prefix}/${i}`, value) });
+      const all = { key: base64(`${prefix}/`), range_end: base64(`${prefix}0`) };
+      const { status, json } = await post("/v3/kv/range", all);
+      assert.deepEqual([status, (json["kvs"] as []).length], [200, count]);
     }
-    const all = { key: base64("k"), range_end: base64("l") };
-    const { status, json } = await post("/v3/kv/range", all);
-    assert.equal(status, 429);
-    assert.match(String(json["message"]), /request fewer keys at a time/);
-    assert.equal((await post("/v3/kv/range", { ...all, limit: 1 })).status, 200);
-    const reads = {
-      success: [{ request_range: all }, { request_txn: { success: [{ request_range: all }] } }],
-    };
-    assert.equal((await post("/v3/kv/txn", reads)).status, 429);
-    const deletion = { request_delete_range: { key: base64("none") } };
-    assert.equal((await post("/v3/kv/txn", { success: [...reads.success, deletion] })).status, 200);
   });
 
-  it("rejects a range request that would return too many keys (httpGatewayResponseMessagesMax)", async () => {
-    for (let i = 0; i < limits.httpGatewayResponseMessagesMax; i++) {
-      await fixture.node.propose<"put">({ kind: "put", request: putRequest(`k${i}`, "") });
-    }
-    const all = { key: base64("k"), range_end: base64("l") };
-    assert.equal((await post("/v3/kv/range", all)).status, 429);
-    assert.equal((await post("/v3/kv/range", { ...all, limit: 1_000 })).status, 200);
+  it("reports each call to the gRPC metrics once, with its status code", async () => {
+    await post("/v3/kv/put", { key: base64("a") });
+    await post("/v3/kv/range", {});
+    await post("/v3/nope", {});
+    assert.deepEqual(fixture.observed.splice(0), [
+      ...["started Put", "received Put", "sent Put", "handled Put 0"],
+      ...["started Range", "received Range", "handled Range 3"],
+    ]);
+    const { lines, call } = open("/v3/watch", `{"create_request":{"key":"${base64("a")}"}}`);
+    await until(() => lines.length === 1);
+    call.destroy();
+    await until(() => fixture.node.watchHub.metrics().watchers === 0);
+    assert.deepEqual(fixture.observed.splice(0), [
+      "started Watch",
+      "received Watch",
+      "sent Watch",
+      "handled Watch 1",
+    ]);
+    await post("/v3/lease/keepalive", { ID: 7 });
+    assert.equal(fixture.observed.at(-1), "handled LeaseKeepAlive 0");
+    await post("/v3/watch", {}, { "grpc-timeout": "1m" });
+    assert.equal(fixture.observed.at(-1), "handled Watch 4");
   });
 
-  it("sends delete responses and their watch events in full, even if they exceed the size limits for reads", async () => {
+  it("sends large delete responses and their watch events in full", async () => {
     const value = "x".repeat(1 << 20);
-    const fewLarge = limits.httpGatewayResponseBytesMax / value.length + 1;
-    const manySmall = limits.httpGatewayResponseMessagesMax;
+    const fewLarge = 5;
+    const manySmall = 10_000;
     const { lines } = open(
       "/v3/watch",
       `{"create_request":{"key":"${base64("k")}","range_end":"${base64("l")}"}}`,

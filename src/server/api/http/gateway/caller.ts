@@ -1,0 +1,52 @@
+/**
+ * Reads the credentials of a JSON gateway request, and keeps other web sites from using those that a browser
+ * sends automatically.
+ */
+
+import type { IncomingMessage } from "node:http";
+import type { TLSSocket } from "node:tls";
+import { verifiedCommonName } from "../../../../tls/index.ts";
+import { isWebSocketHandshake } from "../io/upgrade.ts";
+
+/**
+ * Returns whether a browser sent the request for a page of another origin. Browsers add an Origin header to
+ * every POST and every WebSocket handshake, and a page cannot change it or Sec-Fetch-Site.
+ */
+export function isCrossOrigin({ headers, socket }: IncomingMessage): boolean {
+  const { origin, host = "", "sec-fetch-site": site } = headers;
+  if (site !== undefined && site !== "same-origin" && site !== "none") return true;
+  if (origin === undefined) return false;
+  const own = `${(socket as Partial<TLSSocket>).encrypted === true ? "https" : "http"}://${host}`;
+  return !URL.canParse(origin) || !URL.canParse(own) || new URL(origin).origin !== new URL(own).origin;
+}
+
+/**
+ * Returns the common name of the client certificate. A request over HTTP/2 arrives on an in-memory stream
+ * that carries the name from its connection.
+ */
+export function commonNameOf({ socket }: IncomingMessage): string | undefined {
+  return verifiedCommonName(socket) ?? (socket as { commonName?: string }).commonName;
+}
+
+/** Builds the call's metadata from the request's token and its `Grpc-Metadata-*` headers. */
+export function metadataOf(req: IncomingMessage): Map<string, string> {
+  const metadata = new Map<string, string>();
+  for (const [name, value] of Object.entries(req.headers)) {
+    const key = name.startsWith("grpc-metadata-") ? name.slice("grpc-metadata-".length) : undefined;
+    if (key !== undefined && value !== undefined) metadata.set(key, String(value));
+  }
+  const token = req.headers.authorization?.replace(/^Bearer /i, "") ?? webSocketTokenOf(req);
+  if (token !== undefined) metadata.set("authorization", token);
+  return metadata;
+}
+
+/**
+ * Returns the token from the subprotocols "Bearer, TOKEN" or from the cookie `token`. etcd accepts both, because
+ * a browser cannot add an Authorization header to a WebSocket handshake.
+ */
+function webSocketTokenOf(req: IncomingMessage): string | undefined {
+  if (!isWebSocketHandshake(req)) return undefined;
+  const { "sec-websocket-protocol": protocols = "", cookie = "" } = req.headers;
+  const offered = /^Bearer, *([^\s,]+)/.exec(protocols)?.[1];
+  return offered ?? (isCrossOrigin(req) ? undefined : /(?:^|; *)token=([^;]+)/.exec(cookie)?.[1]);
+}

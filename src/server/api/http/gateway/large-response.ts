@@ -1,0 +1,112 @@
+/** Streams a large unary response of the JSON gateway at the speed at which the client reads it. */
+
+import type { ServerResponse } from "node:http";
+import type { Clock, Timer } from "../../../../lib/clock.ts";
+import { responseBudgetOf } from "../../transport/response-budget.ts";
+import { jsonBatches } from "../io/chunked-json.ts";
+import { markResultKnown } from "../io/in-flight-responses.ts";
+import { CHECK_INTERVAL_MS } from "../io/stream-backpressure.ts";
+
+export interface LargeResponse {
+  /** Protobuf type name of `message`. */
+  readonly type: string;
+  readonly message: Buffer;
+  /** Called just before the connection is closed because the client reads too slowly. */
+  readonly onStalled: () => void;
+  readonly clock: Clock;
+}
+
+/**
+ * Sends a protobuf message as a JSON body with chunked encoding. Resolves when the response has ended or the
+ * connection has closed.
+ *
+ * Only the protobuf message and one batch of JSON are in memory, and both count toward the budget for unread
+ * responses.
+ */
+export async function sendLargeResponse(res: ServerResponse, response: LargeResponse): Promise<void> {
+  const { type, message, clock } = response;
+  const budget = responseBudgetOf(clock);
+  const writer = new PacedWriter(res, response);
+  budget.add(message.length);
+  try {
+    markResultKnown(res);
+    res.writeHead(200, { "Content-Type": "application/json" });
+    for await (const batch of jsonBatches(type, message, clock)) {
+      if (res.destroyed) return;
+      await writer.write(batch);
+    }
+    res.end();
+  } catch (error) {
+    // The status line has been sent, so closing the connection is the only way to signal the failure.
+    res.destroy();
+    throw error;
+  } finally {
+    writer.close();
+    budget.add(-message.length);
+  }
+}
+
+/**
+ * Writes one batch at a time, and disconnects a slow client while other responses wait for memory.
+ *
+ * A client is slow if it reads less than a tenth of the message's size between two checks, and the writer
+ * spent most of that time waiting for the client. The second condition protects the clients of a busy server.
+ */
+class PacedWriter {
+  readonly #res: ServerResponse;
+  readonly #response: LargeResponse;
+  #timer: Timer;
+  /** Bytes that the connection has accepted since the last check. */
+  #sentBytes = 0;
+  /** Time spent in completed waits for the client since the last check, in milliseconds. */
+  #waitedMs = 0;
+  /** Start of the current wait for the client, or undefined if the writer is not waiting. */
+  #waitStartMs: number | undefined;
+
+  constructor(res: ServerResponse, response: LargeResponse) {
+    this.#res = res;
+    this.#response = response;
+    this.#timer = response.clock.after(CHECK_INTERVAL_MS, () => this.#check());
+  }
+
+  /** Resolves when the response can accept another batch or has closed. */
+  async write(batch: Buffer): Promise<void> {
+    const res = this.#res;
+    const { clock } = this.#response;
+    if (!res.write(batch)) {
+      responseBudgetOf(clock).add(batch.length);
+      this.#waitStartMs = clock.nowMs();
+      await new Promise<void>((resolve) => {
+        const wake = (): void => {
+          res.off("drain", wake).off("close", wake);
+          resolve();
+        };
+        res.on("drain", wake).on("close", wake);
+      });
+      this.#waitedMs += clock.nowMs() - this.#waitStartMs;
+      this.#waitStartMs = undefined;
+      responseBudgetOf(clock).add(-batch.length);
+    }
+    this.#sentBytes += batch.length;
+  }
+
+  close(): void {
+    this.#timer.cancel();
+  }
+
+  #check(): void {
+    const { message, onStalled, clock } = this.#response;
+    const nowMs = clock.nowMs();
+    const waitedMs = this.#waitedMs + nowMs - (this.#waitStartMs ?? nowMs);
+    const isSlow = waitedMs > CHECK_INTERVAL_MS / 2 && this.#sentBytes < message.length / 10;
+    if (isSlow && responseBudgetOf(clock).hasWaiters) {
+      onStalled();
+      this.#res.destroy();
+      return;
+    }
+    this.#sentBytes = 0;
+    this.#waitedMs = 0;
+    if (this.#waitStartMs !== undefined) this.#waitStartMs = nowMs;
+    this.#timer = clock.after(CHECK_INTERVAL_MS, () => this.#check());
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Carries a streaming call of the JSON gateway over a WebSocket. Import this module only with `await import()`,
+ * so that `ws` is loaded by the first handshake.
+ */
+
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
+import { type WebSocket, WebSocketServer } from "ws";
+import type { Clock } from "../../../../lib/clock.ts";
+import { requestBodyBudgetOf } from "../io/body-budget.ts";
+
+/** Close code for a call that has ended (RFC 6455, section 7.4.1). An error is sent as a message before it. */
+const NORMAL_CLOSURE = 1000;
+/** Size of the smallest header of a frame from a client, in bytes. */
+const FRAME_HEADER_BYTES = 6;
+/** Estimated memory of a chunk from the socket in addition to its data, in bytes. */
+const CHUNK_OVERHEAD_BYTES = 256;
+/** Maximum number of frames in one message. Each frame takes memory, however small it is. */
+const FRAGMENTS_MAX = 1_024;
+
+/**
+ * Completes a WebSocket handshake and passes the connection to `onOpen`. If the handshake is malformed,
+ * responds with status 400 and closes the connection instead.
+ */
+export function acceptWebSocket(
+  req: IncomingMessage,
+  { messageBytesMax, clock }: { readonly messageBytesMax: number; readonly clock: Clock },
+  onOpen: (body: WebSocketBody) => void,
+): void {
+  const server = new WebSocketServer({
+    noServer: true,
+    clientTracking: false,
+    maxPayload: messageBytesMax,
+    maxFragments: FRAGMENTS_MAX,
+    // One read can contain thousands of messages, so each gets its own event-loop iteration.
+    allowSynchronousEvents: false,
+    // The other offered subprotocol is the token, which must not be echoed.
+    handleProtocols: (offered) => (offered.has("Bearer") ? "Bearer" : false),
+  });
+  server.handleUpgrade(req, req.socket, Buffer.alloc(0), (webSocket) =>
+    onOpen(new WebSocketBody(webSocket, req.socket, clock)),
+  );
+}
+
+/**
+ * A WebSocket in the form of an HTTP request body and response body. Reading returns the client's messages.
+ * Each written line is sent as one text message, without its newline.
+ *
+ * Received bytes count toward the budget for incomplete request bodies until the reader has processed them.
+ */
+export class WebSocketBody extends Duplex {
+  readonly socket: Socket;
+  readonly #webSocket: WebSocket;
+  readonly #clock: Clock;
+  /** Received bytes that are not yet part of a complete message. */
+  #partialBytes = 0;
+  /** Number of chunks received since the last complete message, ping or pong. */
+  #chunkCount = 0;
+  #lastChunkBytes = 0;
+  /** Size of the complete messages that the reader has not finished with, in bytes. */
+  #unprocessedBytes = 0;
+  #release: (() => void) | undefined;
+
+  constructor(webSocket: WebSocket, socket: Socket, clock: Clock) {
+    super();
+    this.socket = socket;
+    this.#webSocket = webSocket;
+    this.#clock = clock;
+    socket.prependListener("data", ({ length }: Buffer) => {
+      this.#lastChunkBytes = length;
+      this.#partialBytes += length;
+      this.#chunkCount++;
+      this.#count();
+    });
+    const onParsed = ({ length }: Buffer): void => {
+      this.#partialBytes = Math.max(0, this.#partialBytes - length - FRAME_HEADER_BYTES);
+      this.#chunkCount = 0;
+      this.#count();
+    };
+    webSocket.on("ping", onParsed).on("pong", onParsed);
+    webSocket.on("message", (message: Buffer) => {
+      // Frame headers can be larger than assumed. The limit keeps that difference from adding up.
+      this.#partialBytes = Math.min(this.#partialBytes, message.length + this.#lastChunkBytes);
+      this.#unprocessedBytes += message.length;
+      onParsed(message);
+      if (!this.push(message)) webSocket.pause();
+    });
+    // After a protocol error, `ws` sends the close code and then emits "close".
+    webSocket.on("error", () => {}).on("close", () => this.destroy());
+    this.on("error", () => {});
+    this.on("resume", () => {
+      if (this.isPaused()) return;
+      this.#unprocessedBytes = this.readableLength;
+      this.#count();
+    });
+  }
+
+  override _read(): void {
+    this.#webSocket.resume();
+  }
+
+  override _writev(lines: { chunk: Buffer }[], done: () => void): void {
+    const onSent = (error?: Error | null): void => {
+      if (error) this.destroy();
+      done();
+    };
+    for (const [i, { chunk }] of lines.entries())
+      this.#webSocket.send(
+        chunk.subarray(0, -1),
+        { binary: false },
+        i === lines.length - 1 ? onSent : undefined,
+      );
+  }
+
+  override _final(done: () => void): void {
+    this.#webSocket.close(NORMAL_CLOSURE);
+    done();
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#release?.();
+    this.#webSocket.terminate();
+    done(error);
+  }
+
+  #count(): void {
+    this.#release?.();
+    if (this.destroyed) return;
+    const bytes = this.#partialBytes + this.#chunkCount * CHUNK_OVERHEAD_BYTES + this.#unprocessedBytes;
+    this.#release = requestBodyBudgetOf(this.#clock).hold(bytes, () => this.destroy());
+  }
+}
