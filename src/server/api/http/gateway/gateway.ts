@@ -26,6 +26,7 @@ import { GatewayCall, type GatewayCallOptions, logStalled, sendStatus, statusOf 
 import { GatewayStream, type GatewayStreamOptions } from "./gateway-stream.ts";
 import { parseBody } from "./json-splitter.ts";
 import { sendLargeResponse } from "./large-response.ts";
+import { acceptWebSocket } from "./websocket.ts";
 
 export interface GatewayOptions {
   readonly methods: MethodTable;
@@ -156,8 +157,7 @@ async function serveWebSocket(
     const text = `origin ${JSON.stringify(origin)} may not open a WebSocket; to allow it, add it to --cors`;
     return sendStatus(res, { code: grpcCode.permissionDenied, text });
   }
-  const { acceptWebSocket } = await import("./websocket.ts");
-  acceptWebSocket(req, routed, (body) => {
+  await acceptWebSocket(req, routed, (body) => {
     const stream = openStream(routed, { req: body, res: body });
     if (method.kind === "duplex") return startDuplex(stream, method.handle);
     // The first message is the request, and later ones are ignored.

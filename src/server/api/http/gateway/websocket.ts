@@ -1,12 +1,9 @@
-/**
- * Carries a streaming call of the JSON gateway over a WebSocket. Import this module only with `await import()`,
- * so that `ws` is loaded by the first handshake.
- */
+/** Carries a streaming call of the JSON gateway over a WebSocket. The first handshake loads `ws`. */
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
-import { type WebSocket, WebSocketServer } from "ws";
+import type { WebSocket } from "ws";
 import type { Clock } from "../../../../lib/clock.ts";
 import { requestBodyBudgetOf } from "../io/body-budget.ts";
 
@@ -23,11 +20,12 @@ const FRAGMENTS_MAX = 1_024;
  * Completes a WebSocket handshake and passes the connection to `onOpen`. If the handshake is malformed,
  * responds with status 400 and closes the connection instead.
  */
-export function acceptWebSocket(
+export async function acceptWebSocket(
   req: IncomingMessage,
   { messageBytesMax, clock }: { readonly messageBytesMax: number; readonly clock: Clock },
   onOpen: (body: WebSocketBody) => void,
-): void {
+): Promise<void> {
+  const { WebSocketServer } = await import("ws");
   const server = new WebSocketServer({
     noServer: true,
     clientTracking: false,
@@ -49,7 +47,7 @@ export function acceptWebSocket(
  *
  * Received bytes count toward the budget for incomplete request bodies until the reader has processed them.
  */
-export class WebSocketBody extends Duplex {
+class WebSocketBody extends Duplex {
   readonly socket: Socket;
   readonly #webSocket: WebSocket;
   readonly #clock: Clock;

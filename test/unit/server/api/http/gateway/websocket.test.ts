@@ -115,13 +115,12 @@ describe("The JSON gateway over WebSocket", () => {
       assert.equal(await handshakeStatus({ origin }), 101, origin);
   });
 
-  it("counts toward the limit on open streams until it closes", async () => {
+  it("counts toward the limit on open streams, and is closed if another connection needs the capacity", async () => {
     await start({ streamLimit: new StreamLimit(4, new SystemClock(), silentLogger) });
-    const { socket } = await watch();
-    assert.equal(await handshakeStatus(), 503);
-    socket.terminate();
-    await until(() => watchers() === 0);
+    const { closeCode } = await watch();
     assert.equal(await handshakeStatus(), 101);
+    assert.equal(await closeCode, 1006);
+    await until(() => watchers() === 0);
   });
 
   it("buffers a bounded amount for a client that stops reading, and then delivers every event in order", async () => {
