@@ -8,6 +8,7 @@ export { BaseCommand, type Connected, ConnectedCommand } from "./base-command.ts
 export { makeCertificates, parseOwner } from "./certs/certificate-directory.ts";
 export {
   certificateHeaders,
+  certificateProblems,
   certificateRecord,
   certificateRow,
   certificatesAt,

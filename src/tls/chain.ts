@@ -58,7 +58,8 @@ function verifiedChain(
   return chain;
 }
 
-function reportedIssuers(certificate: DetailedPeerCertificate): X509Certificate[] {
+/** Returns the CA certificates that Node reports as the issuers of `certificate`. They are not verified. */
+export function reportedIssuers(certificate: DetailedPeerCertificate): X509Certificate[] {
   const issuers: X509Certificate[] = [];
   for (let each = certificate, length = 1; length < CHAIN_LENGTH_MAX; length++) {
     const issuer: DetailedPeerCertificate | undefined = each.issuerCertificate;
@@ -79,7 +80,8 @@ function isIssuer(issuer: X509Certificate, subject: X509Certificate): boolean {
 
 const parsedAnchors = new WeakMap<object, readonly X509Certificate[]>();
 
-function anchorsIn(ca: Buffer | undefined): readonly X509Certificate[] {
+/** Returns the certificates of a CA file, or Node's default roots if `ca` is undefined. */
+export function anchorsIn(ca: Buffer | undefined): readonly X509Certificate[] {
   const key = ca ?? rootCertificates;
   const anchors =
     parsedAnchors.get(key) ??

@@ -2,9 +2,10 @@
 
 import { isIP } from "node:net";
 import { type ConnectionOptions, connect, type TLSSocket } from "node:tls";
-import { trustAnchorOptions } from "../lib/trust-anchors.ts";
+import { trustAnchorOptions, validateServerIdentity } from "../lib/trust-anchors.ts";
+import { explainRejection } from "./incompatibilities.ts";
 import { protocolOptions, type TlsSource } from "./source.ts";
-import { admitConnection, validateServerIdentity } from "./verify-peer.ts";
+import { admitConnection } from "./verify-peer.ts";
 
 /**
  * Opens a TLS connection with the current certificates of `source`. If the server's certificate is rejected,
@@ -33,6 +34,16 @@ export function connectTls(source: TlsSource | undefined, options: ConnectionOpt
     ...protocolOptions(rules),
   });
   if (!rejectUnauthorized) return socket;
+  // Node discards the certificate when it rejects it, which happens in its own listener for this event.
+  socket.prependOnceListener("secure", () => {
+    const certificate = socket.getPeerCertificate(true);
+    socket.prependOnceListener("error", (error) => {
+      const explanation = socket.authorized
+        ? undefined
+        : explainRejection(certificate, material.ca, "server");
+      if (explanation !== undefined) error.message += `; ${explanation}`;
+    });
+  });
   return socket.once("secureConnect", () => {
     const reason = admitConnection(socket, source, material);
     if (reason !== undefined) socket.destroy(new Error(reason));

@@ -5,9 +5,10 @@
 
 export { connectTls } from "./client-options.ts";
 export { type CertificateRequest, type CertifiedKey, generateCertificate } from "./generate-certificate.ts";
+export { explainRejection, incompatibilitiesOf } from "./incompatibilities.ts";
 export { closeRejectedConnections } from "./open-connections.ts";
 export { certificatesIn } from "./pem.ts";
 export { readRevocationList } from "./revocation-list.ts";
 export { abortHandshakes, listeningOptions, secureServer } from "./server-options.ts";
 export type { KeyPair, TlsMaterial, TlsRules, TlsSource, Trust } from "./source.ts";
-export { admitConnection, certificateOf, validateServerIdentity, verifiedCommonName } from "./verify-peer.ts";
+export { admitConnection, certificateOf, verifiedCommonName } from "./verify-peer.ts";

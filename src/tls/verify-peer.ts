@@ -3,15 +3,10 @@
  * connection.
  */
 
-import { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
-import {
-  checkServerIdentity,
-  type DetailedPeerCertificate,
-  type PeerCertificate,
-  type TLSSocket,
-} from "node:tls";
+import type { DetailedPeerCertificate, PeerCertificate, TLSSocket } from "node:tls";
+import { validateServerIdentity } from "../lib/trust-anchors.ts";
 import { validateChain } from "./chain.ts";
+import { explainRejection } from "./incompatibilities.ts";
 import { isSameTrust, trackConnection } from "./open-connections.ts";
 import type { Trust, TrustSource } from "./source.ts";
 
@@ -54,7 +49,9 @@ export function admitConnection(
   if (!socket.authorized) {
     // Node stores the error code in `authorizationError`, although its type declarations say Error.
     const code = String(socket.authorizationError);
-    return `tls: failed to verify certificate: ${verificationErrors.get(code) ?? code}`;
+    const explanation = explainRejection(certificate, handshakeTrust.ca, "client");
+    const reason = `tls: failed to verify certificate: ${verificationErrors.get(code) ?? code}`;
+    return explanation === undefined ? reason : `${reason}; ${explanation}`;
   }
   const { rules, material } = source;
   if (!isAllowed(certificate, rules)) return "client certificate authentication failed";
@@ -72,18 +69,10 @@ function isAllowed(
   { allowedNames = [], allowedHosts = [] }: TrustSource["rules"],
 ): boolean {
   if (allowedNames.length > 0 && !allowedNames.includes(commonNameIn(certificate) ?? "")) return false;
-  return allowedHosts.length === 0 || isValidForAnyHost(certificate, allowedHosts);
-}
-
-/**
- * Returns an error if the certificate is not valid for `host` (a name or an IP address), and undefined
- * otherwise.
- */
-export function validateServerIdentity(host: string, certificate: PeerCertificate): Error | undefined {
-  const error = checkServerIdentity(host, certificate);
-  if (error === undefined || isIP(host) !== 6) return error;
-  // In Node 22.23, `checkServerIdentity` never matches an IPv6 address.
-  return new X509Certificate(certificate.raw).checkIP(host) === undefined ? error : undefined;
+  return (
+    allowedHosts.length === 0 ||
+    allowedHosts.some((host) => validateServerIdentity(host, certificate) === undefined)
+  );
 }
 
 /** Returns the certificate that was verified in the connection's handshake, if any. */
@@ -104,17 +93,4 @@ export function verifiedCommonName(socket: object): string | undefined {
 function commonNameIn({ subject }: PeerCertificate): string | undefined {
   const name: string | readonly string[] | undefined = subject?.CN;
   return typeof name === "string" ? name : name?.at(-1);
-}
-
-/**
- * Returns true if the certificate's Subject Alternative Names match one of `hosts`. The common name is
- * ignored.
- */
-function isValidForAnyHost({ raw }: DetailedPeerCertificate, hosts: readonly string[]): boolean {
-  const certificate = new X509Certificate(raw);
-  return hosts.some((host) =>
-    isIP(host) === 0
-      ? certificate.checkHost(host, { subject: "never" }) !== undefined
-      : certificate.checkIP(host) !== undefined,
-  );
 }

@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
-import { certificatesIn } from "../../tls/index.ts";
+import { certificatesIn, incompatibilitiesOf } from "../../tls/index.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 import { countText } from "../output/pluralize.ts";
 
@@ -19,6 +19,7 @@ export interface CertificateInfo {
   readonly name: string;
   readonly hosts: readonly string[];
   readonly expiresWallMs: number;
+  readonly certificate: X509Certificate;
 }
 
 /**
@@ -60,7 +61,10 @@ async function readCertificates(path: string): Promise<CertificateInfo[]> {
       "check that it is a file that this user may read",
     );
   });
-  return certificatesIn(contents).map((pem) => ({ path, ...summarize(parse(pem, path)) }));
+  return certificatesIn(contents).map((pem) => {
+    const certificate = parse(pem, path);
+    return { path, certificate, ...summarize(certificate) };
+  });
 }
 
 /** Returns the name, the hosts and the expiry time of a certificate. */
@@ -68,7 +72,7 @@ export function summarize({
   subject,
   subjectAltName,
   validTo,
-}: X509Certificate): Omit<CertificateInfo, "path"> {
+}: X509Certificate): Omit<CertificateInfo, "path" | "certificate"> {
   return {
     name: /^CN=(.*)$/m.exec(subject)?.[1] ?? subject.replaceAll("\n", ", "),
     hosts: (subjectAltName ?? "")
@@ -87,6 +91,17 @@ function parse(pem: string, path: string): X509Certificate {
       "replace the file with a valid certificate, or move it out of the directory",
     );
   }
+}
+
+/** Returns the reasons why MetaStore rejects a certificate that etcd accepts. Its CA is looked up in `all`. */
+export function certificateProblems(
+  { certificate }: CertificateInfo,
+  all: readonly CertificateInfo[],
+): string[] {
+  return incompatibilitiesOf(
+    certificate,
+    all.map((each) => each.certificate),
+  );
 }
 
 export const certificateHeaders = ["FILE", "NAME", "HOSTS", "EXPIRES", "REMAINING"] as const;

@@ -4,7 +4,9 @@
  * port.
  */
 
+import { X509Certificate } from "node:crypto";
 import type { ConnectOptions, Endpoint, MetaStoreError, TlsOptions } from "../../client/index.ts";
+import { explainRejection, incompatibilitiesOf } from "../../tls/index.ts";
 import {
   type Address,
   fetchClientUrls,
@@ -126,6 +128,9 @@ export function diagnoseHandshake(
   tls: TlsOptions | undefined,
 ): Diagnosis | undefined {
   if (rejects === "client") {
+    const own = tls?.cert === undefined ? undefined : new X509Certificate(tls.cert);
+    const [problem] = own === undefined ? [] : incompatibilitiesOf(own, [], ["client"]);
+    if (problem !== undefined) return { why: "the server rejected the client certificate", hint: problem };
     return {
       why: `the server requires a client certificate, ${tls?.cert === undefined ? "but none was given" : "and rejected the one given"}`,
       hint: "pass --cert FILE --key FILE with a certificate signed by the CA in the server's --trusted-ca-file",
@@ -150,14 +155,33 @@ export function diagnoseHandshake(
         hint: "use a name from the certificate in --endpoints, or issue a server certificate for this name",
       };
     default:
-      return {
-        why: untrusted.get(verifyError) ?? `the server's certificate is not trusted: ${verifyError}`,
-        hint:
-          tls?.ca === undefined
-            ? "pass the CA that signed the certificate with --cacert FILE"
-            : "pass the CA that signed the certificate with --cacert; the given file may contain a different CA",
-      };
+      return (
+        incompatibility(certificate, tls) ?? {
+          why: untrusted.get(verifyError) ?? `the server's certificate is not trusted: ${verifyError}`,
+          hint:
+            tls?.ca === undefined
+              ? "pass the CA that signed the certificate with --cacert FILE"
+              : "pass the CA that signed the certificate with --cacert; the given file may contain a different CA",
+        }
+      );
   }
+}
+
+/** Explains the rejection of a server certificate that the user's CA has signed and that etcdctl would accept. */
+function incompatibility(
+  certificate: Handshake["certificate"],
+  tls: TlsOptions | undefined,
+): Diagnosis | undefined {
+  const explanation = explainRejection(
+    certificate,
+    tls?.ca === undefined ? undefined : Buffer.from(tls.ca),
+    "server",
+  );
+  if (explanation === undefined) return undefined;
+  return {
+    why: `the server presents an unusable ${explanation}`,
+    hint: 'check the new certificate with "metastore cert status CERT_FILE CA_FILE"',
+  };
 }
 
 const unknownCaText = "the server's certificate is not trusted: it is signed by an unknown CA";

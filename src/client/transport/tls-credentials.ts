@@ -3,7 +3,7 @@
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
-import { trustAnchorOptions } from "../../lib/trust-anchors.ts";
+import { trustAnchorOptions, validateServerIdentity } from "../../lib/trust-anchors.ts";
 import type { TlsOptions } from "../options.ts";
 
 /** The private field of the grpc-js connector that holds the TLS server name. */
@@ -32,7 +32,10 @@ function createCredentials(tls: TlsOptions): ChannelCredentials {
   const [ca, cert, key] = [tls.ca, tls.cert, tls.key].map((pem) =>
     pem === undefined ? undefined : Buffer.from(pem),
   );
-  const verification = { rejectUnauthorized: tls.insecureSkipVerify !== true };
+  const verification = {
+    rejectUnauthorized: tls.insecureSkipVerify !== true,
+    checkServerIdentity: validateServerIdentity,
+  };
   // createSsl() supplies gRPC's default roots and rejects half of a key pair, but it cannot trust an intermediate CA.
   if (ca === undefined || (cert === undefined) !== (key === undefined)) {
     return credentials.createSsl(ca, key, cert, verification);

@@ -1,7 +1,8 @@
 /** Determines what a peer's TLS certificate proves about its identity. The admission rules use the result. */
 
 import type { PeerCertificate } from "node:tls";
-import { type TlsSource, validateServerIdentity } from "../../../tls/index.ts";
+import { validateServerIdentity } from "../../../lib/trust-anchors.ts";
+import type { TlsSource } from "../../../tls/index.ts";
 import type { Credential } from "./admission.ts";
 
 const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
