@@ -49,7 +49,19 @@ export function explainRejection(
   role: Role,
 ): string | undefined {
   if (presented.raw === undefined) return undefined;
-  const anchors = anchorsIn(ca);
+  try {
+    return explainChain(presented, anchorsIn(ca), role);
+  } catch {
+    // The certificates are untrusted input, and a failure to read them must not hide the rejection.
+    return undefined;
+  }
+}
+
+function explainChain(
+  presented: PeerCertificate,
+  anchors: readonly X509Certificate[],
+  role: Role,
+): string | undefined {
   const intermediates = reportedIssuers(presented as DetailedPeerCertificate).slice(0, INTERMEDIATES_MAX);
   const candidates = new Set([...anchors, ...intermediates]);
   const problems: string[] = [];

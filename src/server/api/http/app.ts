@@ -63,6 +63,11 @@ function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
   sendBody(res, "application/json", JSON.stringify({ code: grpcCode.unimplemented, message }));
 }
 
+/** Returns the handler of `/v3/...`, or undefined if the JSON gateway is disabled. */
+function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions) {
+  return surface === "keys" ? pointToGateway : gateway && createGateway(gateway, corsOrigins);
+}
+
 /**
  * Creates the `node:http` request listener for one kind of port: the gRPC client port, the HTTP key API port
  * or a metrics port. The listener never throws; a malformed URL gets status 400.
@@ -105,10 +110,7 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       const body = JSON.stringify({ etcdserver: serverVersion, etcdcluster: cluster, storage: cluster });
       sendBody(res, "application/json", body);
     });
-    const gateway =
-      surface === "keys"
-        ? pointToGateway
-        : options.gateway && createGateway(options.gateway, options.corsOrigins);
+    const gateway = gatewayOf(options);
     if (gateway !== undefined) app.all(/^\/v3(?:beta)?(?:\/.*)?$/, (req, res) => gateway(req, res));
   }
   if (surface === "client") {

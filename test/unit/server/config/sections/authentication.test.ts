@@ -9,6 +9,10 @@ const read = (flags: Readonly<Record<string, string>>) =>
   );
 
 describe("authenticationOf", () => {
+  it("rejects --gateway-cert-auth without --client-cert-auth", () => {
+    assert.throws(() => read({ "gateway-cert-auth": "true" }), /needs --client-cert-auth/);
+  });
+
   it("defaults to simple tokens with a five-minute TTL and bcrypt cost 10", () => {
     const usual = {
       jwt: undefined,
