@@ -1,3 +1,13 @@
+import * as esbuild from "esbuild";
+
+/** The metafile of every bundle that this process has built. A metafile lists the files in a bundle. */
+export const metafiles = [];
+
+/** Runs esbuild and adds the result to `metafiles`, from which the SBOM and the license texts are derived. */
+export async function build(options) {
+  metafiles.push((await esbuild.build({ ...options, metafile: true })).metafile);
+}
+
 /** The esbuild options that all bundles share. */
 export const commonOptions = {
   bundle: true,

@@ -5,8 +5,7 @@ import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { build } from "esbuild";
-import { commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
+import { build, commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
 
 const repository = fileURLToPath(new URL("..", import.meta.url));
 

@@ -4,8 +4,7 @@ import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { build } from "esbuild";
-import { commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
+import { build, commonOptions, defineRequire, excludeUnusedModules } from "./bundling.js";
 
 const source = fileURLToPath(new URL("../src", import.meta.url));
 
@@ -29,7 +28,7 @@ const externalX509 = {
 export async function buildProgram(root) {
   const dist = join(root, "dist");
   const program = join(dist, "program.cjs");
-  const { metafile } = await build({
+  await build({
     ...commonOptions,
     entryPoints: [join(source, "program.ts")],
     outfile: program,
@@ -46,10 +45,9 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },
     footer: { js: "})" },
     plugins: [externalDashboard, externalX509, excludeUnusedModules],
-    metafile: true,
   });
   prepareForCodeCache(program);
-  const screen = await build({
+  await build({
     ...commonOptions,
     entryPoints: {
       "render-app": join(source, "tui/screen/render-app.tsx"),
@@ -63,11 +61,8 @@ const moduleUrl = require("node:url").pathToFileURL(__filename).href;`,
     // React's development build is slower and prints warnings over the dashboard.
     define: { "process.env.NODE_ENV": '"production"' },
     plugins: [excludeUnusedModules],
-    metafile: true,
     banner: { js: defineRequire },
   });
-  const files = [metafile, screen.metafile].flatMap(({ inputs }) => Object.keys(inputs));
-  writeFileSync(join(dist, "licenses.txt"), licensesOf(files));
   await writeManifest(root);
 }
 
@@ -80,18 +75,6 @@ function prepareForCodeCache(program) {
   const text = readFileSync(program, "latin1").replaceAll("await import(", "await importModule(");
   const content = createHash("sha256").update(text).digest("hex").slice(0, 16);
   writeFileSync(program, text.replace("0".repeat(16), content), "latin1");
-}
-
-/** Returns the license texts of the bundled packages, which must be distributed with the program. */
-function licensesOf(files) {
-  const packages = files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []);
-  const texts = [...new Set(packages)].sort().map((folder) => {
-    const { name, version, license } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
-    const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry));
-    const text = file === undefined ? "" : readFileSync(join(folder, file), "utf8").trim();
-    return `${name} ${version} (${license})\n\n${text}\n`;
-  });
-  return texts.join(`\n${"-".repeat(80)}\n\n`);
 }
 
 /**
