@@ -157,7 +157,10 @@ describe("installed npm package", function () {
         // The server runs until the timeout stops it.
         { cwd: folder, timeout: 5_000 },
       );
-    await assert.rejects(serve(), /alongside MetaStore with "npm install rocksdb-native@/);
+    await assert.rejects(
+      serve(),
+      /next to MetaStore: npm install --prefix .*metastore-package-\S+ rocksdb-native@/,
+    );
     symlinkSync(join(tools, "rocksdb-native"), join(folder, "node_modules/rocksdb-native"));
     assert.match((await serve()).stderr, /serving the etcd API on/);
   });

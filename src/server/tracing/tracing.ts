@@ -7,6 +7,7 @@ import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import { createDeferred } from "../../lib/async/deferred.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { codeNameOf, type GrpcCode, grpcCode, UsageError } from "../../lib/errors.ts";
+import { installCommand } from "../../lib/install-command.ts";
 import type { Logger } from "../../lib/logger.ts";
 import type { CallObserver } from "../api/index.ts";
 import type { TracingConfig } from "../config/index.ts";
@@ -146,7 +147,7 @@ async function importOptional<T>(name: keyof typeof tracingPackages): Promise<T>
     throw new UsageError(
       `--enable-distributed-tracing needs the module ${name}, which cannot be loaded: ` +
         `${(error as Error).message.split("\n")[0]}`,
-      `Install the tracing packages next to MetaStore: npm install ${all.join(" ")}`,
+      `Install the tracing packages next to MetaStore: ${installCommand(all)}`,
     );
   }
 }

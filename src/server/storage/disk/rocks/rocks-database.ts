@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../../lib/assert.ts";
 import { StorageFailure, UsageError } from "../../../../lib/errors.ts";
 import { DirectoryLocked, type Fs, type FsLock, NodeFs } from "../../../../lib/fs/fs.ts";
+import { installCommand } from "../../../../lib/install-command.ts";
 import { limits } from "../../../../lib/limits.ts";
 import { recoveryHint } from "../../recovery-hint.ts";
 import type {
@@ -94,9 +95,10 @@ async function loadOrThrow(load: () => Promise<RocksConstructor>): Promise<Rocks
   try {
     return await load();
   } catch (error) {
+    const command = installCommand([`${rocksPackage.name}@${rocksPackage.version}`]);
     throw new UsageError(
       `--storage rocksdb needs the module ${rocksPackage.name}, which cannot be loaded: ${reasonOf(error)}`,
-      `Install the module alongside MetaStore with "npm install ${rocksPackage.name}@${rocksPackage.version}", or use "--storage memory", which needs no extra module.`,
+      `Use "--storage memory", or install the module, which does not run on Alpine, next to MetaStore: ${command}`,
     );
   }
 }

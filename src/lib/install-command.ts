@@ -1,0 +1,52 @@
+/**
+ * Composes the command that installs optional packages where MetaStore can load them. Node resolves them from
+ * MetaStore's own location, so the command must not depend on the working directory.
+ */
+
+import { existsSync } from "node:fs";
+import { posix, win32 } from "node:path";
+import { fileURLToPath } from "node:url";
+
+/** Where MetaStore is installed. */
+export interface Installation {
+  /** The absolute path of one of MetaStore's files. */
+  readonly file: string;
+  readonly platform: NodeJS.Platform;
+  exists(path: string): boolean;
+}
+
+/**
+ * Returns the npm command that installs `packages`, such as `name@1.2.3`, next to MetaStore. If MetaStore is
+ * neither in a project nor in a global folder of npm, the command installs into the working directory.
+ */
+export function installCommand(
+  packages: readonly string[],
+  installation: Installation = {
+    file: fileURLToPath(import.meta.url),
+    platform: process.platform,
+    exists: existsSync,
+  },
+): string {
+  return ["npm install", ...locationFlags(installation), ...packages].join(" ");
+}
+
+function locationFlags({ file, platform, exists }: Installation): string[] {
+  const isWindows = platform === "win32";
+  const { basename, dirname, join, sep } = isWindows ? win32 : posix;
+  const end = file.lastIndexOf(`${sep}node_modules${sep}`);
+  if (end < 0) return [];
+  const parent = dirname(join(file.slice(0, end + 1), "node_modules"));
+  const prefix = (path: string): string[] => ["--prefix", quote(path, isWindows)];
+  // A global folder must not be taken for a project, because npm would remove the other global packages from it.
+  // Only a project has a .bin folder.
+  const isProject = exists(join(parent, "package.json")) && exists(join(parent, "node_modules", ".bin"));
+  if (isProject) return prefix(parent);
+  if (isWindows) return exists(join(parent, "metastore.cmd")) ? ["--global", ...prefix(parent)] : [];
+  return basename(parent) === "lib" ? ["--global", ...prefix(dirname(parent))] : [];
+}
+
+/** Quotes a path for the platform's shell if it contains special characters. */
+function quote(path: string, isWindows: boolean): string {
+  if (isWindows) return /^[\w\\:.-]+$/.test(path) ? path : `"${path}"`;
+  return /^[\w/@.-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
+}
