@@ -36,9 +36,10 @@ export async function main(
 
 /**
  * Terminates the process with the signal that it received. systemd treats death by that signal as a clean
- * stop, but not the equivalent exit code.
+ * stop, but not the equivalent exit code. Does nothing on Windows, where a process ends only with an exit code.
  */
 export function exitWithSignal(signal: NodeJS.Signals): void {
+  if (process.platform === "win32") return;
   for (const stream of [openedStdin(), process.stdout, process.stderr]) restoreBlockingMode(stream);
   process.removeAllListeners(signal);
   process.kill(process.pid, signal);

@@ -275,8 +275,7 @@ async function runCommand(cluster: LocalCluster, verb: string, name: string): Pr
     case "start":
       return restartMember(member);
     case "pause":
-      member.pause();
-      return `${name} is ${member.state}`;
+      return pauseMember(member);
     case "continue":
       member.resume();
       return `${name} is ${member.state}`;
@@ -291,6 +290,12 @@ async function killMember(cluster: LocalCluster, member: MemberProcess): Promise
   return `${member.name} was killed`;
 }
 
+function pauseMember(member: MemberProcess): string {
+  if (process.platform === "win32") return "members cannot be paused on Windows; use kill instead";
+  member.pause();
+  return `${member.name} is ${member.state}`;
+}
+
 async function restartMember(member: MemberProcess): Promise<string> {
   if (member.state !== "ended") return `${member.name} is already ${member.state}`;
   await member.start();
@@ -302,8 +307,8 @@ async function injectFault(cluster: LocalCluster, action: FaultAction, name: str
   if (member === undefined) return `${name} is not a member of this playground`;
   if (action === "killOrStart")
     return member.state === "ended" ? restartMember(member) : killMember(cluster, member);
-  if (member.state === "paused") member.resume();
-  else member.pause();
+  if (member.state !== "paused") return pauseMember(member);
+  member.resume();
   return `${name} is ${member.state}`;
 }
 

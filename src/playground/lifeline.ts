@@ -26,7 +26,9 @@ function onGone(): void {
   if (isOrphan) return;
   isOrphan = true;
   process.on("exit", removeData);
-  process.kill(process.pid, "SIGTERM");
+  // On Windows, process.kill() ends the process without running its signal and exit handlers.
+  if (process.platform === "win32") process.emit("SIGTERM", "SIGTERM");
+  else process.kill(process.pid, "SIGTERM");
   setTimeout(() => {
     removeData();
     process.kill(process.pid, "SIGKILL");

@@ -4,8 +4,6 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import type { MemberPorts } from "./member-ports.ts";
 
 /** The executable and arguments that start this same program in a child process. */
@@ -34,11 +32,11 @@ const readyText = "serving the etcd API on";
 const stopMs = 5_000;
 const logTailCharacters = 4_096;
 
-// Path of the lifeline module, which stops a member when the playground dies. It is found from the root of
-// src/ or dist/, because in dist/ this file is bundled into another one.
-const lifelinePath = fileURLToPath(import.meta.url).replace(
-  /^(.*[\\/](?:src|dist)[\\/]).*\.c?([jt]s)$/,
-  (_path, root: string, ending: string) => join(root, "playground", `lifeline.${ending}`),
+// URL of the lifeline module, which stops a member when the playground dies. It is found from the root of src/ or
+// dist/, because in dist/ this file is bundled into another one. --import does not accept a Windows path.
+const lifelineUrl = import.meta.url.replace(
+  /^(.*\/(?:src|dist)\/).*\.c?([jt]s)$/,
+  "$1playground/lifeline.$2",
 );
 
 /**
@@ -97,10 +95,11 @@ export class MemberProcess {
   async start(): Promise<void> {
     if (this.#child !== undefined) return;
     const { execPath, args } = this.#program;
-    const child = spawn(execPath, ["--import", lifelinePath, ...args, "serve", ...this.#flags()], {
+    const child = spawn(execPath, ["--import", lifelineUrl, ...args, "serve", ...this.#flags()], {
       // Use a separate session, so that Ctrl-C reaches only the playground, which then stops its members
       // gracefully.
       detached: true,
+      windowsHide: true,
       env: environmentOf(process.env),
       stdio: ["ignore", "ignore", "pipe", "pipe"],
     });
@@ -121,6 +120,7 @@ export class MemberProcess {
 
   /**
    * Pauses the process with SIGSTOP. It keeps its connections open but does not respond, like a hung host.
+   * Windows does not have this signal.
    */
   pause(): void {
     if (this.state === "running" && this.#child?.kill("SIGSTOP")) this.#isPaused = true;

@@ -85,8 +85,8 @@ export async function showDashboard(
       startsInBrowser: browse !== undefined,
     });
     if (end.kind === "interrupt") throw new ExitWith(exitCode.interrupted);
-    // Re-raise the signal so that the parent sees the process die from it.
-    if (end.kind === "signal") process.kill(process.pid, end.signal);
+    // Re-raise the signal so that the parent sees the process die from it. Windows cannot do that.
+    if (end.kind === "signal" && process.platform !== "win32") process.kill(process.pid, end.signal);
   } finally {
     observer.close();
   }

@@ -87,6 +87,8 @@ export class Job {
 
   /** Passes on a signal that the CLI has received, unless the terminal also sends that signal to the job. */
   forward(signal: NodeJS.Signals): void {
+    // On Windows, every signal comes from the console, and sending one would kill the command without cleanup.
+    if (!hasProcessGroups) return;
     const { pid, sharedSession } = this.address;
     const hasTerminal = sharedSession !== undefined && readProcess("self")?.isForeground === true;
     if (pid === undefined || (hasTerminal && ["SIGINT", "SIGQUIT", "SIGWINCH"].includes(signal))) return;

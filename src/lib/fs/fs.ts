@@ -116,6 +116,8 @@ export class NodeFs implements Fs {
    */
   readonly #durableFlag: number | undefined;
   readonly #withDescriptor: typeof withDescriptor;
+  /** The permission bits that `stat()` reports. On Windows, those of the group and of others have no meaning. */
+  readonly #modeMask: number;
 
   /**
    * Creates the file system.
@@ -127,6 +129,7 @@ export class NodeFs implements Fs {
     this.#withDescriptor = hasDescriptorReserve ? withDescriptor : (runAsync) => runAsync();
     // On macOS only fcntl(F_FULLFSYNC) flushes the drive's cache. libuv uses it for fsync and fdatasync; O_DSYNC does not.
     this.#durableFlag = platform === "darwin" ? undefined : nodeFs.constants.O_DSYNC;
+    this.#modeMask = platform === "win32" ? 0o700 : 0o777;
   }
 
   async open(path: string, options: OpenOptions): Promise<FsFile> {
@@ -144,7 +147,7 @@ export class NodeFs implements Fs {
     try {
       const stat = await nodeFs.promises.stat(path);
       const kind = stat.isFile() ? "file" : stat.isDirectory() ? "directory" : "other";
-      return { kind, sizeBytes: stat.size, mode: stat.mode & 0o777, linkCount: stat.nlink };
+      return { kind, sizeBytes: stat.size, mode: stat.mode & this.#modeMask, linkCount: stat.nlink };
     } catch (error) {
       if (errorCode(error) === "ENOENT" || errorCode(error) === "ENOTDIR") return undefined;
       throw error;

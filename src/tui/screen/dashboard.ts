@@ -246,7 +246,7 @@ class Dashboard {
         return;
       case "suspend":
         // Signal the whole process group, as the terminal would, so that wrappers such as npx stop too.
-        process.kill(0, "SIGTSTP");
+        if ("SIGTSTP" in constants.signals) process.kill(0, "SIGTSTP");
         return;
       case "repaint":
         this.#terminal.repaint();

@@ -114,3 +114,10 @@ describe("A write to a file that was opened for durable writes", () => {
     assert.equal(await syncsOn("linux"), 0);
   });
 });
+
+describe("NodeFs.stat on Windows", () => {
+  it("reports no access for other users, so that a restart does not warn about the data directory", async () => {
+    assert.notEqual((await new NodeFs("linux").stat("/"))!.mode & 0o077, 0);
+    assert.equal((await new NodeFs("win32").stat("/"))!.mode & 0o077, 0);
+  });
+});
