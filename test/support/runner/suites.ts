@@ -45,6 +45,8 @@ const inParallel = (jobs: number, files: readonly string[]) =>
   mocha("--parallel", `--jobs=${jobs}`, ...files);
 const script = (name: string, args = "") =>
   ["npm", "run", "--silent", name, "--", ...args.split(" ").filter(Boolean)] as const;
+const onNode = (major: string, command: readonly string[]) =>
+  [process.execPath, "--import", "tsx", "test/support/runner/on-node.ts", major, ...command] as const;
 
 export const fastSuites: readonly Suite[] = [
   {
@@ -111,6 +113,15 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/mirror/from-etcd.test.ts")],
     requires: ["etcd"],
   },
+  { name: "Release check", command: script("release:check"), isOneTest: true },
+  ...["22", "24", "26"].flatMap((major) => [
+    {
+      name: `Release check on Node ${major}`,
+      command: onNode(major, script("release:check")),
+      isOneTest: true,
+    },
+    { name: `npm test on Node ${major}`, command: onNode(major, script("test")), isOneTest: true },
+  ]),
   { name: "Tests of the test tools", command: inParallel(2, toolFiles) },
   { name: "Conformance with real clients", command: script("test:conformance") },
   {

@@ -1,0 +1,147 @@
+# Publishes the npm package, the image and the Helm chart for a tag such as v1.2.3. See docs/internals/releasing.md.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions: {}
+
+concurrency: release
+
+jobs:
+  # This job runs the dependencies' code, so it has no permission to publish.
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      # A release uses no caches, because other workflow runs can write to them.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          package-manager-cache: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: test/compatibility/etcd-suites/go.mod
+          cache: false
+      - name: Check that the tag and the changelog match the version
+        run: |
+          version=$(node -p 'require("./package.json").version')
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::The tag is $GITHUB_REF_NAME, but package.json has the version $version."
+            exit 1
+          fi
+          if grep -qiF "## $version (unreleased)" CHANGELOG.md; then
+            echo "::error::CHANGELOG.md still marks $version as unreleased."
+            exit 1
+          fi
+      - run: npm ci --ignore-scripts
+      - run: npm test
+      # npm accepts a provenance statement only if the package names the repository that built it.
+      - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+      - run: npm pack
+      - run: npm run release:check -- metastore-kv-*.tgz
+      - uses: actions/upload-artifact@v4
+        with:
+          name: package
+          path: metastore-kv-*.tgz
+          if-no-files-found: error
+
+  image:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    strategy:
+      matrix:
+        include:
+          - { os: ubuntu-24.04, arch: amd64 }
+          - { os: ubuntu-24.04-arm, arch: arm64 }
+    env:
+      ARCH: ${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Build the image
+        run: >-
+          docker build --file deploy/docker/Dockerfile --tag "metastore:$ARCH"
+          --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+          --label "org.opencontainers.image.revision=$GITHUB_SHA"
+          --label "org.opencontainers.image.version=${GITHUB_REF_NAME#v}" .
+      - name: Check that the image becomes healthy with RocksDB
+        run: |
+          docker run --detach --name member --read-only --env METASTORE_STORAGE=rocksdb "metastore:$ARCH"
+          trap 'docker logs member' EXIT
+          timeout 120 sh -c 'until docker exec member metastore-healthcheck; do sleep 2; done'
+      - run: docker save --output "image-$ARCH.tar" "metastore:$ARCH"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.arch }}
+          path: image-*.tar
+          if-no-files-found: error
+
+  publish-package:
+    needs: [package, image]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    environment: release
+    permissions:
+      id-token: write # Signs the provenance statement, and authenticates to npm as a trusted publisher.
+    steps:
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          registry-url: https://registry.npmjs.org
+          package-manager-cache: false
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - run: npm publish ./metastore-kv-*.tgz --provenance --access public
+        env:
+          # Only the first release needs this token.
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+
+  publish-image-and-chart:
+    needs: [package, image]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    environment: release
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: image-*
+          merge-multiple: true
+      - name: Log in to the container registry
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
+          echo "REGISTRY=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" >> "$GITHUB_ENV"
+      - name: Publish the image
+        run: |
+          image=$REGISTRY/metastore:${GITHUB_REF_NAME#v}
+          for arch in amd64 arm64; do
+            docker load --input "image-$arch.tar"
+            docker tag "metastore:$arch" "$image-$arch"
+            docker push "$image-$arch"
+          done
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+      - name: Publish the chart, with the published image as its default
+        run: |
+          yq --inplace '.image.repository = strenv(REGISTRY) + "/metastore"' deploy/kubernetes/values.yaml
+          helm lint deploy/kubernetes
+          helm package deploy/kubernetes
+          helm push "metastore-${GITHUB_REF_NAME#v}.tgz" "oci://$REGISTRY/charts"
