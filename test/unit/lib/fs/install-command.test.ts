@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { installCommand } from "../../../src/lib/install-command.ts";
+import { installCommand } from "../../../../src/lib/fs/install-command.ts";
 
 const onLinux = (parent: string, ...files: string[]): string =>
   installCommand(["a@1"], {
