@@ -140,7 +140,7 @@ module.exports = {
       severity: "error",
       from: {
         path: "^src/(lib|tls|codec|server)/",
-        pathNot: [`^src/lib/(log-file|fs/(fs|socket-path|${fsInternals}))\\.ts$`],
+        pathNot: [`^src/lib/(log-file|fs/(fs|socket-path|install-command|${fsInternals}))\\.ts$`],
       },
       to: { path: "^(node:)?fs(/promises)?$" },
     },
