@@ -141,7 +141,7 @@ for (const isSecure of [false, true]) {
       return new Map((await client.cluster.memberList()).members.map(({ name, id }) => [name, id]));
     }
 
-    /** Checks that every pod is a voting member, holds all of `keys`, and has never been restarted by the kubelet. */
+    /** Checks that every pod is a voting member, holds all of `keys`, and has not crashed or failed a probe. */
     async function assertIntact(keys?: readonly string[]): Promise<void> {
       await release.available();
       const countBefore = writer.acknowledged.length;
@@ -170,7 +170,9 @@ for (const isSecure of [false, true]) {
           [],
           `${pod.name} has lost writes`,
         );
-        assert.equal(pod.containers.length, 1, `${pod.name} was restarted`);
+        // A joining member exits if another pod has just changed the membership. Its next start tries again.
+        for (const exited of pod.containers.slice(0, -1))
+          assert.match(exited.output, /member count is unequal/, `${pod.name} was restarted`);
       }
       console.log(`      all ${expected.length} acknowledged writes are on ${members.length} members`);
     }
@@ -189,6 +191,7 @@ for (const isSecure of [false, true]) {
     it("installs three members", async () => {
       await release.upgrade();
       await assertIntact();
+      assert.match(await exec(0, "metastore", "cluster", "status", "--once"), /metastore-2/);
       await until(
         "authentication is as configured",
         async () => (await client.auth.status()).isEnabled === isSecure,
