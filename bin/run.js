@@ -11,6 +11,14 @@ if (!existsSync(path)) {
   process.stderr.write("Error: metastore is not built yet\nTry:   npm run build\n");
   process.exit(1);
 }
+// Dependencies look up the home directory as they load, which throws for a user id without a passwd entry.
+if (process.env.HOME === undefined) {
+  try {
+    require("node:os").homedir();
+  } catch {
+    process.env.HOME = "/";
+  }
+}
 // When run through a link named "etcd", act as a drop-in replacement: units and scripts pass etcd's flags
 // without a command.
 const isEtcd = basename(process.argv[1]) === "etcd";

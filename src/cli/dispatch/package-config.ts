@@ -1,7 +1,6 @@
 /** A lightweight replacement for oclif's configuration, used to run a command quickly. */
 
 import { readFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Config, type Interfaces, Plugin } from "@oclif/core";
 
@@ -29,14 +28,13 @@ export async function loadFullConfig(options: PackageOptions, commands: CommandL
       Object.assign((await commands[id.replaceAll(":", " ")]!()).default, { id }),
   }) as Plugin;
   await plugin.load();
-  // Without these variables, oclif reads the user's passwd entry, which a container's user id may not have.
-  // This program uses neither oclif's shell nor its home directory.
-  const missing = Object.entries({ SHELL: "unknown", HOME: tmpdir() }).filter(([name]) => !process.env[name]);
-  for (const [name, value] of missing) process.env[name] = value;
+  // Without SHELL, oclif reads the user's passwd entry, which a container's user id may not have.
+  const isShellUnset = process.env["SHELL"] === undefined;
+  if (isShellUnset) process.env["SHELL"] = "unknown";
   try {
     return await Config.load({ ...options, plugins: new Map([[plugin.name, plugin]]) });
   } finally {
-    for (const [name] of missing) delete process.env[name];
+    if (isShellUnset) delete process.env["SHELL"];
   }
 }
 

@@ -61,7 +61,8 @@ describe("serve", function () {
 
   it("prints its version and help for a user id without a passwd entry", async () => {
     const noEntry = `import os from "node:os";
-      os.userInfo = os.homedir = () => { throw new Error("no passwd entry"); };`;
+      os.userInfo = () => { throw new Error("no passwd entry"); };
+      os.homedir = () => process.env.HOME ?? os.userInfo();`;
     const program = [
       `--import=data:text/javascript,${encodeURIComponent(noEntry)}`,
       join(await buildCli(), "bin/run.js"),
