@@ -6,6 +6,7 @@
 import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import { Command, type Interfaces } from "@oclif/core";
 import type { ConnectOptions, MetaStoreClient, MetaStoreError } from "../client/index.ts";
+import { withConnectionFlags } from "./contexts/forwarding.ts";
 import { normalizeBooleanFlags } from "./dispatch/boolean-flags.ts";
 import { type ExitCode, ExitWith, exitSignals, outputError } from "./errors/exit-codes.ts";
 import { ExplainedError } from "./errors/explained-error.ts";
@@ -71,6 +72,22 @@ export abstract class BaseCommand extends Command {
 
   protected abstract execute(): Promise<void>;
 
+  /** Rethrows an error of `execute()`. Unlike `catch()`, this runs before the command's resources are released. */
+  protected async explain(error: unknown): Promise<never> {
+    throw error;
+  }
+
+  /** Returns the connection flags for the commands that a message suggests, if this command has connected. */
+  protected flagsForHint(_error: unknown): ConnectionFlagValues | undefined {
+    return undefined;
+  }
+
+  /** Returns the message with flags that make the commands in it reach the same cluster as this command. */
+  hintFor(text: string, error?: unknown): string {
+    const flags = this.flagsForHint(error);
+    return flags === undefined ? text : withConnectionFlags(text, flags, process.env);
+  }
+
   /** Releases the command's resources. Called and awaited after success, failure or interruption. */
   protected async dispose(): Promise<void> {}
 
@@ -78,7 +95,7 @@ export abstract class BaseCommand extends Command {
     const { isService } = this.constructor as typeof BaseCommand;
     const isOver = this.#isOver.signal;
     try {
-      this.work = this.execute();
+      this.work = this.execute().catch((error) => this.explain(error));
       if (isService) await this.work;
       else await Promise.race([this.work, this.#stdoutClosed(isOver), this.#signalled(isOver)]);
     } finally {
@@ -163,6 +180,20 @@ export abstract class ConnectedCommand extends BaseCommand {
   };
 
   #connected: Connected | undefined;
+  #flags: ConnectionFlagValues | undefined;
+  /** If true, an error about a compacted revision names the oldest revision that can be read. */
+  protected readsPastRevisions = false;
+
+  protected override flagsForHint(): ConnectionFlagValues | undefined {
+    return this.#flags;
+  }
+
+  protected override async explain(error: unknown): Promise<never> {
+    if (!this.readsPastRevisions || this.#connected === undefined) throw error;
+    if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
+    const { explainCompacted } = await import("./history/points.ts");
+    return explainCompacted(this.#connected.client, error as MetaStoreError);
+  }
 
   /**
    * Creates a client from the connection flags, the environment and the context. The client is closed when the command
@@ -170,6 +201,7 @@ export abstract class ConnectedCommand extends BaseCommand {
    * @throws UsageError if the connection flags are invalid.
    */
   protected async connect(flags: ConnectionFlagValues, extra: ConnectOptions = {}): Promise<Connected> {
+    this.#flags = flags;
     const options = { ...extra, ...(await toConnectOptions(flags, process.env, readInput)) };
     const library = await import("../client/index.ts");
     const client = library.connect(options);

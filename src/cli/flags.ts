@@ -181,19 +181,24 @@ export async function toConnectOptionsFor(
   readInput: ReadInput,
   unattended?: AbortSignal,
 ): Promise<CliConnectOptions> {
+  const own = await flagsForCluster(cluster, flags, environment);
+  const variables = own.context === null ? environment : withoutClusterVariables(environment);
+  return toConnectOptions(own, variables, readInput, unattended);
+}
+
+/** Returns the connection flags that select `cluster`, as {@link toConnectOptionsFor} interprets it. */
+export async function flagsForCluster(
+  cluster: string,
+  flags: ConnectionFlagValues,
+  environment: Environment,
+): Promise<ConnectionFlagValues> {
   const { config, timeout, "force-write": isForced } = flags;
-  const own = { config, timeout, "force-write": isForced };
   const isContext =
     isContextName(cluster) &&
     (!cluster.includes(".") || (await loadContexts(config, environment)).contexts.has(cluster));
   return isContext
-    ? toConnectOptions(
-        { ...own, context: cluster },
-        withoutClusterVariables(environment),
-        readInput,
-        unattended,
-      )
-    : toConnectOptions({ ...flags, context: null, endpoints: [cluster] }, environment, readInput, unattended);
+    ? { config, timeout, "force-write": isForced, context: cluster }
+    : { ...flags, context: null, endpoints: [cluster] };
 }
 
 /**

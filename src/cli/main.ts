@@ -1,6 +1,7 @@
 /** The CLI's entry point: finds and runs a command, reports any error, and flushes the output. */
 
 import { UsageError } from "../lib/errors.ts";
+import type { BaseCommand } from "./base-command.ts";
 import { type CommandTable, findCommand, hasHelpFlag } from "./dispatch/command-table.ts";
 import { PackageConfig, type PackageOptions } from "./dispatch/package-config.ts";
 import { commandFirst } from "./dispatch/reorder-args.ts";
@@ -61,12 +62,14 @@ async function runLine(
 ): Promise<number> {
   let code: number = exitCode.ok;
   let argv: readonly string[] = [];
+  let command: BaseCommand | undefined;
   try {
     argv = commandFirst(given);
     assertUtf8Args(argv);
-    await runCommand(argv, options, commands);
+    command = await loadCommand(argv, options, commands);
+    await command?.start();
   } catch (error) {
-    code = report(error, argv);
+    code = report(error, argv, command);
   }
   await Promise.all([flushed(process.stdout), flushed(process.stderr)]);
   const lost = code === exitCode.ok ? stdoutError() : undefined;
@@ -95,24 +98,26 @@ function assertUtf8Args(argv: readonly string[]): void {
   );
 }
 
-async function runCommand(
+/** Returns the command to run, or undefined if the arguments only requested help or the version. */
+async function loadCommand(
   argv: readonly string[],
   options: PackageOptions,
   commands: CommandTable,
-): Promise<void> {
+): Promise<BaseCommand | undefined> {
   const named = hasHelpFlag(argv) ? undefined : findCommand(commands, argv);
   const found = named ?? (await handleTopLevelArgs(argv, options, commands));
-  if (found === undefined) return;
+  if (found === undefined) return undefined;
   const { default: Command } = await found.load();
   const config = new PackageConfig(options, commands, (words) => runLine(words, options, commands));
-  await new Command(found.argv, config).start();
+  return new Command(found.argv, config);
 }
 
-function report(error: unknown, argv: readonly string[]): number {
+function report(error: unknown, argv: readonly string[], command?: BaseCommand): number {
   if (error instanceof ExitWith) return error.exitCode;
   const helpExit = exitOfHelp(error);
   if (helpExit !== undefined) return helpExit;
-  const errorReport = toErrorReport(error);
+  const plain = toErrorReport(error);
+  const errorReport = { ...plain, hint: plain.hint && (command?.hintFor(plain.hint, error) ?? plain.hint) };
   const format = formatOf(argv, process.stdout.isTTY === true, process.env);
   const isJson = format === "json" || format === "jsonl";
   process.stderr.write(isJson ? `${toErrorJson(errorReport)}\n` : formatErrorReport(errorReport));

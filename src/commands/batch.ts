@@ -1,6 +1,8 @@
 /** Implements `metastore batch`, which reads commands from stdin and runs them in one process. */
 
 import { Flags } from "@oclif/core";
+import { childEnvironment } from "../cli/contexts/forwarding.ts";
+import { connectionFlags } from "../cli/flags.ts";
 import {
   BaseCommand,
   ExitWith,
@@ -16,12 +18,13 @@ export default class Batch extends BaseCommand {
   static override description =
     `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
 
-The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going (exit code 2). Set the servers for all commands with METASTORE_ENDPOINTS, and their output format with --output.`;
+The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going (exit code 2). Set the servers for all commands with --context or METASTORE_ENDPOINTS, and their output format with --output.`;
   static override examples = [
     "printf 'put a 1\\nput b 2\\n' | <%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --keep-going < commands.txt",
   ];
   static override flags = {
+    context: connectionFlags.context,
     "keep-going": Flags.boolean({ char: "k", description: "Continue after a command fails." }),
   };
 
@@ -32,6 +35,9 @@ The batch stops at the first command that fails and exits with that command's ex
     const { flags } = await this.parse(Batch);
     const out = this.outputFor(flags);
     const { runLine } = this.config as PackageConfig;
+    const environment = childEnvironment(flags, process.env);
+    for (const name of Object.keys(process.env)) if (!(name in environment)) delete process.env[name];
+    Object.assign(process.env, environment);
     // Every command in the batch reads its format from METASTORE_OUTPUT, unless its line has an output flag.
     process.env["METASTORE_OUTPUT"] = out.isYaml ? "yaml" : out.format;
     let firstFailure = 0;

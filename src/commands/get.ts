@@ -140,7 +140,8 @@ function toSort(text: string): NonNullable<RangeOptions["sort"]> {
 
 async function printJson(out: Output, result: RangeResult, isKeysOnly: boolean): Promise<void> {
   if (out.format === "jsonl") {
-    for (const kv of result.kvs) await out.json(toPutRecord(kv, { isKeysOnly }));
+    for (const kv of result.kvs)
+      await out.json(toPutRecord(kv, { isKeysOnly, hasMore: result.more || kv !== result.kvs.at(-1) }));
     return;
   }
   await out.json({

@@ -1,6 +1,7 @@
 /** Implements `metastore watch`, which prints changes to a key or a range of keys, and can run a command for them. */
 
 import { Args, Flags, type Interfaces } from "@oclif/core";
+import { childEnvironment } from "../cli/contexts/forwarding.ts";
 import {
   CommandError,
   type Connected,
@@ -86,7 +87,7 @@ A failed run is reported, and the watch continues. With --once or --until-rev, t
     const out = this.outputFor(flags);
     const debounceMs = parseDebounce(flags.debounce);
     if (command !== undefined) {
-      this.#runner = new ChangeRunner(command, debounceMs, out);
+      this.#runner = new ChangeRunner(command, childEnvironment(flags, process.env), debounceMs, out);
       await this.#runner.finishAfter(this.#watch(args, flags, out));
     } else if (debounceMs === undefined) await this.#watch(args, flags, out);
     else

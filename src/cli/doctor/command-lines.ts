@@ -3,6 +3,7 @@
 import { dirname } from "node:path";
 import { type Environment, environmentSetting } from "../../lib/settings.ts";
 import { shellWord } from "../cluster/join-instructions.ts";
+import { flagWords } from "../contexts/forwarding.ts";
 import { selectContext } from "../contexts/selection.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
 import { programName } from "../program-name.ts";
@@ -45,21 +46,4 @@ export async function commandLines(
       local([...words, ...flagWords({ ...given, ...(changes?.endpoints && credentials), ...changes })]),
     caDirectory: caPath === undefined ? undefined : dirname(caPath),
   };
-}
-
-function flagWords(flags: ConnectionFlagValues): string[] {
-  const { context, config, cacert, cert, key, timeout } = flags;
-  const values = {
-    ...{ context, config, endpoints: flags.endpoints?.join(","), cacert, cert, key },
-    user: flags.user?.split(":")[0],
-    // `doctor` has consumed stdin, and the suggested command would wait for it without a prompt.
-    "password-file": flags["password-file"] === "-" ? undefined : flags["password-file"],
-    timeout,
-  };
-  const skipVerify = flags["insecure-skip-tls-verify"];
-  return [
-    ...Object.entries(values).flatMap(([name, value]) => (value ? [`--${name}`, value] : [])),
-    ...(skipVerify === undefined ? [] : [`--${skipVerify ? "" : "no-"}insecure-skip-tls-verify`]),
-    ...(flags["force-write"] ? ["--force-write"] : []),
-  ];
 }

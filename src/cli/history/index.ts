@@ -8,6 +8,7 @@ export {
   parseRevisionRange,
   parseSince,
   parseTime,
+  revisionSince,
 } from "./points.ts";
 export { Rollback, stepsPerTxnDefault } from "./rollback.ts";
 export { previewRollback, runRollback } from "./rollback-report.ts";

@@ -57,6 +57,18 @@ export async function currentRevision(store: Namespace, target: KeyTarget): Prom
   return (await store.kv.range(target, { countOnly: true })).header.revision;
 }
 
+/** Returns the revision at `time`, or 1 if the store has its whole history and was first written after that time. */
+export function revisionSince(store: Namespace, target: KeyTarget, time: Date): Promise<number> {
+  return store.revisionAt(time).catch(async (error: TimeCompactedError) => {
+    if (error.name !== "TimeCompactedError" || error.oldestRevision > 1) throw error;
+    if ((await currentRevision(store, target)) === 1) return 1;
+    // The first write has no time if it was made before the cluster recorded times. It may then be older.
+    const [firstWrite] = await store.commitTimes([2]);
+    if (firstWrite === undefined) throw error;
+    return 1;
+  });
+}
+
 /** Throws `error`. If the error is about a compacted state, adds the oldest revision and time that can be read. */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
   if (error.etcdCode !== "compacted") throw error;

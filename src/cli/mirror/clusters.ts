@@ -61,6 +61,10 @@ export async function assertDistinct({ source, destination, range }: Clusters): 
   if (isSame) throw new UsageError("--from and --to are the same cluster", "specify two different clusters");
 }
 
+interface Observer {
+  noteChange(kv: KeyValue): void;
+}
+
 /** Compares the clusters by merging two listings, each at one revision. It holds one page of each in memory. */
 export class Comparison {
   /** The revision at which the source was read. */
@@ -70,8 +74,11 @@ export class Comparison {
   leased = 0;
   readonly #clusters: Clusters;
   readonly #onProgress: (done: number, total: number) => void;
+  readonly #observer: Observer | undefined;
 
-  constructor(clusters: Clusters, onProgress: (done: number, total: number) => void) {
+  /** @param observer - Receives each pair of the source, including those that are left out. */
+  constructor(clusters: Clusters, onProgress: (done: number, total: number) => void, observer?: Observer) {
+    this.#observer = observer;
     this.#clusters = clusters;
     this.#onProgress = onProgress;
   }
@@ -103,6 +110,7 @@ export class Comparison {
     for await (const { kvs, revision, count } of source.list(range).pages()) {
       this.revision = revision;
       for (const kv of kvs) {
+        this.#observer?.noteChange(kv);
         if (kv.lease !== 0n) this.leased++;
         if (mirrored(this.#clusters, kv)) yield kv;
       }

@@ -5,7 +5,8 @@ import type { Watcher } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { BATCH_BYTES } from "../transfer/batches.ts";
-import { type Clusters, mirrored, readHeader } from "./clusters.ts";
+import { type Clusters, mirrored } from "./clusters.ts";
+import type { Continuity } from "./continuity.ts";
 import { sizeBytesOf, type Write, type Writer } from "./writer.ts";
 
 const REPORT_INTERVAL_MS = 1_000;
@@ -33,9 +34,14 @@ export class Interruption extends CommandError {
   }
 }
 
-interface Context {
+/** The parts of a mirror that outlast an interruption. */
+export interface Mirror {
   readonly clusters: Clusters;
+  readonly continuity: Continuity;
   readonly writer: Writer;
+}
+
+interface Context extends Mirror {
   /** The watch on the source, which ends when `attempt` is aborted. */
   readonly watcher: Watcher;
   readonly attempt: AbortController;
@@ -54,7 +60,7 @@ interface Revision {
  * and only when no write is in flight.
  */
 export async function applyChanges(context: Context, after: number): Promise<never> {
-  const { clusters, watcher, attempt } = context;
+  const { clusters, continuity, watcher, attempt } = context;
   const queue = new RevisionQueue(context, after);
   // The loop below receives the events that precede a progress notification a few microtasks after it is emitted.
   watcher.on("progress", (revision) => setImmediate(() => queue.add({ revision, writes: [] })));
@@ -64,6 +70,7 @@ export async function applyChanges(context: Context, after: number): Promise<nev
       if (attempt.signal.aborted) break;
       const { revision } = events[0]!;
       if (revision <= after) continue;
+      for (const { kv } of events) continuity.noteChange(kv);
       const writes = events.map(({ type, kv }) => ({
         key: kv.key,
         wanted: type === "put" ? mirrored(clusters, kv) : undefined,
@@ -130,7 +137,7 @@ class RevisionQueue {
  * that revision is applied, the destination is at least as recent as the start of the read.
  */
 async function reportLag(context: Context, queue: RevisionQueue): Promise<void> {
-  const { clusters, watcher, attempt, listedAtMs, onEvent } = context;
+  const { continuity, watcher, attempt, listedAtMs, onEvent } = context;
   const { signal } = attempt;
   // The read whose revision the destination has to reach next, and the time up to which the destination has all changes.
   let pending: { readonly revision: number; readonly sentAtMs: number } | undefined;
@@ -138,10 +145,7 @@ async function reportLag(context: Context, queue: RevisionQueue): Promise<void> 
   for (;;) {
     const sentAtMs = performance.now();
     const remainingMs = () => sentAtMs + REPORT_INTERVAL_MS - performance.now();
-    const known = queue.applied;
-    const { revision } = await readHeader(clusters.source, clusters.range);
-    if (revision < known)
-      throw new Interruption(`the source went back from revision ${known} to ${revision}`);
+    const revision = await continuity.readRevision("source");
     // If only keys outside the prefix have changed, the watch has no event that shows its progress.
     if (queue.applied < revision) watcher.requestProgress();
     while (queue.applied < revision && remainingMs() > 0)

@@ -1,7 +1,7 @@
 /**
  * Runs a mirror, which stores no state. It compares both clusters, writes what differs, and then applies the
  * source's changes from a watch. After any interruption it compares again instead of resuming the watch, because
- * the source may have been compacted or restored in the meantime.
+ * the source may have been compacted in the meantime. It stops if either cluster was replaced or restored.
  *
  * The client's `follow()` is not used, because it neither marks the end of a transaction nor reports progress.
  */
@@ -9,9 +9,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MetaStoreError } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
+import { countText } from "../output/pluralize.ts";
 import { BATCH_BYTES } from "../transfer/batches.ts";
-import { type Clusters, Comparison, type Difference, readHeader } from "./clusters.ts";
-import { applyChanges, Interruption, type LiveEvent } from "./live.ts";
+import { type Clusters, Comparison, type Difference } from "./clusters.ts";
+import { Continuity, discontinuityError } from "./continuity.ts";
+import { applyChanges, Interruption, type LiveEvent, type Mirror } from "./live.ts";
 import { sizeBytesOf, type Write, Writer } from "./writer.ts";
 
 const RETRY_DELAY_MS = 1_000;
@@ -52,27 +54,33 @@ export interface MirrorOptions {
 
 /**
  * Mirrors until the signal is aborted. Temporary failures are reported as events and retried, unless `once` is set.
- * @throws CommandError if another client writes to the destination, and MetaStoreError for a permanent failure.
+ * @throws CommandError if another client writes to the destination, or if a cluster was replaced or restored.
+ * @throws MetaStoreError for a permanent failure.
  */
 export async function runMirror(clusters: Clusters, options: MirrorOptions): Promise<void> {
   const { destination, range } = clusters;
   const stopped = new AbortController();
   const signal = AbortSignal.any([options.signal, stopped.signal]);
-  const { revision } = await readHeader(destination, range);
-  const writer = new Writer(clusters, revision);
+  const continuity = new Continuity(clusters);
+  await continuity.readRevision("source");
+  const revision = await continuity.readRevision("destination");
+  const writer = new Writer(clusters, continuity, revision);
+  const mirror = { clusters, continuity, writer };
   let attempt = new AbortController();
   signal.addEventListener("abort", () => attempt.abort(signal.reason));
   const onLateWrite = () =>
     attempt.abort(new Interruption("the destination applied a write whose outcome was unknown"));
-  writer
-    .guard(destination.watch(range, { startRevision: revision + 1, signal }), onLateWrite)
-    .catch((error) => stopped.abort(error));
+  const watcher = destination.watch(range, { startRevision: revision + 1, signal });
+  watcher.on("disconnected", ({ message }) =>
+    attempt.abort(new Interruption(`the watch on the destination was disconnected: ${message}`)),
+  );
+  writer.guard(watcher, onLateWrite).catch((error) => stopped.abort(error));
   try {
-    if (options.confirm) await confirmOverwrites(clusters, options);
+    if (options.confirm) await confirmOverwrites(mirror, options);
     while (!signal.aborted) {
       attempt = new AbortController();
       try {
-        return await mirrorUntilInterrupted(clusters, writer, attempt, options);
+        return await mirrorUntilInterrupted(mirror, attempt, options);
       } catch (error) {
         if (signal.aborted) break;
         if (options.once || !isTemporary(error)) throw error;
@@ -80,7 +88,10 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
         await sleep(RETRY_DELAY_MS, undefined, { signal }).catch(() => undefined);
       }
     }
-    if (!options.signal.aborted) throw stopped.signal.reason;
+    if (options.signal.aborted) return;
+    // The watch also fails if the destination was replaced, but its error does not say which cluster that is.
+    if (stopped.signal.reason instanceof MetaStoreError) await continuity.readRevision("destination");
+    throw stopped.signal.reason;
   } finally {
     stopped.abort();
   }
@@ -93,10 +104,13 @@ function isTemporary(error: unknown): boolean {
   return error.retryable || isHistoryLost || codes.includes(error.code);
 }
 
-async function confirmOverwrites(clusters: Clusters, { confirm, onProgress }: MirrorOptions): Promise<void> {
+async function confirmOverwrites(
+  { clusters, continuity }: Mirror,
+  { confirm, onProgress }: MirrorOptions,
+): Promise<void> {
   if ((await clusters.destination.kv.range(clusters.range, { countOnly: true })).count === 0) return;
   const overwrites: Overwrites = { changed: 0, extra: 0, examples: [] };
-  for await (const { type, key } of new Comparison(clusters, onProgress).differences()) {
+  for await (const { type, key } of new Comparison(clusters, onProgress, continuity).differences()) {
     if (type === "missing") continue;
     overwrites[type]++;
     if (overwrites.examples.length < EXAMPLES_MAX) overwrites.examples.push({ type, key });
@@ -104,13 +118,19 @@ async function confirmOverwrites(clusters: Clusters, { confirm, onProgress }: Mi
   if (overwrites.examples.length > 0) await confirm?.(overwrites);
 }
 
+async function rejectOverwrites({ changed, extra }: Overwrites): Promise<void> {
+  throw discontinuityError(
+    `it would overwrite or delete ${countText(changed + extra, "key")}, and a compaction prevents it from checking that the source still has the history that it copied`,
+  );
+}
+
 /** Copies the differences and then, unless `once` is set, applies changes until it throws the reason to stop. */
 async function mirrorUntilInterrupted(
-  clusters: Clusters,
-  writer: Writer,
+  mirror: Mirror,
   attempt: AbortController,
   options: MirrorOptions,
 ): Promise<void> {
+  const { clusters, continuity } = mirror;
   const { signal } = attempt;
   // The watch starts before the listing, so that a restore between two pages is noticed as a lost connection.
   const watcher = clusters.source.watch(clusters.range, { signal });
@@ -120,13 +140,12 @@ async function mirrorUntilInterrupted(
   );
   try {
     await watcher.created;
+    if (!(await continuity.check()))
+      await confirmOverwrites(mirror, { ...options, confirm: rejectOverwrites });
     const listedAtMs = performance.now();
-    const revision = await copyDifferences(clusters, writer, signal, options);
+    const revision = await copyDifferences(mirror, signal, options);
     if (options.once) return;
-    await applyChanges(
-      { clusters, writer, watcher, attempt, listedAtMs, onEvent: options.onEvent },
-      revision,
-    );
+    await applyChanges({ ...mirror, watcher, attempt, listedAtMs, onEvent: options.onEvent }, revision);
   } catch (error) {
     throw signal.aborted ? signal.reason : error;
   } finally {
@@ -136,12 +155,11 @@ async function mirrorUntilInterrupted(
 
 /** Makes the destination equal to the source at one revision, and returns that revision. */
 async function copyDifferences(
-  clusters: Clusters,
-  writer: Writer,
+  { clusters, continuity, writer }: Mirror,
   signal: AbortSignal,
   { onProgress, onEvent }: MirrorOptions,
 ): Promise<number> {
-  const comparison = new Comparison(clusters, onProgress);
+  const comparison = new Comparison(clusters, onProgress, continuity);
   const counts = { missing: 0, changed: 0, extra: 0 };
   const writes: Write[] = [];
   let bytes = 0;

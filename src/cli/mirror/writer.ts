@@ -10,6 +10,7 @@ import { ExplainedError } from "../errors/explained-error.ts";
 import { inBatches } from "../transfer/batches.ts";
 import { quoted } from "../transfer/formats/entry.ts";
 import type { Clusters } from "./clusters.ts";
+import type { Continuity } from "./continuity.ts";
 
 /** A put of `wanted`, or a deletion if `wanted` is undefined. */
 export interface Write {
@@ -28,6 +29,7 @@ export function sizeBytesOf({ key, wanted }: Write): number {
 /** Sends one transaction at a time. The caller must wait for each call before it makes the next. */
 export class Writer {
   readonly #clusters: Clusters;
+  readonly #continuity: Continuity;
   /** Revisions of this writer's transactions that the watch has not reported yet. */
   readonly #ownRevisions = new Set<number>();
   /** The transactions whose outcome is unknown. The destination may still apply them. */
@@ -37,7 +39,8 @@ export class Writer {
   #knownRevision: number;
 
   /** @param revision - The revision of the destination before the first write. */
-  constructor(clusters: Clusters, revision: number) {
+  constructor(clusters: Clusters, continuity: Continuity, revision: number) {
+    this.#continuity = continuity;
     this.#clusters = clusters;
     this.#knownRevision = revision;
   }
@@ -110,10 +113,12 @@ export class Writer {
     signal.throwIfAborted();
     if (writes.length === 0) return;
     const operations = writes.map(({ key, wanted }) => (wanted ? op.put(key, wanted.value) : op.delete(key)));
-    const transaction = this.#clusters.destination.txn();
+    // The signal prevents a transaction that waits for a connection from reaching a replaced destination.
+    const transaction = this.#clusters.destination.txn({ signal });
     for (const operation of operations) transaction.do(operation);
     const committed = transaction.commit().then(
       ({ header, responses }) => {
+        this.#continuity.noteRevision("destination", header.revision);
         // Deleting keys that do not exist creates no revision.
         if (responses.every((each) => each.kind === "delete" && each.deleted === 0)) return;
         this.#ownRevisions.add(header.revision);

@@ -10,10 +10,10 @@ export function toHexId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/** Converts a key-value pair to the record that both `get` and `watch` print. */
+/** Converts a key-value pair to the record that both `get` and `watch` print. `hasMore` says that the range continues. */
 export function toPutRecord(
   kv: Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision" | "version" | "lease">,
-  fields: { readonly isKeysOnly?: boolean } = {},
+  fields: { readonly isKeysOnly?: boolean; readonly hasMore?: boolean } = {},
 ): JsonRecord {
   return {
     type: "put",
@@ -24,6 +24,7 @@ export function toPutRecord(
     version: kv.version,
     // The server usually omits the lease from a keys-only response.
     ...(fields.isKeysOnly ? {} : { lease: toHexId(kv.lease) }),
+    ...(fields.hasMore ? { more: true } : {}),
   };
 }
 

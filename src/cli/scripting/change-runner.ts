@@ -17,6 +17,7 @@ export function parseDebounce(text: string | undefined): number | undefined {
 /** Runs a command for each change or, with a debounce time, for the last change of each burst. */
 export class ChangeRunner {
   readonly #command: CommandLine;
+  readonly #environment: NodeJS.ProcessEnv;
   readonly #debounceMs: number | undefined;
   readonly #out: Output;
   /** Rejected if a debounced run cannot be started. */
@@ -30,7 +31,13 @@ export class ChangeRunner {
   #failedExitCode: number | undefined;
   #isStopped = false;
 
-  constructor(command: CommandLine, debounceMs: number | undefined, out: Output) {
+  constructor(
+    command: CommandLine,
+    environment: NodeJS.ProcessEnv,
+    debounceMs: number | undefined,
+    out: Output,
+  ) {
+    this.#environment = environment;
     this.#command = command;
     this.#debounceMs = debounceMs;
     this.#out = out;
@@ -95,7 +102,7 @@ export class ChangeRunner {
 
   #start(change: Change, hasData: boolean): Promise<CommandExit> {
     this.#job = new Job();
-    const env = { ...process.env, ...changeVariables(change, hasData) };
+    const env = { ...this.#environment, ...changeVariables(change, hasData) };
     return this.#job.run(this.#command, env, change.kv.value);
   }
 }

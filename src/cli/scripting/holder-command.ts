@@ -7,6 +7,7 @@ import type { Lock, LockOptions, MetaStoreClient } from "../../client/index.ts";
 import { UsageError } from "../../lib/errors.ts";
 import { formatDuration, parseDuration } from "../../lib/settings.ts";
 import { ConnectedCommand } from "../base-command.ts";
+import { childEnvironment } from "../contexts/forwarding.ts";
 import { CommandError, ExitWith, exitCode, exitSignals } from "../errors/exit-codes.ts";
 import type { ConnectionFlagValues, OutputFlagValues } from "../flags.ts";
 import { exitWithSignal } from "../main.ts";
@@ -63,6 +64,8 @@ export abstract class HolderCommand extends ConnectedCommand {
     const ttlMs = parseTtlMs(flags.ttl ?? "10s");
     const limit = flags.wait === undefined ? {} : { waitMs: parseDuration(flags.wait) };
     const { client } = await this.connect(flags);
+    // A contender waits through outages, so this read reports a cluster that is unreachable from the start.
+    await client.ready();
     const signal = this.#takeOverSignals();
     const options = { ttl: ttlMs / 1_000, marginMs: ttlMs * ttlLeftAt.sigterm, signal, ...limit };
     const guarded = holding.command && { command: holding.command, watchdog: new Watchdog() };
@@ -72,7 +75,13 @@ export abstract class HolderCommand extends ConnectedCommand {
       await guarded?.watchdog.ready;
       signal.throwIfAborted();
       if (guarded === undefined) return await holdUntilSignal(lock, holding, signal, out);
-      const exit = await runLocked({ lock, ttlMs, out, ...guarded });
+      const exit = await runLocked({
+        lock,
+        ttlMs,
+        out,
+        environment: childEnvironment(flags, process.env),
+        ...guarded,
+      });
       // A shell stops a script or a loop on Ctrl-C only if the running program dies of SIGINT.
       if (exit.signal === "SIGINT") process.once("exit", () => exitWithSignal("SIGINT"));
       if (exit.code !== 0) throw new ExitWith(exit.code);

@@ -32,6 +32,7 @@ export interface LockedRun {
   readonly lock: Lock;
   readonly ttlMs: number;
   readonly command: CommandLine;
+  readonly environment: NodeJS.ProcessEnv;
   readonly watchdog: Watchdog;
   readonly out: Output;
 }
@@ -41,7 +42,14 @@ export interface LockedRun {
  * @throws CommandError if the command cannot be started, if the lock is lost (code LOCK_LOST), or if a process
  *   cannot be terminated (code STILL_RUNNING).
  */
-export async function runLocked({ lock, ttlMs, command, watchdog, out }: LockedRun): Promise<CommandExit> {
+export async function runLocked({
+  lock,
+  ttlMs,
+  command,
+  environment,
+  watchdog,
+  out,
+}: LockedRun): Promise<CommandExit> {
   const job = new Job();
   let isTerminating = false;
   let isOver = false;
@@ -67,7 +75,7 @@ export async function runLocked({ lock, ttlMs, command, watchdog, out }: LockedR
     watchdog.report(report());
     // If the CLI itself reads a pipe or a file on stdin, as in a batch, the command must not consume that input.
     const input = openedStdin() === undefined || isatty(0) ? undefined : Buffer.alloc(0);
-    const exit = job.run(command, { ...process.env, ...lockVariables(lock) }, input);
+    const exit = job.run(command, { ...environment, ...lockVariables(lock) }, input);
     watchdog.report(report());
     await Promise.race([exit, lost]);
     const wasLost = lock.signal.aborted;

@@ -12,7 +12,10 @@ import { loadFormat, type TextFormat } from "./formats/index.ts";
 /** The output is written in chunks of about this many characters. */
 const CHUNK_LENGTH = 65_536;
 
-/** The last line of a failed export. Its unclosed quote is a syntax error in every format. */
+/**
+ * The last line of a failed export. Its unclosed quote is a syntax error in every format. Without it, an export that
+ * fails before its first write would look like that of an empty range.
+ */
 const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
 
 /** The keys to export and how to write them. */
@@ -56,22 +59,17 @@ export async function exportToFile(path: string, source: Export): Promise<void> 
   }
 }
 
-/**
- * Yields the text of the export. Every chunk but the last ends with the first character of the next entry, so the
- * output of a process that is killed between two writes is a syntax error too.
- */
+/** Yields the text of the export. Each entry is held back until it is known whether it is the last. */
 async function* chunksOf({ kvs, prefix, format: name }: Export): AsyncGenerator<string> {
   const format = await loadFormat(name);
-  let chunk: string | undefined;
+  let chunk = format.opening;
+  let held: KeyValue | undefined;
   for await (const kv of kvs) {
-    const text = format.write(kv, prefix);
-    if (chunk === undefined) chunk = format.opening + text;
-    else if (chunk.length < CHUNK_LENGTH) chunk += format.separator + text;
-    else {
-      const [first = ""] = text;
-      yield chunk + format.separator + first;
-      chunk = text.slice(first.length);
-    }
+    if (held !== undefined) chunk += format.write(held, prefix, false) + format.separator;
+    held = kv;
+    if (chunk.length < CHUNK_LENGTH) continue;
+    yield chunk;
+    chunk = "";
   }
-  yield chunk === undefined ? format.empty : chunk + format.closing;
+  yield held === undefined ? format.empty : chunk + format.write(held, prefix, true) + format.closing;
 }

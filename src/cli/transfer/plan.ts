@@ -19,6 +19,8 @@ export type Store = Pick<Connected, "client" | "library">;
 export interface PlanOptions {
   /** Deletes the keys under the input's prefix that the input does not have. */
   readonly prunes: boolean;
+  /** Accepts an input that lacks its end, unless `prunes` is set. */
+  readonly acceptsPartial?: boolean;
   readonly leases: (typeof leaseModes)[number];
   /** Records the current value of each changed key, for a diff. */
   readonly recordsBefore: boolean;
@@ -50,12 +52,18 @@ export interface Plan {
 
 /**
  * Makes the plan. This only reads from the store.
- * @throws UsageError if the input has conflicting duplicates, names a missing lease, or is unfit for pruning.
+ * @throws UsageError if the input has conflicting duplicates, names a missing lease, is partial, or is unfit for pruning.
  */
 export async function makePlan(store: Store, input: SortedInput, options: PlanOptions): Promise<Plan> {
-  if (options.prunes && (input.count === 0 || input.isPartial)) {
+  if (input.isPartial && (options.prunes || !options.acceptsPartial)) {
     throw new UsageError(
-      `cannot prune, because the input ${input.isPartial ? "holds only a part of its range" : "has no keys"}`,
+      "the input holds only a part of its range: it promises more keys, and then ends",
+      "check that the command that produced the input succeeded; if you filtered or limited it on purpose, use --partial without --prune; nothing was written",
+    );
+  }
+  if (options.prunes && input.count === 0) {
+    throw new UsageError(
+      "cannot prune, because the input has no keys",
       "check the command that produced the input; to delete all keys under a prefix, use del --prefix",
     );
   }

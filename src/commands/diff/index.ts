@@ -8,6 +8,7 @@ import {
   explainCompacted,
   parseRevisionRange,
   parseSince,
+  revisionSince,
 } from "../../cli/history/index.ts";
 import { ConnectedCommand, type Output, toLine } from "../../cli/index.ts";
 import { ListPrinter } from "../../cli/output/list-printer.ts";
@@ -57,7 +58,7 @@ export default class Diff extends ConnectedCommand {
     const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const target = library.prefix(args.prefix ?? "");
     try {
-      const from = typeof start === "number" ? start : await client.revisionAt(start);
+      const from = typeof start === "number" ? start : await revisionSince(client, target, start);
       const to = range?.to ?? (await currentRevision(client, target));
       await printDiff(client, target, out, { from, to, isKeysOnly: flags.keys });
     } catch (error) {

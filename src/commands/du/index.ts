@@ -24,6 +24,8 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
     rev: wholeNumberFlag("Measure the keys as they were at this revision.", "<revision>"),
   };
 
+  protected override readsPastRevisions = true;
+
   protected override async execute(): Promise<void> {
     this.exitsOnBrokenPipe = true;
     const { args, flags } = await this.parse(Du);

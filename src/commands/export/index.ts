@@ -17,7 +17,7 @@ export default class Export extends ConnectedCommand {
   static override description =
     `The default format, jsonl, has one record per key and can represent any bytes. json and yaml map each key to its value. env and --dir name each key by its part after the prefix. The export fails if its format cannot represent a key or value.
 
-If the export fails, stdout ends with a syntax error, --file is left unchanged, and --dir contains a file named %incomplete. An export has no history, leases or users; for a backup, use snapshot save.`;
+If the export fails, stdout ends with a syntax error, --file is left unchanged, and --dir contains a file named %incomplete. Import also detects an export that was cut off. An export has no history, leases or users; for a backup, use snapshot save.`;
   static override examples = [
     "<%= config.bin %> <%= command.id %> --prefix /config/ > config.jsonl",
     "<%= config.bin %> <%= command.id %> --prefix /config/ --file config.yaml",
@@ -40,12 +40,15 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
       helpValue: "<file>",
     }),
     dir: Flags.string({
-      description: "Write one file per key into this new or empty directory.",
+      description:
+        "Write one file per key into this new or empty directory. --prefix must be empty or end with a slash.",
       helpValue: "<directory>",
       exclusive: ["file", "format"],
     }),
     rev: wholeNumberFlag("Export the keys as they were at this revision.", "<revision>"),
   };
+
+  protected override readsPastRevisions = true;
 
   protected override async execute(): Promise<void> {
     const { flags } = await this.parse(Export);

@@ -48,7 +48,8 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
       description: "Format of the input. Default: recognized from the file's extension and content.",
     })(),
     dir: Flags.string({
-      description: "Read one key from each file under this directory. Symbolic links are rejected.",
+      description:
+        "Read one key from each file under this directory. --prefix must be empty or end with a slash. .git is skipped, and symbolic links are rejected.",
       helpValue: "<directory>",
       exclusive: ["format"],
     }),
@@ -58,6 +59,10 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
       helpValue: "<prefix>",
     }),
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),
+    partial: Flags.boolean({
+      description: "Accept an input that lacks its end, such as an export that was filtered with grep.",
+      exclusive: ["prune", "dir"],
+    }),
     leases: Flags.option({
       options: leaseModes,
       default: "ignore" as const,
@@ -92,7 +97,12 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     });
     const plan = await withProgress(out, "comparing", (progress) => {
       progress.total = input.count;
-      const options = { prunes: flags.prune, leases: flags.leases, recordsBefore: flags["dry-run"] };
+      const options = {
+        prunes: flags.prune,
+        acceptsPartial: flags.partial,
+        leases: flags.leases,
+        recordsBefore: flags["dry-run"],
+      };
       return makePlan(connected, input, { ...options, onProgress: (count) => progress.advance(count) });
     });
     if (plan.leasesDropped > 0 && !out.isJson) {

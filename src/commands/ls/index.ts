@@ -21,6 +21,8 @@ export default class Ls extends ConnectedCommand {
     rev: wholeNumberFlag("List the keys as they were at this revision.", "<revision>"),
   };
 
+  protected override readsPastRevisions = true;
+
   protected override async execute(): Promise<void> {
     this.exitsOnBrokenPipe = true;
     const { args, flags } = await this.parse(Ls);

@@ -69,7 +69,7 @@ Start the new member with an empty data directory while this command is waiting.
     if (old !== undefined) {
       const rest = `metastore member add ${shellWord(name)} --peer-urls ${shellWord(peerUrls.join(","))} --learner`;
       const notice = `removed ${memberLabel(old)}; if this command is interrupted, run it again. If the second run cannot find ${args.member}, add the new member with: ${rest}`;
-      out.notice(withProgramName(notice));
+      out.notice(withProgramName(this.hintFor(notice)));
     }
     const added =
       existingLearner === undefined
@@ -90,7 +90,9 @@ Start the new member with an empty data directory while this command is waiting.
     if (old?.isLearner || flags["no-wait"]) return;
     out.notice(
       withProgramName(
-        `waiting for ${name} to catch up; if interrupted, finish with: metastore member promote ${id}`,
+        this.hintFor(
+          `waiting for ${name} to catch up; if interrupted, finish with: metastore member promote ${id}`,
+        ),
       ),
     );
     const promoted = await retry(() => promote(cluster, added.member.id), isTransientPromoteError);

@@ -2,7 +2,7 @@
 
 import { Flags } from "@oclif/core";
 import { diagnoseConnection } from "../../cli/errors/connection-diagnosis.ts";
-import { type ConnectionFlagValues, connectionFlags } from "../../cli/flags.ts";
+import { type ConnectionFlagValues, connectionFlags, flagsForCluster } from "../../cli/flags.ts";
 import {
   BaseCommand,
   CommandError,
@@ -40,7 +40,7 @@ export default class Mirror extends BaseCommand {
   static override description =
     `Compares both clusters, writes what differs, and then applies the source's changes in order until it is stopped. Either cluster may be etcd. The command stores no state; to resume, run it again.
 
-The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first. If another client writes to the prefix at the destination, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
+The prefix at the destination becomes equal to the source. If that overwrites or deletes keys, the command asks first; --yes covers only this initial plan. If another client writes to the prefix at the destination, or if either cluster is replaced or restored, the command stops with exit code 6. Revisions, history, leases, users and roles are not copied.
 
 The TLS and user flags apply to clusters that are given as endpoints. A context uses its own settings.`;
   static override examples = [
@@ -77,6 +77,8 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
   };
 
   readonly #clients: library.MetaStoreClient[] = [];
+  /** The flags with which another command connects to each endpoint. */
+  readonly #flagsByEndpoint = new Map<string, ConnectionFlagValues>();
   readonly #stopped = new AbortController();
   #out: Output | undefined;
 
@@ -100,6 +102,14 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     });
   }
 
+  /** An error can come from either cluster, so its endpoint decides. Otherwise the user has to choose. */
+  protected override flagsForHint(error: unknown): ConnectionFlagValues {
+    const { endpoint = "" } = ((error instanceof ExplainedError ? error.cause : error) ?? {}) as {
+      endpoint?: string;
+    };
+    return this.#flagsByEndpoint.get(endpoint) ?? { context: "CONTEXT" };
+  }
+
   protected override async dispose(): Promise<void> {
     this.#stopped.abort();
     for (const client of this.#clients) client.destroy();
@@ -112,6 +122,8 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     const { retryRoundsMax: _, ...withRetries } = options;
     const [probe, client] = [library.connect(options), library.connect(withRetries)];
     this.#clients.push(probe, client);
+    const own = await flagsForCluster(cluster, flags, process.env);
+    for (const endpoint of client.endpoints) this.#flagsByEndpoint.set(endpoint, own);
     await readHeader(probe, range).catch(async (error: library.MetaStoreError) => {
       if (error.code !== "UNAVAILABLE") throw error;
       // The default hint names --endpoints, which this command does not have.

@@ -34,6 +34,8 @@ export default class Tree extends ConnectedCommand {
     rev: wholeNumberFlag("Show the keys as they were at this revision.", "<revision>"),
   };
 
+  protected override readsPastRevisions = true;
+
   protected override async execute(): Promise<void> {
     this.exitsOnBrokenPipe = true;
     const { args, flags } = await this.parse(Tree);

@@ -115,6 +115,12 @@ describe("import", function () {
     assert.match(await reportOf(plan([response], { prunes: true })), /only a part/);
   });
 
+  it("accepts records that promise more and then end only with --partial", async () => {
+    const records = [{ key: "p/a", value: "1", more: true }];
+    assert.match(await reportOf(plan(records)), /^2 Error: .*only a part/);
+    assert.equal((await plan(records, { acceptsPartial: true })).counts.create, 1);
+  });
+
   for (const [action, key] of [
     ["create", "p/00"],
     ["update", "p/01"],

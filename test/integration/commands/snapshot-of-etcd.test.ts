@@ -133,7 +133,7 @@ describe("Migration as in docs/operations/migrate-from-etcd.md", function () {
     const folder = temporaryFolder();
     const dataDirOf = (line: string): string => join(folder, /--data-dir (\S+)/.exec(line)![1]!);
     await run(toMetaStore, folder, first.endpoint);
-    const live = `metastore get key/ --prefix -o jsonl | sed 's/"value":"[0-9v]*",//'`;
+    const live = `metastore get key/ --prefix -o jsonl | sed 's/"value":"[0-9v]*",//; s/,"more":true//'`;
     await run(
       `metastore snapshot ls move.db key/ -o jsonl > listed && ${live} | cmp - listed`,
       folder,

@@ -75,6 +75,12 @@ for (const kind of ["metastore", "etcd"] as const) {
       );
     });
 
+    if (hasTimes) {
+      it("diff --since starts at the empty store if the store is younger", async () => {
+        assert.equal((await run("metastore diff --since 1d --keys")).stdout, "ADDED\t/cfg/b\n");
+      });
+    }
+
     it("rollback needs --yes in a script, and then restores the prefix in one new revision", async () => {
       const command = "metastore rollback --prefix /cfg/ --to-rev 2";
       const { stdout, stderr } = await run(`${command}; test $? = 2 && ${command} --yes -o json`);
@@ -92,7 +98,13 @@ for (const kind of ["metastore", "etcd"] as const) {
       const oldest = new RegExp(
         `oldest available revision is 4${hasTimes ? ", committed at \\d{4}-" : "\n"}`,
       );
-      for (const command of ["get /cfg/a --rev 2", "diff --rev 2", "rollback /cfg/a --to-rev 2 --yes"])
+      for (const command of [
+        "get /cfg/a --rev 2",
+        "diff --rev 2",
+        "ls --rev 2",
+        "export --rev 2",
+        "rollback /cfg/a --to-rev 2 --yes",
+      ])
         assert.match((await run(`metastore ${command}`, 8)).stderr, oldest);
       assert.match(
         (await run("metastore history /cfg/a")).stderr,

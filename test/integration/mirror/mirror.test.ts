@@ -176,25 +176,63 @@ describe("mirror", function () {
     await reaches(["a=2"]);
   });
 
-  it("follows a source that is restored from a backup and reuses its revisions", async () => {
-    const [dataDir, backup] = [join(temporaryFolder(), "data"), join(temporaryFolder(), "data")];
-    const port = await freePort();
-    await (await startServer({ dataDir, port })).close();
-    cpSync(dataDir, backup, { recursive: true });
-    const other = await startServer({ dataDir: backup });
-    for (const value of "123") await other.connect().put(`restored${value}`, value);
-    await other.close();
-    const original = await startServer({ dataDir, port });
-    const client = connect({ endpoints: original.endpoints, timeoutMs: 60_000 });
-    stopped.signal.addEventListener("abort", () => client.destroy());
-    await client.put("lost", "1");
-    await start({ source: client });
-    await original.close();
-    const restored = await startServer({ dataDir: backup, port });
+  const replacements = [
+    ["source", "comes back empty", 0, /source went back from revision 3 to 1/],
+    ["source", "has another ID", 3, /cluster ID of the source changed/],
+    ["source", "is restored and reuses its revisions", 3, /history no longer has the change of key/],
+    ["source", "is restored and compacted", 3, /would overwrite or delete 2 keys/],
+    ["destination", "comes back empty", 0, /destination went back from revision 2 to 1/],
+    ["destination", "has another ID", 0, /cluster ID of the destination changed/],
+  ] as const;
+  for (const [side, change, puts, message] of replacements) {
+    it(`stops without writing when the ${side} ${change}`, async () => {
+      const [dataDir, backup] = [join(temporaryFolder(), "data"), join(temporaryFolder(), "data")];
+      const port = await freePort();
+      await (await startServer({ dataDir, port })).close();
+      const flags = change === "has another ID" ? { "initial-cluster-token": "other" } : {};
+      if (change !== "has another ID") cpSync(dataDir, backup, { recursive: true });
+      const other = await startServer({ dataDir: backup, flags });
+      for (let n = 0; n < puts; n++) await other.connect().put(`restored${n}`, "1");
+      if (change.endsWith("compacted")) await other.connect().kv.compact(4);
+      await other.close();
+      const original = await startServer({ dataDir, port });
+      const client = connect({ endpoints: original.endpoints, timeoutMs: 60_000 });
+      stopped.signal.addEventListener("abort", () => client.destroy());
+      if (side === "source") source = client;
+      else destination = client;
+      for (const key of "ab") await source.put(key, "1");
+      const { ended } = await start();
+      await original.close();
+      const replacement = await startServer({ dataDir: backup, port, flags });
+      try {
+        if (side === "destination") await source.put("c", "1");
+        assert.match(String(await ended), message);
+        assert.deepEqual(await contents(destination, ""), side === "source" ? ["a=1", "b=1"] : []);
+      } finally {
+        await replacement.close();
+      }
+    });
+  }
+
+  it("continues when the source restarts with its data after a compaction", async () => {
+    const options = { dataDir: join(temporaryFolder(), "data"), port: await freePort() };
+    let server = await startServer(options);
+    const client = connect({ endpoints: server.endpoints, timeoutMs: 60_000 });
     try {
-      await reaches(["restored1=1", "restored2=2", "restored3=3"]);
+      for (const key of "ab") await client.put(key, "1");
+      await start({ source: client });
+      await server.close();
+      server = await startServer({ dataDir: options.dataDir });
+      const other = server.connect();
+      await other.put("a", "2");
+      await other.delete("b");
+      await other.kv.compact(5);
+      await server.close();
+      server = await startServer(options);
+      await reaches(["a=2"]);
     } finally {
-      await restored.close();
+      client.destroy();
+      await server.close();
     }
   });
 

@@ -10,12 +10,16 @@ import { setImmediate as nextLoopIteration } from "node:timers/promises";
 import type { KeyValue } from "../../../client/index.ts";
 import { type ByteString, toBytes, toUtf8 } from "../../../lib/bytes.ts";
 import { UsageError } from "../../../lib/errors.ts";
-import { assertEntrySize, type EntrySink, inputError, unrepresentable } from "./entry.ts";
+import { shellWord } from "../../cluster/join-instructions.ts";
+import { assertEntrySize, type EntrySink, inputError, quoted, unrepresentable } from "./entry.ts";
 
 /** Names that no escaped level can have, because a literal % is always escaped. */
 const EMPTY_LEVEL = "%empty";
 const OWN_VALUE = "%value";
 const INCOMPLETE = "%incomplete";
+
+/** Git's own directory, which an import skips. Some file systems ignore the case of the name. */
+const gitName = /^\.git$/i;
 
 /** Number of files to read between two checks for signals. */
 const FILES_PER_BATCH = 256;
@@ -29,6 +33,7 @@ export async function writeDirectory(
   prefix: Buffer,
   kvs: AsyncIterable<KeyValue>,
 ): Promise<void> {
+  assertWholeLevels(prefix);
   fs.mkdirSync(root, { recursive: true, mode: 0o700 });
   // In an empty directory, no symbolic link can redirect a write, and no stale file can pass for a key.
   if (fs.readdirSync(root).length > 0) {
@@ -59,6 +64,15 @@ export async function writeDirectory(
   fs.unlinkSync(marker);
 }
 
+/** Rejects a prefix such as `cfg`, which would turn the file `a` into the key `cfga` and also match `cfg2/`. */
+function assertWholeLevels(prefix: Buffer): void {
+  if (prefix.length === 0 || prefix.toString().endsWith("/")) return;
+  throw new UsageError(
+    `with --dir, --prefix must end with a slash, but it is ${quoted(prefix)}`,
+    `use --prefix ${shellWord(`${prefix}/`)}`,
+  );
+}
+
 /** Creates a directory. If a key with the same name was already written, its file moves into the directory. */
 function makeDirectory(path: string, root: string): void {
   const isFile = fs.lstatSync(path, { throwIfNoEntry: false })?.isFile() === true;
@@ -74,7 +88,7 @@ function makeDirectory(path: string, root: string): void {
 function toFileName(level: string): string {
   if (level === "") return EMPTY_LEVEL;
   const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;
-  if (level === "." || level === "..") return level.replace(/\./g, hex);
+  if (level === "." || level === ".." || gitName.test(level)) return level.replace(/\./g, hex);
   const unsafe = isUtf8(toBytes(level as ByteString)) ? /[^ -~\x80-\xff]|[%\\:]/g : /[^ -~]|[%\\:]/g;
   return toUtf8(level.replace(unsafe, hex) as ByteString);
 }
@@ -85,14 +99,16 @@ function fromFileName(name: string): string {
 }
 
 /**
- * Adds every file under `root` to `sink`.
+ * Adds every file under `root` to `sink`, except for `.git`.
  * @throws UsageError for a symbolic link or special file, and for the result of a failed export.
  */
 export async function readDirectory(root: string, sink: EntrySink): Promise<void> {
+  assertWholeLevels(sink.prefix);
   let count = 0;
   // Names are read as Latin-1 and paths are passed as bytes, because a file name need not be UTF-8.
   const visit = async (folder: Buffer, levels: readonly string[]): Promise<void> => {
     for (const name of fs.readdirSync(folder, "latin1")) {
+      if (gitName.test(name)) continue;
       const path = Buffer.concat([folder, Buffer.from(sep + name, "latin1")]);
       const origin = path.toString();
       if (name === INCOMPLETE) throw inputError(origin, "the export did not finish", "export the keys again");

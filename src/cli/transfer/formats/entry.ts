@@ -26,7 +26,7 @@ export interface EntrySink {
   /** The prefix that formats with relative names put in front of each name. */
   readonly prefix: Buffer;
   add(entry: Entry): void;
-  /** Set by a format if the input states that it holds only a part of its range. */
+  /** Set by a format if the input so far promises more entries, or states that it is a part of its range. */
   isPartial: boolean;
 }
 
@@ -38,9 +38,20 @@ export interface Format {
   /** The whole export of a range without keys. */
   readonly empty: string;
   /** @throws CommandError if the format cannot represent the key or its value. */
-  write(kv: KeyValue, prefix: Buffer): string;
+  write(kv: KeyValue, prefix: Buffer, isLast: boolean): string;
   /** @throws UsageError if the input is invalid. */
   read(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void>;
+}
+
+/** The comments that enclose an export in YAML or env, in which a truncated file would otherwise be valid. */
+export const OPENING_COMMENT = '# MetaStore export. It is incomplete without the line "End of export".';
+export const CLOSING_COMMENT = "# End of export";
+
+/** Updates `sink.isPartial` if the line is one of the comments that enclose an export. */
+export function noteComment(line: string, sink: EntrySink): void {
+  const text = line.trimEnd();
+  if (text === OPENING_COMMENT) sink.isPartial = true;
+  else if (text === CLOSING_COMMENT) sink.isPartial = false;
 }
 
 export function originText(origin: Origin): string {

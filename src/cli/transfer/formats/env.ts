@@ -1,7 +1,16 @@
 /** The env format: `NAME='value'` lines that a POSIX shell can source. A name is a key without the prefix. */
 
 import { isUtf8 } from "node:buffer";
-import { assertEntrySize, type Format, forEachLine, inputError, unrepresentable } from "./entry.ts";
+import {
+  assertEntrySize,
+  CLOSING_COMMENT,
+  type Format,
+  forEachLine,
+  inputError,
+  noteComment,
+  OPENING_COMMENT,
+  unrepresentable,
+} from "./entry.ts";
 
 /** Matches the start of an assignment, and captures the name. */
 export const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/;
@@ -9,7 +18,10 @@ export const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=/;
 const doubleQuoteEscapes: Record<string, string> = { n: "\n", '"': '"', "\\": "\\", $: "$", "`": "`" };
 
 export const envFile: Format = {
-  ...{ opening: "", separator: "\n", closing: "\n", empty: "" },
+  opening: `${OPENING_COMMENT}\n`,
+  separator: "\n",
+  closing: `\n${CLOSING_COMMENT}\n`,
+  empty: "",
   write({ key, value }, prefix) {
     const name = key.toString("latin1", prefix.length);
     if (!/^[A-Za-z_]\w*$/.test(name)) {
@@ -23,7 +35,7 @@ export const envFile: Format = {
     await forEachLine(chunks, (text, line) => {
       let rest = text;
       if (open === undefined) {
-        if (/^\s*(#|$)/.test(text)) return;
+        if (/^\s*(#|$)/.test(text)) return noteComment(text, sink);
         const match = assignment.exec(text);
         if (match === null) throw inputError(line, "expected NAME=VALUE");
         open = { name: match[1]!, line, value: new QuotedValue() };

@@ -16,13 +16,16 @@ import {
 } from "./entry.ts";
 import { splitJsonObject } from "./json-splitter.ts";
 
-/** One record per line, as `get -o jsonl` prints them. */
+/** One record per line, as `get -o jsonl` prints them. Every record but the last has `"more": true`. */
 export const jsonLines: Format = {
   ...{ opening: "", separator: "\n", closing: "\n", empty: "" },
-  write: (kv) => toJson(toPutRecord(kv)),
+  write: (kv, _prefix, isLast) => toJson(toPutRecord(kv, { hasMore: !isLast })),
   read: (chunks, sink) =>
     forEachLine(chunks, (text, line) => {
-      if (text.trim() !== "") sink.add(fromRecord(parse(text, line), line));
+      if (text.trim() === "") return;
+      const record = parse(text, line);
+      sink.add(fromRecord(record, line));
+      sink.isPartial = (record as JsonRecord)["more"] === true;
     }),
 };
 

@@ -2,7 +2,17 @@
 
 import { isMap, isNode, isScalar, LineCounter, parseDocument } from "yaml";
 import { toYaml } from "../../output/yaml.ts";
-import { assertEntrySize, type EntrySink, type Format, forEachLine, inputError, keyText } from "./entry.ts";
+import {
+  assertEntrySize,
+  CLOSING_COMMENT,
+  type EntrySink,
+  type Format,
+  forEachLine,
+  inputError,
+  keyText,
+  noteComment,
+  OPENING_COMMENT,
+} from "./entry.ts";
 import { fromMapping, toMappedValue } from "./json.ts";
 
 /** The input is parsed in sections of about this many characters, because the parser holds all of its input. */
@@ -12,7 +22,10 @@ const SECTION_LENGTH = 65_536;
 const startsKey = /^(?![\s#]|[:-](\s|$)|---|\.\.\.)./s;
 
 export const yamlMapping: Format = {
-  ...{ opening: "---\n", separator: "", closing: "", empty: "---\n{}\n" },
+  opening: `---\n${OPENING_COMMENT}\n`,
+  separator: "",
+  closing: `${CLOSING_COMMENT}\n`,
+  empty: "---\n{}\n",
   write: ({ key, value }) => toYaml(new Map([[keyText(key), toMappedValue(value)]])),
   async read(chunks, sink) {
     let section = "";
@@ -23,6 +36,7 @@ export const yamlMapping: Format = {
         section = "";
         firstLine = line;
       }
+      noteComment(text, sink);
       section += `${text}\n`;
       assertEntrySize(section.length, firstLine);
     });
@@ -39,7 +53,7 @@ function readSection(text: string, firstLine: number, sink: EntrySink): void {
   const [problem] = [...document.errors, ...document.warnings];
   if (problem !== undefined) throw inputError(lineAt(problem.pos[0]), `invalid YAML: ${problem.message}`);
   const { contents } = document;
-  if (contents === null) return;
+  if (contents === null || (isScalar(contents) && contents.source === "")) return;
   if (!isMap(contents)) {
     const hint = "correct the input, or select its format with --format";
     throw inputError(lineAt(contents.range[0]), "the input is not a YAML mapping of keys to values", hint);

@@ -1,6 +1,14 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
@@ -54,6 +62,7 @@ async function imported(input: string | Buffer | { dir: string }, chunkBytes = 1
       bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes),
     );
     await readEntries(Readable.from(chunks), undefined, sink);
+    if (sink.isPartial) throw new Error("the input is partial");
   }
   return sorted(entries.map(({ key, value }) => [key.toString("latin1"), value.toString("latin1")]));
 }
@@ -102,14 +111,23 @@ describe("export and import formats", function () {
       await roundTrip(manyPairs);
     });
 
-    it(`${format} output is rejected if the export failed or was killed between two writes`, async () => {
+    it(`${format} output is rejected if the export failed`, async () => {
       for (const pairs of [[], manyPairs]) {
         await assert.rejects(
           imported((await exported(format, pairs, new Error("lost"))).join("")),
           /line \d+/,
         );
       }
-      await assert.rejects(imported((await exported(format, manyPairs))[0]!), /line \d+/);
+    });
+
+    it(`${format} output that is cut off at any byte is rejected or has no keys`, async () => {
+      const pairs: Pairs = ["A", "B", "C"].map((name) => [
+        `p/${name}`,
+        name === "B" ? "x\n# End of export\n" : "value",
+      ]);
+      const text = (await exported(format, pairs)).join("").trimEnd();
+      for (let length = 0; length < text.length; length++)
+        assert.deepEqual(await imported(text.slice(0, length)).catch(() => []), [], text.slice(0, length));
     });
   }
 
@@ -192,6 +210,19 @@ describe("export and import formats", function () {
     symlinkSync(tmpdir(), join(folder, "link"));
     await assert.rejects(imported({ dir: folder }), /link: symbolic links/);
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/link/x", ""]])), /not empty/);
+  });
+
+  it("rejects a prefix for a directory that does not end with a slash", async () => {
+    const sink = { prefix: Buffer.from("p"), isPartial: false, add: () => undefined };
+    await assert.rejects(readDirectory(folder, sink), { hint: "use --prefix p/" });
+    await assert.rejects(writeDirectory(folder, sink.prefix, kvsOf([])), { hint: "use --prefix p/" });
+  });
+
+  it("skips .git in a directory, and preserves a key with that name", async () => {
+    await writeDirectory(folder, prefix, kvsOf([["p/.git/config", "key"]]));
+    mkdirSync(join(folder, ".git"));
+    writeFileSync(join(folder, ".git/HEAD"), "ref");
+    assert.deepEqual(await imported({ dir: folder }), [["p/.git/config", "key"]]);
   });
 
   it("rejects a directory whose export failed", async () => {

@@ -1,0 +1,102 @@
+/**
+ * Detects that a cluster of a running mirror was replaced or restored. Clusters that were started with the same
+ * flags have the same ID, and a restored cluster reuses revisions, so the source's latest changes are checked too.
+ */
+
+import type { KeyValue, MetaStoreError } from "../../client/index.ts";
+import { CommandError, exitCode } from "../errors/exit-codes.ts";
+import { quoted } from "../transfer/formats/entry.ts";
+import { type Clusters, readHeader } from "./clusters.ts";
+
+/** Number of the source's latest puts that are remembered. */
+const PUTS_MAX = 8;
+
+type Side = "source" | "destination";
+
+/** Remembers what the mirror has seen of both clusters, and checks that they still agree with it. */
+export class Continuity {
+  readonly #clusters: Clusters;
+  readonly #clusterIds: Partial<Record<Side, bigint>> = {};
+  readonly #revisions = { source: 0, destination: 0 };
+  /** The latest puts at the source, newest first. */
+  #puts: KeyValue[] = [];
+  #deletion: KeyValue | undefined;
+
+  constructor(clusters: Clusters) {
+    this.#clusters = clusters;
+  }
+
+  /** Records that a cluster has reached a revision. */
+  noteRevision(side: Side, revision: number): void {
+    this.#revisions[side] = Math.max(this.#revisions[side], revision);
+  }
+
+  /** Records a pair from a listing or an event of the source. The pair of a deletion has version 0. */
+  noteChange(kv: KeyValue): void {
+    const { modRevision } = kv;
+    this.noteRevision("source", modRevision);
+    if (kv.version === 0) this.#deletion = kv;
+    else if (modRevision > (this.#puts[PUTS_MAX - 1]?.modRevision ?? 0)) {
+      this.#puts = [kv, ...this.#puts].sort((a, b) => b.modRevision - a.modRevision).slice(0, PUTS_MAX);
+    }
+  }
+
+  /**
+   * Returns the current revision of a cluster.
+   * @throws CommandError if the cluster's ID has changed or its revision has gone back.
+   */
+  async readRevision(side: Side): Promise<number> {
+    const known = this.#revisions[side];
+    const { clusterId, revision } = await readHeader(this.#clusters[side], this.#clusters.range);
+    const knownId = this.#clusterIds[side] ?? clusterId;
+    if (clusterId !== knownId) {
+      const ids = `from ${knownId.toString(16)} to ${clusterId.toString(16)}`;
+      throw discontinuityError(`the cluster ID of the ${side} changed ${ids}`);
+    }
+    if (revision < known)
+      throw discontinuityError(`the ${side} went back from revision ${known} to ${revision}`);
+    this.#clusterIds[side] = clusterId;
+    this.noteRevision(side, revision);
+    return revision;
+  }
+
+  /**
+   * Checks both clusters. Returns false if a compaction has left no evidence for or against the source's history.
+   * @throws CommandError if a cluster was replaced or restored.
+   */
+  async check(): Promise<boolean> {
+    await Promise.all([this.readRevision("source"), this.readRevision("destination")]);
+    if (this.#deletion) await this.#findInHistory(this.#deletion);
+    const found = await Promise.all(this.#puts.map((put) => this.#findInHistory(put)));
+    return found.length === 0 || found.includes(true);
+  }
+
+  /** Returns true if the source has made this change, and false if that is unknown. Throws if it has not. */
+  async #findInHistory(change: KeyValue): Promise<boolean> {
+    const { key, modRevision, createRevision, version } = change;
+    const read = async (revision: number) => (await this.#clusters.source.kv.range(key, { revision })).kvs[0];
+    let kv: KeyValue | undefined;
+    try {
+      kv = await read(modRevision);
+    } catch (error) {
+      if ((error as MetaStoreError).etcdCode !== "compacted") throw error;
+      kv = await read(0);
+      if (kv === undefined || kv.modRevision > modRevision) return kv?.createRevision === createRevision;
+    }
+    const isSame = kv ? kv.modRevision === modRevision && kv.value.equals(change.value) : version === 0;
+    if (isSame) return true;
+    throw discontinuityError(
+      `the source's history no longer has the change of key ${quoted(key)} at revision ${modRevision}`,
+    );
+  }
+}
+
+/** Returns the error that stops a mirror whose source or destination may have been replaced or restored. */
+export function discontinuityError(reason: string): CommandError {
+  return new CommandError(
+    "CONDITION_FAILED",
+    exitCode.conditionFailed,
+    `the mirror stopped, because ${reason}`,
+    "check whether the cluster was replaced or restored; if the destination should still follow the source, start the mirror again without --yes and review its plan",
+  );
+}

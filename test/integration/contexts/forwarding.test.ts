@@ -1,0 +1,47 @@
+/** Tests with real processes that hints, child processes and batches use the cluster that the user selected. */
+
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { startServer } from "../../../src/testing/index.ts";
+import { cleanUp, shell, temporaryFolder } from "../support/cli-process.ts";
+
+describe("commands that are run on behalf of another command", function () {
+  this.timeout(120_000);
+  let server: Awaited<ReturnType<typeof startServer>>;
+  let env: Record<string, string>;
+
+  before(async () => {
+    server = await startServer({ dataDir: join(temporaryFolder(), "data") });
+    const config = join(temporaryFolder(), "config.yaml");
+    writeFileSync(config, JSON.stringify({ contexts: { b: { endpoints: server.endpoints } } }), {
+      mode: 0o600,
+    });
+    env = { METASTORE_CONFIG: config, METASTORE_ENDPOINTS: "127.0.0.1:1", METASTORE_TIMEOUT: "1m" };
+  });
+  after(async () => {
+    await server?.close();
+    cleanUp();
+  });
+
+  it("batch -C applies to its lines and to the commands in their hints", async () => {
+    const { stderr } = await shell("printf 'put k 1\\nput k 2 --if-absent\\n' | metastore -C b batch", env);
+    assert.match(stderr, /Try: +metastore get --context b k\n/);
+  });
+
+  it("the command of lock receives the context instead of the overridden endpoints", async () => {
+    const script = `metastore -C b lock l -- sh -c 'echo "$METASTORE_CONTEXT,$METASTORE_ENDPOINTS"'`;
+    assert.equal(String((await shell(script, env)).stdout), "b,\n");
+  });
+
+  it("import --prune rejects the records of a get that --limit cut short", async () => {
+    for (const key of ["p/a", "p/b"]) await server.connect().put(key, "1");
+    const script =
+      "metastore -C b get p/ --prefix --limit 1 -o jsonl | metastore -C b import - --prefix p/ --prune --yes";
+    assert.match((await shell(script, env)).stderr, /only a part of its range/);
+  });
+
+  it("elect fails if the cluster is unreachable from the start", async () => {
+    assert.match((await shell("metastore elect e v -- true", env)).stderr, /cannot reach 127.0.0.1:1/);
+  });
+});

@@ -1,0 +1,27 @@
+/** Tests how a command's choice of cluster reaches the commands that it suggests or starts. */
+
+import assert from "node:assert/strict";
+import { resolve } from "node:path";
+import { childEnvironment, withConnectionFlags } from "../../../../src/cli/contexts/forwarding.ts";
+
+describe("forwarding of connection flags", () => {
+  it("adds the flags, without the password, to each suggested command that connects", () => {
+    const hint = `run "metastore member list", metastore serve or metastore get 'a metastore get b'`;
+    assert.equal(
+      withConnectionFlags(hint, { context: "b", user: "u:secret" }, {}),
+      `run "metastore member list --context b --user u", metastore serve or metastore get --context b --user u 'a metastore get b'`,
+    );
+  });
+
+  it("gives a child the endpoints and absolute paths, but no password", () => {
+    assert.deepEqual(childEnvironment({ endpoints: ["a:1", "b:1"], cacert: "ca", user: "u:secret" }, {}), {
+      METASTORE_ENDPOINTS: "a:1,b:1",
+      METASTORE_CACERT: resolve("ca"),
+    });
+  });
+
+  it("removes the variables of another cluster if a context is selected", () => {
+    const variables = { ETCDCTL_ENDPOINTS: "a:1", METASTORE_PASSWORD: "secret", HOME: "/h" };
+    assert.deepEqual(childEnvironment({ context: "b" }, variables), { HOME: "/h", METASTORE_CONTEXT: "b" });
+  });
+});
