@@ -187,6 +187,7 @@ export const casesOf: Readonly<Record<string, (cluster: ClusterState) => Case[]>
     ...rootOnly({ action: "ACTIVATE", memberID: 5, alarm: "NOSPACE" }, /member not found/),
   ],
   "Maintenance/Status": () => [{ request: {} }],
+  "History/CommitTimes": () => [{ request: { revisions: [1] } }],
   "Maintenance/Defragment": () => rootOnly(),
   "Maintenance/Hash": () => rootOnly(),
   "Maintenance/HashKV": () => rootOnly(),
