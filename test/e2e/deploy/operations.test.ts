@@ -254,9 +254,13 @@ for (const isSecure of [false, true]) {
 
     it("shrinks to three members", async () => {
       for (const ordinal of [4, 3]) {
-        await until("the member is removed", () =>
-          exec(0, "metastore", "member", "remove", `metastore-${ordinal}`),
-        );
+        const name = `metastore-${ordinal}`;
+        // The command can fail although it has taken effect, so the member list decides.
+        await until(`${name} is removed`, async () => {
+          if (!(await memberIds()).has(name)) return true;
+          await exec(0, "metastore", "member", "remove", name).catch((error) => console.log(error.message));
+          return false;
+        });
         await release.upgrade(`replicas=${ordinal}`);
         release.deleteVolumes([ordinal]);
       }
