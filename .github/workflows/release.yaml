@@ -97,12 +97,14 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 26
-          registry-url: https://registry.npmjs.org
           package-manager-cache: false
       - uses: actions/download-artifact@v5
         with:
           name: package
-      - run: npm publish ./metastore-kv-*.tgz --provenance --access public
+      - run: |
+          registry=$(npm config get registry)
+          [ -z "$NODE_AUTH_TOKEN" ] || npm config set "${registry#https:}:_authToken" "$NODE_AUTH_TOKEN"
+          npm publish ./metastore-kv-*.tgz --provenance --access public
         env:
           # Only the first release needs this token.
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

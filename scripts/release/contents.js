@@ -22,12 +22,12 @@ export function checkVersions(repository, version) {
   }
 }
 
-/** Checks that no lockfile refers to a private registry or cache, which other users could not reach. */
+/** Checks that no lockfile contains the URL of a registry, which other users might be unable to reach. */
 export function checkLockfiles(repository) {
   for (const path of shell('git ls-files "*package-lock.json"', repository).trim().split("\n")) {
     for (const { resolved = "" } of Object.values(JSON.parse(read(repository, path)).packages)) {
-      const isPublic = !resolved.includes("://") || resolved.startsWith("https://registry.npmjs.org/");
-      assert.ok(isPublic, `${path} refers to ${resolved}; regenerate it with the public npm registry`);
+      const hint = "regenerate it with --omit-lockfile-registry-resolved";
+      assert.ok(!resolved.includes("://"), `${path} refers to ${resolved}; ${hint}`);
     }
   }
 }
