@@ -10,6 +10,7 @@ import { perMember } from "../per-member.ts";
 export class ResponseBudget {
   readonly #bytesMax: number;
   #bytes = 0;
+  #resumedCount = 0;
   #waiting: (() => void)[] = [];
   #listeners: (() => void)[] = [];
 
@@ -40,6 +41,15 @@ export class ResponseBudget {
   }
 
   /**
+   * Number of times that a response has been resumed after waiting for memory. A periodic check compares two
+   * readings to learn whether memory was short in between. `isFull` and `hasWaiters` cannot show that, because
+   * they turn false as soon as one stalled client is disconnected.
+   */
+  get resumedCount(): number {
+    return this.#resumedCount;
+  }
+
+  /**
    * Adds `bytes` to the memory counted for responses that clients have not read yet. A negative value
    * releases memory. If the total is below the limit, everything that is waiting for memory is resumed.
    */
@@ -47,6 +57,7 @@ export class ResponseBudget {
     this.#bytes += bytes;
     if ((this.#waiting.length === 0 && this.#listeners.length === 0) || this.isFull) return;
     const callbacks = this.#waiting.concat(this.#listeners);
+    this.#resumedCount += this.#waiting.length;
     this.#waiting = [];
     this.#listeners = [];
     for (const callback of callbacks) callback();

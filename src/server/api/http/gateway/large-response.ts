@@ -5,7 +5,14 @@ import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { jsonBatches } from "../io/chunked-json.ts";
 import { markResultKnown } from "../io/in-flight-responses.ts";
-import { CHECK_INTERVAL_MS } from "../io/stream-backpressure.ts";
+
+/**
+ * Interval between checks of how fast a client reads. It is short because only a few large responses fit in
+ * memory, so a queued request waits one interval for every few stalled clients ahead of it.
+ */
+const CHECK_INTERVAL_MS = 2_000;
+/** Fraction of the message's size that a client must read between two checks while memory is short. */
+const READ_FRACTION_MIN = 0.02;
 
 export interface LargeResponse {
   /** Protobuf type name of `message`. */
@@ -47,10 +54,12 @@ export async function sendLargeResponse(res: ServerResponse, response: LargeResp
 }
 
 /**
- * Writes one batch at a time, and disconnects a slow client while other responses wait for memory.
+ * Writes one batch at a time, and disconnects a slow client if another response has had to wait for memory
+ * since the last check.
  *
- * A client is slow if it reads less than a tenth of the message's size between two checks, and the writer
- * spent most of that time waiting for the client. The second condition protects the clients of a busy server.
+ * A client is slow if it reads less than `READ_FRACTION_MIN` of the message's size between two checks, and the
+ * writer spent most of that time waiting for the client. The second condition protects the clients of a busy
+ * server.
  */
 class PacedWriter {
   readonly #res: ServerResponse;
@@ -66,7 +75,7 @@ class PacedWriter {
   constructor(res: ServerResponse, response: LargeResponse) {
     this.#res = res;
     this.#response = response;
-    this.#timer = response.clock.after(CHECK_INTERVAL_MS, () => this.#check());
+    this.#timer = this.#scheduleCheck();
   }
 
   /** Resolves when the response can accept another batch or has closed. */
@@ -94,12 +103,21 @@ class PacedWriter {
     this.#timer.cancel();
   }
 
-  #check(): void {
+  #scheduleCheck(): Timer {
+    const { clock } = this.#response;
+    const budget = responseBudgetOf(clock);
+    const { resumedCount } = budget;
+    return clock.after(CHECK_INTERVAL_MS, () =>
+      this.#check(budget.hasWaiters || budget.resumedCount > resumedCount),
+    );
+  }
+
+  #check(isMemoryShort: boolean): void {
     const { message, onStalled, clock } = this.#response;
     const nowMs = clock.nowMs();
     const waitedMs = this.#waitedMs + nowMs - (this.#waitStartMs ?? nowMs);
-    const isSlow = waitedMs > CHECK_INTERVAL_MS / 2 && this.#sentBytes < message.length / 10;
-    if (isSlow && responseBudgetOf(clock).hasWaiters) {
+    const isSlow = waitedMs > CHECK_INTERVAL_MS / 2 && this.#sentBytes < message.length * READ_FRACTION_MIN;
+    if (isSlow && isMemoryShort) {
       onStalled();
       this.#res.destroy();
       return;
@@ -107,6 +125,6 @@ class PacedWriter {
     this.#sentBytes = 0;
     this.#waitedMs = 0;
     if (this.#waitStartMs !== undefined) this.#waitStartMs = nowMs;
-    this.#timer = clock.after(CHECK_INTERVAL_MS, () => this.#check());
+    this.#timer = this.#scheduleCheck();
   }
 }

@@ -9,11 +9,11 @@ import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
 
 /**
- * Interval between checks of how fast a client reads a streaming HTTP response. If the server's memory limit
- * for unread responses is reached, a client must read a tenth of its pending data in each interval, or it is
- * disconnected.
+ * Interval between checks of how fast a client reads a streaming HTTP response. A client that reads less than
+ * a tenth of its pending data in an interval is disconnected if the memory limit for unread responses is
+ * reached, or if a response had to wait for memory during the interval.
  */
-export const CHECK_INTERVAL_MS = 10_000;
+const CHECK_INTERVAL_MS = 10_000;
 
 /** The destination of a streaming call's responses: an HTTP response or a WebSocket. */
 export type ResponseBody = Writable & { readonly socket: Socket | null };
@@ -93,13 +93,16 @@ export class StreamBackpressure {
   }
 
   #scheduleCheck(): Timer {
+    const budget = responseBudgetOf(this.#clock);
+    const { resumedCount } = budget;
     return this.#clock.after(CHECK_INTERVAL_MS, () => {
       const bytes = unsentBytes(this.#res);
       const isReading =
         Math.max(this.#flushedBytes, this.#baselineBytes - bytes) >= 0.1 * this.#baselineBytes;
       this.#baselineBytes = bytes;
       this.#flushedBytes = 0;
-      if (isReading || !responseBudgetOf(this.#clock).isFull) {
+      const isMemoryShort = budget.isFull || budget.resumedCount > resumedCount;
+      if (isReading || !isMemoryShort) {
         this.#checkTimer = this.#scheduleCheck();
         return;
       }

@@ -53,6 +53,31 @@ describe("A large response of the JSON gateway", () => {
     assert.deepEqual([res.written.length, budget.bytes], [1, 0]);
   });
 
+  it("disconnects a stalled client within 2 s if another response waited for memory, even if that wait has ended", async () => {
+    const { res, advance, budget } = start();
+    await advance();
+    budget.add(limits.unreadResponseBytesMax);
+    const waiting = budget.waitForCapacity();
+    budget.add(-limits.unreadResponseBytesMax);
+    await waiting;
+    await advance(2_000);
+    assert.equal(res.destroyed, true);
+  });
+
+  it("keeps a client that stalls only after a wait for memory has ended", async () => {
+    const { res, advance, budget } = start();
+    budget.add(limits.unreadResponseBytesMax);
+    const waiting = budget.waitForCapacity();
+    budget.add(-limits.unreadResponseBytesMax);
+    await waiting;
+    for (let i = 0; i < 10; i++) {
+      await advance(200);
+      res.read();
+    }
+    await advance(60_000);
+    assert.equal(res.destroyed, false);
+  });
+
   for (const [behaviour, intervalMs, isStalled] of [
     ["disconnects a client that reads a trickle", 4_000, true],
     ["keeps a client that reads steadily", 200, false],

@@ -57,6 +57,34 @@ describe("Backpressure on streamed HTTP responses", () => {
     for (const each of [small, reader]) each.destroy();
   });
 
+  it("disconnects all stalled clients if a response waited for memory, although the first disconnection ends that wait", async () => {
+    const budget = responseBudgetOf(clock);
+    const clients = Array.from({ length: 64 }, open);
+    for (const { stream } of clients) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
+    const waiting = budget.waitForCapacity();
+    clock.advance(10_000);
+    const connected = clients.filter(({ res }) => !res.destroyed);
+    for (const { res } of connected) res.destroy();
+    await waiting;
+    assert.equal(connected.length, 0);
+  });
+
+  it("does not disconnect a client that stalls only after a wait for memory has ended", async () => {
+    const budget = responseBudgetOf(clock);
+    const early = open();
+    early.stream.write(Buffer.alloc(1_000));
+    budget.add(limits.unreadResponseBytesMax);
+    const waiting = budget.waitForCapacity();
+    budget.add(-limits.unreadResponseBytesMax);
+    await waiting;
+    early.res.writableLength /= 2;
+    const late = open();
+    late.stream.write(Buffer.alloc(1_000));
+    clock.advance(60_000);
+    assert.deepEqual([early.res.destroyed, late.res.destroyed], [false, false]);
+    for (const { res } of [early, late]) res.destroy();
+  });
+
   it("does not disconnect a slow client as long as it reads 20% of its pending data every 10 s", () => {
     const { res, stream } = open();
     stream.write(Buffer.alloc(limits.unreadResponseBytesMax));
