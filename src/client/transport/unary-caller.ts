@@ -38,6 +38,8 @@ export interface CallTarget {
   readonly onSend?: () => void;
 }
 
+const tooLateText = "the timeout expired before the request was sent";
+
 /** The parameters of one attempt to send a unary gRPC request. */
 interface Attempt {
   readonly path: string;
@@ -118,10 +120,10 @@ export class UnaryCaller {
      * is used. The list stays empty for a write, or if there is only one endpoint to try.
      */
     const attempts: Promise<Buffer>[] = [];
+    let failure: CallFailure | undefined;
     for (let attempt = 1; ; attempt++) {
       const connection = options.connection ?? this.#pool.current();
       const endpoints = options.connection ? 1 : this.#pool.size;
-      let failure: CallFailure;
       try {
         const endpointsLeft = endpoints - ((attempt - 1) % endpoints);
         const attemptTimeoutMs = (deadlineMs - performance.now()) / endpointsLeft;
@@ -144,7 +146,8 @@ export class UnaryCaller {
         return decodeResponse(method, response, connection, isRead);
       } catch (error) {
         if (!(error instanceof CallFailure)) throw error;
-        failure = error;
+        // If there was no time left for a retry, the previous failure is the real cause.
+        failure = error.message === tooLateText ? (failure ?? error) : error;
       }
       const isSafe = options.isTriedOnce !== true && this.#isSafeToRepeat(failure, isRead, endpoints);
       // Fail over even if this call is not retried, so that later calls do not wait for a partitioned member.
@@ -183,11 +186,7 @@ export class UnaryCaller {
     for (let isRenewed = false; ; isRenewed = true) {
       const metadata = await unlessAborted(this.#authenticator.metadata(connection, tokenDeadlineMs), signal);
       if (performance.now() >= deadlineMs)
-        throw new CallFailure(
-          grpcCode.deadlineExceeded,
-          "the timeout expired before the request was sent",
-          false,
-        );
+        throw new CallFailure(grpcCode.deadlineExceeded, tooLateText, false);
       onSend?.();
       try {
         return await connection.unary(path, bytes, metadata, deadlineMs, signal);

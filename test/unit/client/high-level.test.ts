@@ -70,6 +70,20 @@ describe("The client's high-level calls when the server fails", () => {
     assert.deepEqual(limits, [32, 4, 1]);
   });
 
+  it("reports the last real failure if the timeout expires while a retry is waiting", async () => {
+    const range = (): never => {
+      // Block the event loop past the deadline, once the client has begun to wait for its retry.
+      setTimeout(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100), 20);
+      throw new Rejection(grpcCode.unavailable, "etcdserver: no leader");
+    };
+    const client = open({ endpoints: (await startFakeServer({ unary: { "KV/Range": range } })).endpoint });
+    await client.leases.list().catch(() => undefined);
+    await assert.rejects(
+      client.get("a", { timeoutMs: 1_000 }),
+      ({ message }: Error) => !/before the request was sent/.test(message),
+    );
+  });
+
   it("cancels a write that is still in flight when the timeout of close() expires", async () => {
     const received = createDeferred<void>();
     const hang = (): Promise<Buffer> => new Promise(() => received.resolve());

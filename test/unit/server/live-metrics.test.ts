@@ -23,6 +23,8 @@ const idleFamilies = new Set([
   "etcd_debugging_snap_save_total_duration_seconds",
   "etcd_disk_defrag_inflight",
   "metastore_grpc_unknown_methods_total",
+  // Automatic compaction is off by default.
+  "metastore_auto_compaction_enabled",
   // The memory engine does not read or write a database.
   "metastore_apply_load_duration_seconds",
   "etcd_disk_backend_commit_duration_seconds",

@@ -37,5 +37,7 @@ export interface FlagSpec {
 /** Returns the environment variables that set a flag, in order of precedence. */
 export function environmentNames(flag: FlagSpec): readonly string[] {
   const suffix = flag.name.toUpperCase().replaceAll("-", "_");
+  // METASTORE_CONFIG names the CLI's file of contexts, so it does not set etcd's obsolete --config flag.
+  if (flag.name === "config") return ["ETCD_CONFIG"];
   return flag.family === "etcd" ? [`METASTORE_${suffix}`, `ETCD_${suffix}`] : [`METASTORE_${suffix}`];
 }

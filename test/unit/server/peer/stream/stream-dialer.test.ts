@@ -138,12 +138,14 @@ describe("A member connecting to a peer", () => {
   });
 
   it("dials again if a half-open connection stays silent", async () => {
-    const member = await open([await peer(accept)]);
-    await until(
-      () => member.log.count("established TCP streaming connection with remote peer") >= 2,
-      "connected again",
-    );
-    assert.match(logged(member, "lost the connection").join(), /did not respond in time/);
+    let attempts = 0;
+    const silent = await peer((socket, attempt) => {
+      attempts = attempt;
+      accept(socket);
+    });
+    const member = await open([silent]);
+    await until(() => /did not respond in time/.test(logged(member, "lost the connection").join()), "lost");
+    await until(() => attempts >= 2, "connected again");
   });
 
   it("stays connected while data arrives, even if its pings get no response", async () => {

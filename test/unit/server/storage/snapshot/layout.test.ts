@@ -79,7 +79,7 @@ describe("The file format of Raft snapshots", () => {
     );
     await assert.rejects(
       readWithFooter((footer) => footer.fill(0xff, chunkHeaderBytes)),
-      /footer: number at byte \d+ is not below 2\^53/,
+      /footer: the 64-bit number at byte \d+ is not below 2\^53/,
     );
   });
 

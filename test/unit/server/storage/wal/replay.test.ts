@@ -96,7 +96,7 @@ describe("The write-ahead log", () => {
     );
     await assert.rejects(
       opened({ frameSequence: 2 ** 60 }),
-      /segment header: number at byte \d+ is not below 2\^53/,
+      /segment header: the 64-bit number at byte \d+ is not below 2\^53/,
     );
     await opened({});
     const second = `${walDirectory}/0000000000000001-0000000000000001.wal`;
