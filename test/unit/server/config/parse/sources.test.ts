@@ -9,8 +9,13 @@ const noFiles = (): string => {
 };
 
 describe("resolveValues (sources of server settings)", () => {
-  it("reads every flag from METASTORE_*, and etcd's flags also from ETCD_*", () => {
-    for (const flag of serveFlags) {
+  it("reads every flag from METASTORE_*, and etcd's flags also from ETCD_*, except for the CLI's METASTORE_CONFIG", () => {
+    const env = { METASTORE_CONFIG: "contexts.yaml" };
+    assert.deepEqual(resolveValues({ flags: {}, env, readFile: noFiles }), {
+      values: new Map(),
+      warnings: [],
+    });
+    for (const flag of serveFlags.filter(({ name }) => name !== "config")) {
       const suffix = flag.name.toUpperCase().replaceAll("-", "_");
       const expected =
         flag.family === "etcd" ? [`METASTORE_${suffix}`, `ETCD_${suffix}`] : [`METASTORE_${suffix}`];

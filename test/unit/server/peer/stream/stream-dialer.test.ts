@@ -144,7 +144,7 @@ describe("A member connecting to a peer", () => {
       accept(socket);
     });
     const member = await open([silent]);
-    await until(() => /did not respond in time/.test(logged(member, "lost the connection").join()), "lost");
+    await until(() => /did not respond in time/.test(logged(member, "lost TCP streaming").join()), "lost");
     await until(() => attempts >= 2, "connected again");
   });
 
@@ -152,10 +152,7 @@ describe("A member connecting to a peer", () => {
     const member = await open([await peer(acceptAndRespond)], { linkSilenceHeartbeatsMax: 6 });
     await until(() => isConnected(member, 2n), "connected");
     await delay(500);
-    assert.deepEqual(
-      [logged(member, "lost the connection"), member.observer.count("roundTrip", 2n)],
-      [[], 0],
-    );
+    assert.deepEqual([logged(member, "lost TCP streaming"), member.observer.count("roundTrip", 2n)], [[], 0]);
   });
 
   it("delivers the peer's messages, and reconnects after a protocol violation", async () => {
