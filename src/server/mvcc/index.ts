@@ -11,6 +11,7 @@ export {
 } from "./prefetch.ts";
 export * from "./quota-cost.ts";
 export { PageReader, type PageView, type RecordPage, viewOf } from "./range/pagination.ts";
+export { isPage } from "./range/remaining-counts.ts";
 export { putRecord, tombstoneRecord } from "./record.ts";
 export * from "./request-validation.ts";
 export { FIRST_REVISION, NEVER_COMPACTED } from "./revision.ts";

@@ -42,6 +42,7 @@ import { OperationCounts } from "./operation-counts.ts";
 import { readSetOfRange, readSetOfTxn } from "./prefetch.ts";
 import { lastChangeAsync, lastChangeIn } from "./range/last-change.ts";
 import { readRange } from "./range/range-read.ts";
+import { RemainingCounts } from "./range/remaining-counts.ts";
 import { assertReadable, FIRST_REVISION, NEVER_COMPACTED, type RevisionWindow } from "./revision.ts";
 import { StoreHasher } from "./store-hasher.ts";
 import {
@@ -131,6 +132,7 @@ export class Store implements KvReader, KvWriter {
    */
   #epoch = 0;
   #recordsWritten = 0;
+  #remainingCounts = new RemainingCounts();
   /**
    * Makes long reads of in-memory data take turns after they yield to the event loop. Otherwise a hundred
    * reads could all continue in the same event-loop iteration and delay other work.
@@ -229,9 +231,11 @@ export class Store implements KvReader, KvWriter {
     if (request.revision > 0) assertReadable(request.revision, this);
     this.#operations.ranges++;
     const { loader } = this;
-    return loader === undefined
-      ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, isCounted))
-      : this.#rangeAsync(loader, request, isCounted, loadedBytesMax);
+    return this.#remainingCounts.read(request, this.#currentRevision, isCounted, (mustCount) =>
+      loader === undefined
+        ? this.#readSliced(readRange(this.#engine, request, this.#currentRevision, mustCount))
+        : this.#rangeAsync(loader, request, mustCount, loadedBytesMax),
+    );
   }
 
   readTxn(request: TxnRequest, loadedBytesMax?: number): MaybePromise<TxnResponse> {
@@ -366,6 +370,7 @@ export class Store implements KvReader, KvWriter {
       prepare: () => replacement.prepare(this.#yieldControl),
       finish: () => {
         this.#epoch++;
+        this.#remainingCounts = new RemainingCounts();
         this.#compactor.reset(state.finishedCompactRevision);
         replacement.commit();
         this.#currentRevision = state.currentRevision;

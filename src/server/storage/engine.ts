@@ -99,7 +99,16 @@ export interface EngineView {
  * keys, where 0 means all.
  */
 export type PrefetchRequest =
-  | { readonly kind: "key"; readonly key: ByteString; readonly revision: number | undefined }
+  | {
+      readonly kind: "key";
+      readonly key: ByteString;
+      readonly revision: number | undefined;
+      /**
+       * The sub-revision of a change to this key at `revision + 1`, if the caller knows of one. It makes the
+       * lookup faster and does not affect the result.
+       */
+      readonly nextSub?: number | undefined;
+    }
   | {
       readonly kind: "range";
       readonly interval: KeyInterval;

@@ -7,6 +7,7 @@ import { assert } from "../../lib/assert.ts";
 import { runSync, type Steps } from "../../lib/async/time-slicing.ts";
 import { type ByteString, EMPTY, keyAfter, OPEN_END } from "../../lib/bytes.ts";
 import { SortedMap, type SortedMapCursor } from "../../lib/collections/sorted-map.ts";
+import { CountHistory } from "./count-history.ts";
 import { alive } from "./disk/index.ts";
 import {
   type Engine,
@@ -64,6 +65,7 @@ export class MemoryEngine implements Engine {
   #live = new SortedMap<KeyHistory>();
   #dead = new SortedMap<KeyHistory>();
   readonly #log = new RecordLog();
+  #countHistory = new CountHistory(-1);
   #sizeInUseBytes = 0;
   /**
    * Progress of rebuilding the hash table used for key lookups after a snapshot restore. Undefined once the
@@ -123,15 +125,19 @@ export class MemoryEngine implements Engine {
     if (isLatest && (last === undefined || records.length === count)) return { records, count };
     const start = last === undefined ? interval.start : keyAfter(last.key);
     if (isLatest) yield;
+    const knownCount = isLatest
+      ? count
+      : isCounted && limit > 0
+        ? this.#countAt(interval, revision)
+        : undefined;
     let rest = 0;
     yield* this.#visit({ start, end: interval.end }, revision, (record) => {
       rest++;
       const isWanted = limit <= 0 || records.length < limit;
       if (isWanted) records.push(record);
-      // At a past revision, the total count is known only after visiting all keys.
-      return isWanted || (isCounted && !isLatest);
+      return isWanted || (isCounted && knownCount === undefined);
     });
-    return { records, count: isLatest ? count : rest };
+    return { records, count: knownCount ?? rest };
   }
 
   page(interval: KeyInterval, limit: number): KeyPage {
@@ -147,12 +153,23 @@ export class MemoryEngine implements Engine {
   *countSliced(interval: KeyInterval, revision: number): Steps<number> {
     if (interval.end === EMPTY) return this.count(interval, revision);
     if (this.#isLatest(revision)) return countIn(this.#live, interval);
+    const knownCount = this.#countAt(interval, revision);
+    if (knownCount !== undefined) return knownCount;
     let count = 0;
     yield* this.#visit(interval, revision, () => {
       count++;
       return true;
     });
     return count;
+  }
+
+  /**
+   * Returns the number of keys in a range at a past revision, or undefined if visiting the keys is the only
+   * or the cheaper way to count them.
+   */
+  #countAt(interval: KeyInterval, revision: number): number | undefined {
+    const growth = this.#countHistory.growthSince(interval, revision, this.countVisitedKeys(interval, true));
+    return growth === undefined ? undefined : countIn(this.#live, interval) - growth;
   }
 
   countVisitedKeys(interval: KeyInterval, isHistorical: boolean): number {
@@ -246,6 +263,7 @@ export class MemoryEngine implements Engine {
     this.#live = next.#live;
     this.#dead = next.#dead;
     this.#log.replaceBy(next.#log);
+    this.#countHistory = new CountHistory(this.#log.newestRevision);
     this.#backfill = { newestRevision: this.#log.newestRevision, after: undefined };
     this.#sizeInUseBytes = next.#sizeInUseBytes;
     this.#compactTarget = -1;
@@ -298,6 +316,7 @@ export class MemoryEngine implements Engine {
       this.#log.append(record, first, cost);
       this.#table.set(record.key, first);
       (record.tombstone ? this.#dead : this.#live).set(record.key, first);
+      if (!record.tombstone) this.#countHistory.add(record.key, record.modRevision, 1);
       return;
     }
     this.#log.append(record, history, cost);
@@ -305,6 +324,7 @@ export class MemoryEngine implements Engine {
     history.push(record);
     if (!previous.tombstone) this.#sizeInUseBytes -= costOf(previous);
     if (previous.tombstone === record.tombstone) return;
+    this.#countHistory.add(record.key, record.modRevision, record.tombstone ? -1 : 1);
     (previous.tombstone ? this.#dead : this.#live).delete(record.key);
     (record.tombstone ? this.#dead : this.#live).set(record.key, history);
   }

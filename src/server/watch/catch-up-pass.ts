@@ -342,13 +342,17 @@ export class CatchUpPass {
   }
 
   /**
-   * Prefetches the previous values (`prev_kv`) for a page of history records. Returns undefined if no watcher
-   * wants them or the engine has them in memory.
+   * Prefetches the previous values (`prev_kv`) for the watched keys in a page of history records. Returns
+   * undefined if no watcher wants them or the engine has them in memory.
    */
   #viewFor(page: RecordPage): MaybePromise<PageView | undefined> {
     const { loader } = this.#source;
     if (loader === undefined || !this.#isPreviousWanted) return undefined;
     return viewOf(loader, page, (record) => {
+      // Watchers only leave a pass, so a key that is not watched now will not match later.
+      this.#found.length = 0;
+      this.#index.collect(record.key, this.#found);
+      if (this.#found.length === 0) return undefined;
       const revision = record.modRevision - 1;
       return hasPrevious(record, this.#previous) && !this.#previous.isOverLimit(revision)
         ? revision

@@ -67,7 +67,8 @@ export function viewOf(
     const revision = lookupRevision(record);
     if (revision === undefined || requested.get(record.key) === revision) continue;
     requested.set(record.key, revision);
-    readSet.push({ kind: "key", key: record.key, revision });
+    const nextSub = record.modRevision === revision + 1 ? record.sub : undefined;
+    readSet.push({ kind: "key", key: record.key, revision, nextSub });
     indexes.push(index);
   }
   if (readSet.length === 0) return { view: undefined, count: page.length };

@@ -10,7 +10,7 @@ import { type ByteString, EMPTY, OPEN_END } from "../../../lib/bytes.ts";
  * To count keys quickly, the store keeps one count per range of adjacent keys. A range with more keys than
  * this limit is split into ranges of half the limit.
  */
-const BUCKET_KEYS_MAX = 512;
+export const BUCKET_KEYS_MAX = 512;
 /**
  * To count keys quickly, the store keeps one count per range of adjacent keys. Two neighbouring ranges can be
  * merged only if together they hold at most this many keys.

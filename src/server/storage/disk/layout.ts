@@ -228,7 +228,8 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key cannot be read");
   return {
     key,
-    ...readPosition(bytes, 0),
+    modRevision: readNumber(bytes, 0),
+    sub: bytes.readUInt32BE(8),
     createRevision: readNumber(bytes, 12),
     version: readNumber(bytes, 20),
     value: bytes.toString("latin1", NEWEST_HEADER_BYTES) as ByteString,
@@ -320,7 +321,8 @@ export function decodeGarbage(bytes: Buffer): Garbage {
   if (bytes.length < POSITION_BYTES + 4)
     throw corruptDatabase("an entry of the compaction index cannot be read");
   return {
-    ...readPosition(bytes, 0),
+    modRevision: readNumber(bytes, 0),
+    sub: bytes.readUInt32BE(8),
     valueBytes: bytes.readUInt32BE(POSITION_BYTES),
     key: bytes.toString("latin1", POSITION_BYTES + 4) as ByteString,
   };

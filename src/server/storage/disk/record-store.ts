@@ -7,6 +7,7 @@ import { assert } from "../../../lib/assert.ts";
 import { createDeferred, type Deferred } from "../../../lib/async/deferred.ts";
 import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
 import { RequestError } from "../../../lib/errors.ts";
+import { CountHistory } from "../count-history.ts";
 import type {
   EngineView,
   IncrementalWrite,
@@ -109,6 +110,7 @@ export class RecordStore {
   readonly #options: RecordStoreOptions;
   readonly #cache: RecordCache;
   readonly counts = new KeyCounts();
+  readonly #countHistory: CountHistory;
   /**
    * The in-memory write buffers that hold records not yet in the database, oldest first. New records go into
    * the last buffer.
@@ -165,7 +167,8 @@ export class RecordStore {
   constructor(options: RecordStoreOptions) {
     this.#options = options;
     this.#cache = new RecordCache(options.cacheSizeBytes);
-    this.#reader = new ViewReader(this.#cache, this.counts, () => this.#appends);
+    this.#countHistory = new CountHistory(options.totals.last.modRevision);
+    this.#reader = new ViewReader(this.#cache, this.counts, this.#countHistory, () => this.#appends);
     this.#totals = options.totals;
     this.#stored = options.totals;
     this.#storedCheckpoint = options.storedCheckpoint;
@@ -279,6 +282,7 @@ export class RecordStore {
     const wasAlive = previous !== undefined;
     if (wasAlive !== record.tombstone) return;
     this.counts.change(key, record.tombstone ? -1 : 1);
+    this.#countHistory.add(key, modRevision, record.tombstone ? -1 : 1);
   }
 
   latest(key: ByteString): VersionedRecord | undefined {

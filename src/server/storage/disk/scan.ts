@@ -21,8 +21,8 @@ import {
 } from "./layout.ts";
 
 /**
- * Maximum number of records in the first database read of a range scan that has no limit or reads a past
- * revision. The maximum doubles with each later read, up to `PAGE_KEYS_MAX`. A scan of a past revision also
+ * Maximum number of records in the first database read of a range scan that has no limit.
+ * The maximum doubles with each later read, up to `PAGE_KEYS_MAX`. A scan of a past revision also
  * processes keys in batches of this size.
  */
 const PAGE_KEYS = 256;
@@ -298,15 +298,18 @@ type VisitFound = (key: ByteString, record: VersionedRecord | undefined) => bool
  */
 function scanHistorical(
   point: ReadPoint,
-  { interval, revision }: ScanOptions,
+  options: ScanOptions,
   isCountOnly: boolean,
   visit: VisitFound,
 ): Promise<void> {
   const { database, layout } = point;
-  const fromLayers = layerEntries(point, interval, revision, 0);
-  const newest = new Pages(database.iterate(boundsOf(layout, interval)));
-  const oldVersions = new Pages(database.iterate(oldVersionBoundsOf(layout, interval)));
-  return mergeHistorical(point, { newest, oldVersions, fromLayers }, revision, isCountOnly, visit).finally(
+  const { interval, revision, limit } = options;
+  const fromLayers = layerEntries(point, interval, revision, limit);
+  // The merge looks one pair ahead of the `limit + 1` keys that it visits.
+  const firstSize = limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 2);
+  const newest = new Pages(database.iterate(boundsOf(layout, interval)), firstSize);
+  const oldVersions = new Pages(database.iterate(oldVersionBoundsOf(layout, interval)), firstSize);
+  return mergeHistorical(point, { newest, oldVersions, fromLayers }, options, isCountOnly, visit).finally(
     () => {
       newest.close();
       oldVersions.close();
@@ -322,12 +325,13 @@ function scanHistorical(
 async function mergeHistorical(
   point: ReadPoint,
   { newest, oldVersions, fromLayers }: Sources,
-  revision: number,
+  { revision, limit }: ScanOptions,
   isCountOnly: boolean,
   visit: VisitFound,
 ): Promise<void> {
   const { layout } = point;
   let waiting: Waiting[] = [];
+  let foundCount = 0;
   let nextLayer = 0;
   let newestPair = await newest.peek();
   let oldPair = await oldVersions.peek();
@@ -358,6 +362,8 @@ async function mergeHistorical(
     }
     if (best === undefined || best.isTombstone) continue;
     waiting.push({ key, candidate: best });
+    // One key beyond the limit tells the caller that there are more.
+    if (++foundCount > limit && limit > 0) break;
     if (waiting.length < PAGE_KEYS) continue;
     if (!(await visitWaiting(point, waiting, isCountOnly, visit))) return;
     waiting = [];
@@ -462,12 +468,13 @@ function oldVersionBoundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
 /** Reads a database iterator one pair at a time, fetching pages of increasing size. */
 class Pages {
   readonly #iterator: DiskIterator;
-  #size = PAGE_KEYS;
+  #size: number;
   #page: DiskPair[] = [];
   #at = 0;
 
-  constructor(iterator: DiskIterator) {
+  constructor(iterator: DiskIterator, firstSize: number) {
     this.#iterator = iterator;
+    this.#size = firstSize;
   }
 
   peekNow(): DiskPair | undefined {

@@ -5,6 +5,7 @@
 
 import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import type { CountHistory } from "../count-history.ts";
 import {
   type KeyInterval,
   type KeyPrefetchRequest,
@@ -13,11 +14,12 @@ import {
   type VersionedRecord,
 } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
-import type { KeyCounts } from "./key-counts.ts";
+import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
 import { decodeNewest } from "./layout.ts";
 import type { LoadedReads } from "./loaded-reads.ts";
 import type { RecordCache } from "./record-cache.ts";
 import { newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
+import { readSuperseded } from "./superseded.ts";
 
 /**
  * Maximum number of keys in one batched database read. The limit is a key count because the size of the
@@ -29,6 +31,11 @@ const LOOKUP_KEYS_MAX = 128;
  * key range page by page.
  */
 const PAGE_BYTES_MAX = 1_048_576;
+/**
+ * Maximum number of recent creations and deletions that a count at a past revision examines, per key in its
+ * range. With more, it scans the range instead, which does not block the event loop.
+ */
+const CHANGES_PER_KEY = 16;
 
 /**
  * Loads the keys, ranges and key counts that a request needs into memory, within a memory limit. All data
@@ -38,15 +45,17 @@ const PAGE_BYTES_MAX = 1_048_576;
 export class ViewReader {
   readonly #cache: RecordCache;
   readonly #counts: KeyCounts;
+  readonly #countHistory: CountHistory;
   readonly #appendCount: () => number;
 
   /**
    * Creates a reader that loads keys from disk into memory. The `appendCount` callback returns the number of
    * writes to the store so far, so that a read can detect a concurrent write.
    */
-  constructor(cache: RecordCache, counts: KeyCounts, appendCount: () => number) {
+  constructor(cache: RecordCache, counts: KeyCounts, countHistory: CountHistory, appendCount: () => number) {
     this.#cache = cache;
     this.#counts = counts;
+    this.#countHistory = countHistory;
     this.#appendCount = appendCount;
   }
 
@@ -132,10 +141,17 @@ export class ViewReader {
       const { index: next } = missing[at] as (typeof missing)[number];
       if (budget?.isSpent === true && next >= keysLoadedMin) return next;
       const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
-      const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
-      for (const [i, { prefetch, index }] of batch.entries()) {
+      const requests = batch.map(({ prefetch }) => prefetch);
+      const hasHints = requests.some(({ nextSub }) => nextSub !== undefined);
+      const superseded = hasHints ? await readSuperseded(point, requests) : undefined;
+      const others = requests.filter((prefetch) => superseded?.has(prefetch) !== true);
+      const values = await database.getMany(others.map(({ key }) => layout.newest(key)));
+      let other = 0;
+      for (const { prefetch, index } of batch) {
         if (budget?.isSpent === true && index >= keysLoadedMin) return index;
-        const found = this.#recordOf(point, prefetch, values[i], appends === this.#appendCount());
+        const found =
+          superseded?.get(prefetch) ??
+          this.#recordOf(point, prefetch, values[other++], appends === this.#appendCount());
         const record = found instanceof Promise ? await found : found;
         loaded.addKey(prefetch.key, prefetch.revision, record);
         if (record !== undefined) budget?.spend(costOf(record));
@@ -246,17 +262,20 @@ export class ViewReader {
    */
   #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
     const isNewest = revision >= point.revision;
-    const { count, rest } = isNewest
-      ? this.#counts.count(interval.start, interval.end)
-      : { count: 0, rest: [interval] };
+    const current = this.#counts.count(interval.start, interval.end);
+    const changesMax = CHANGES_PER_KEY * (current.count + BUCKET_KEYS_MAX);
+    const growth = isNewest ? 0 : this.#countHistory.growthSince(interval, revision, changesMax);
+    const { count, rest } = growth === undefined ? { count: 0, rest: [interval] } : current;
+    const scannedRevision = growth === undefined ? revision : point.revision;
     const parts = rest.map(({ start, end }) => {
       const part = { start, end: end === EMPTY ? OPEN_END : end };
-      return { ...part, keys: scanKeys(point, part, revision) };
+      return { ...part, keys: scanKeys(point, part, scannedRevision) };
     });
     return {
       end: async (first: readonly VersionedRecord[]): Promise<number> => {
-        let total = count;
-        const lastKey = first.at(-1)?.key ?? EMPTY;
+        let total = count - (growth ?? 0);
+        // Records from a past revision say nothing about the current number of keys in a bucket.
+        const lastKey = (isNewest ? first.at(-1)?.key : undefined) ?? EMPTY;
         const counting = parts.map(({ start, end, keys }) => {
           if (start !== interval.start || end === OPEN_END || end > lastKey) return keys.visit(() => total++);
           total += first.findIndex(({ key }) => key >= end);

@@ -146,6 +146,8 @@ describe("MVCC Store", () => {
       },
     });
     for (let i = 0; i < count; i++) store.put(putOf(keyOf(i), "then"));
+    // After this many creations, a count at the past revision visits the keys of the range.
+    for (let i = 0; i < count; i++) store.put(putOf(`other ${i}`));
     const startReads = (): (RangeResponse | Promise<RangeResponse>)[] => [
       ...reads.map((read) => store.range(read) as RangeResponse | Promise<RangeResponse>),
       ...reads.map(async (request) => {
@@ -196,7 +198,7 @@ describe("MVCC Store", () => {
       },
     });
     for (let i = 0; i < 35_000; i++) store.put(putOf(`k${10_000 + i}`));
-    const request = rangeOf("k", { rangeEnd: "l", revision: 30_000, countOnly: true });
+    const request = rangeOf("k", { rangeEnd: "l", revision: 30_000 });
     const success = [{ case: "range", request } as const];
     const reads = Array.from({ length: 20 }, (_, i) =>
       i % 2 === 0 ? store.range(request) : store.readTxn(txnOf({ success })),

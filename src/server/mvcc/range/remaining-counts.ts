@@ -1,0 +1,64 @@
+/**
+ * Saves the later pages of a paged list from counting. Each Range response reports the number of keys from
+ * its start key to the end of the range. A client requests the next page at the same revision, starting just
+ * after the last key that it received, so the count of that page follows from the previous response.
+ */
+
+import type { RangeRequest, RangeResponse } from "../../../codec/index.ts";
+import { andThen, type MaybePromise } from "../../../lib/async/maybe-promise.ts";
+import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
+import { fetchLimit } from "./range-read.ts";
+import { isReordered } from "./sort.ts";
+
+/** Maximum number of remembered counts. The oldest is dropped first. */
+const COUNTS_MAX = 512;
+/** Maximum size of a remembered range's two keys and revision, in bytes. */
+const NAME_BYTES_MAX = 2_048;
+
+/**
+ * Remembers how many keys remain after recently returned pages. The keys at a committed revision never
+ * change, so a count stays correct until a snapshot replaces the store's contents.
+ */
+export class RemainingCounts {
+  readonly #counts = new Map<string, number>();
+
+  /**
+   * Runs a Range request through `read`, which is told not to count the keys if their number is known.
+   *
+   * @param currentRevision - The revision that `read` uses if the request names none.
+   * @param isCounted - False if the caller does not need the count.
+   */
+  read(
+    request: RangeRequest,
+    currentRevision: number,
+    isCounted: boolean,
+    read: (isCounted: boolean) => MaybePromise<RangeResponse>,
+  ): MaybePromise<RangeResponse> {
+    if (!isCounted || !isPage(request)) return read(isCounted);
+    const revision = request.revision > 0 ? request.revision : currentRevision;
+    const known = this.#counts.get(nameOf(request.key, request.rangeEnd, revision));
+    return andThen(read(known === undefined), (response) => {
+      const { kvs, more } = response;
+      const count = known ?? response.count;
+      const last = kvs.at(-1);
+      if (more && last !== undefined)
+        this.#remember(nameOf(keyAfter(last.key), request.rangeEnd, revision), count - kvs.length);
+      return { ...response, count };
+    });
+  }
+
+  #remember(name: string, count: number): void {
+    if (name.length > NAME_BYTES_MAX) return;
+    this.#counts.set(name, count);
+    if (this.#counts.size > COUNTS_MAX) this.#counts.delete(this.#counts.keys().next().value as string);
+  }
+}
+
+/** Returns whether a request asks for the first keys of a range, in key order and without a filter. */
+export function isPage(request: RangeRequest): boolean {
+  return request.rangeEnd !== EMPTY && !request.countOnly && fetchLimit(request) > 0 && !isReordered(request);
+}
+
+function nameOf(start: ByteString, end: ByteString, revision: number): string {
+  return `${revision} ${start.length} ${start}${end}`;
+}

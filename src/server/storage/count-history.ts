@@ -1,0 +1,67 @@
+/**
+ * Lets both storage engines count the keys of a range at a recent revision without visiting them. That count
+ * is the current count, which is cheap, corrected by the keys that were created and deleted since.
+ */
+
+import type { ByteString } from "../../lib/bytes.ts";
+import { isBeforeEnd, type KeyInterval } from "./engine.ts";
+
+/** Approximate memory limit of a history, in bytes. It holds about 50,000 changes of keys of 50 bytes. */
+const SIZE_BYTES_MAX = 4 * 1_048_576;
+/** Approximate memory that one change takes in addition to its key, in bytes. */
+const CHANGE_OVERHEAD_BYTES = 32;
+
+/** The most recent creations and deletions of keys, oldest first. Updates of existing keys are not listed. */
+export class CountHistory {
+  readonly #sizeBytesMax: number;
+  readonly #keys: ByteString[] = [];
+  readonly #revisions: number[] = [];
+  readonly #changes: (1 | -1)[] = [];
+  #sizeBytes = 0;
+  /** The history lists every change after this revision. */
+  #baseRevision: number;
+
+  /** Starts an empty history for an engine whose newest record has the revision `baseRevision`. */
+  constructor(baseRevision: number, sizeBytesMax = SIZE_BYTES_MAX) {
+    this.#baseRevision = baseRevision;
+    this.#sizeBytesMax = sizeBytesMax;
+  }
+
+  /** Records that `key` was created (1) or deleted (-1). Revisions must not decrease from call to call. */
+  add(key: ByteString, revision: number, change: 1 | -1): void {
+    this.#keys.push(key);
+    this.#revisions.push(revision);
+    this.#changes.push(change);
+    this.#sizeBytes += key.length + CHANGE_OVERHEAD_BYTES;
+    if (this.#sizeBytes > this.#sizeBytesMax) this.#dropOldest();
+  }
+
+  /**
+   * Returns the number of keys in a range now, minus their number at `revision`. The interval must not be a
+   * single key.
+   *
+   * @param changesMax - Maximum number of changes to examine, in any range.
+   * @returns The difference, or undefined if the history does not reach back to `revision` or has more than
+   *   `changesMax` changes after it. The caller must then visit the keys.
+   */
+  growthSince({ start, end }: KeyInterval, revision: number, changesMax: number): number | undefined {
+    if (revision < this.#baseRevision) return undefined;
+    const last = this.#keys.length - 1;
+    if (changesMax <= last && (this.#revisions[last - changesMax] as number) > revision) return undefined;
+    let growth = 0;
+    for (let i = last; i >= 0 && (this.#revisions[i] as number) > revision; i--) {
+      const key = this.#keys[i] as ByteString;
+      if (key >= start && isBeforeEnd(key, end)) growth += this.#changes[i] as number;
+    }
+    return growth;
+  }
+
+  /** Frees a quarter of the memory limit, so that the cost of shifting the arrays is spread over many calls. */
+  #dropOldest(): void {
+    let count = 0;
+    while (this.#sizeBytes > 0.75 * this.#sizeBytesMax)
+      this.#sizeBytes -= (this.#keys[count++] as ByteString).length + CHANGE_OVERHEAD_BYTES;
+    this.#baseRevision = this.#revisions[count - 1] as number;
+    for (const list of [this.#keys, this.#revisions, this.#changes]) list.splice(0, count);
+  }
+}
