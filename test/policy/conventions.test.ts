@@ -432,7 +432,6 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/api/grpc/http2/stream.ts": "test/unit/server/api/grpc/http2/connection.test.ts",
   // These files implement one RPC each, and are tested through their service.
   "src/server/api/services/lease/keep-alive.ts": "test/unit/server/api/services/lease/lease-service.test.ts",
-  "src/server/api/services/kv/kv-reads.ts": "test/unit/server/api/services/kv/kv-service.test.ts",
   "src/server/api/services/shared/wait-writable.ts": "test/unit/server/api/services/kv/range-stream.test.ts",
   "src/server/api/services/watch/watch-response.ts":
     "test/unit/server/api/services/watch/watch-service.test.ts",

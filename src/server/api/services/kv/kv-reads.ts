@@ -7,18 +7,22 @@ import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../..
 import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import type { Clock } from "../../../../lib/clock.ts";
+import { RequestError } from "../../../../lib/errors.ts";
+import { isPage } from "../../../mvcc/index.ts";
 import type { ServerNode } from "../../../node/index.ts";
 import { completeHeader } from "../../response-header.ts";
 import type { CallContext } from "../../transport/transport.ts";
+import { fitsMedium, MEDIUM_BYTES_MAX, MEDIUM_KEYS_MAX } from "../shared/chunked-encoder.ts";
 import type { ServiceContext } from "../shared/service-context.ts";
 import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
 
 /**
  * Maximum number of keys that a range request reads on its first attempt. If the result has more keys, the
- * read is repeated in a queue that builds large responses one at a time.
+ * read is repeated in a queue. No more keys than this fit in the mebibyte that a first attempt may load
+ * from disk.
  */
-const IMMEDIATE_KEYS_MAX = 256;
+const IMMEDIATE_KEYS_MAX = 4_096;
 
 /**
  * Serves Range requests and read-only transactions from the local store and returns the encoded responses.
@@ -45,7 +49,7 @@ export class KvReads {
     const mayBeLong = rangeEnd !== EMPTY && (limit <= 0 || limit > IMMEDIATE_KEYS_MAX);
     const firstPage = mayBeLong ? { ...request, limit: IMMEDIATE_KEYS_MAX } : request;
     const read = (loadedBytesMax?: number) => this.#readFromStore(firstPage, !mayBeLong, loadedBytesMax);
-    const readAlone = () => encoder.readAndEncode(() => this.#readFromStore(request), call);
+    const readAlone = () => this.#readQueued(request, call);
     const encode = (response: RangeResponse): MaybePromise<Buffer> =>
       mayBeLong && response.more ? readAlone() : encoder.encode(response, call);
     if (this.#node.kv.isInMemory) return andThen(read(), encode);
@@ -57,6 +61,31 @@ export class KvReads {
       encode,
       readAlone,
     });
+  }
+
+  /**
+   * Reads a range that is too large for an immediate response. A list in key order first tries the queue for
+   * medium responses. Sorted and filtered lists do not, because they read the whole range whatever the size
+   * of their result.
+   */
+  async #readQueued(request: RangeRequest, call: CallContext): Promise<Buffer> {
+    const isCapped = request.limit <= 0 || request.limit > MEDIUM_KEYS_MAX;
+    const page = isCapped ? { ...request, limit: MEDIUM_KEYS_MAX } : request;
+    const readMedium = async (): Promise<RangeResponse> => {
+      const response = await this.#readFromStore(page, !isCapped, MEDIUM_BYTES_MAX);
+      if ((isCapped && response.more) || !fitsMedium(response.kvs))
+        throw new RequestError("responseTooLarge");
+      return response;
+    };
+    // A failed attempt is cheap in memory, but wastes a long read on disk. There, only pages are tried.
+    if (isPage(page) && (this.#node.kv.isInMemory || !isCapped)) {
+      try {
+        return await this.#encoder.readAndEncodeMedium(readMedium, call);
+      } catch (error) {
+        if (!(error instanceof RequestError && error.code === "responseTooLarge")) throw error;
+      }
+    }
+    return await this.#encoder.readAndEncode(() => this.#readFromStore(request), call);
   }
 
   txn(request: TxnRequest, call: CallContext): MaybePromise<Buffer> {

@@ -16,6 +16,7 @@ import type { MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import type { Clock } from "../../../../lib/clock.ts";
 import { type ResponseBudget, responseBudgetOf } from "../../transport/response-budget.ts";
 import {
+  fitsMedium,
   isLarge,
   isLargeTxn,
   isLong,
@@ -29,21 +30,23 @@ import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 
 /**
  * Encodes the gRPC responses that can contain many keys. Large responses are normally queued and encoded one
- * at a time, so that they do not block the event loop.
+ * at a time, so that they do not block the event loop. Range responses of medium size have a second queue.
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;
+  readonly #mediumQueue: LargeResponseQueue;
   readonly #budget: ResponseBudget;
 
   constructor(clock: Clock) {
     this.#queue = new LargeResponseQueue(clock);
+    this.#mediumQueue = new LargeResponseQueue(clock);
     this.#budget = responseBudgetOf(clock);
   }
 
   encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
-    return this.#queue.enqueue(() => partsOfRange(response), call);
+    return this.#queueFor(response).enqueue(() => partsOfRange(response), call);
   }
 
   /** Encodes a range response as one message of KV.RangeStream. */
@@ -51,7 +54,7 @@ export class RangeEncoder {
     const { kvs } = response;
     if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
-    return this.#queue.enqueue(() => partsOfChunk(response), call);
+    return this.#queueFor(response).enqueue(() => partsOfChunk(response), call);
   }
 
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
@@ -75,11 +78,20 @@ export class RangeEncoder {
     return this.#queue.enqueue(async () => partsOfRange(await read()), call);
   }
 
+  /** Like readAndEncode, but uses the queue for medium responses. `read` must throw if its result is larger. */
+  readAndEncodeMedium(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
+    return this.#mediumQueue.enqueue(async () => partsOfRange(await read()), call);
+  }
+
   /**
    * Queues a large read-only transaction and resolves with the encoded response. The read itself waits in the
    * queue, so that results do not pile up in memory before they are encoded.
    */
   readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
     return this.#queue.enqueue(async () => partsOfTxn(await read()), call);
+  }
+
+  #queueFor({ kvs }: RangeResponse): LargeResponseQueue {
+    return fitsMedium(kvs) ? this.#mediumQueue : this.#queue;
   }
 }

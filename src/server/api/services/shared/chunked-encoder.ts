@@ -40,6 +40,14 @@ const KEY_OVERHEAD_BYTES = 64;
 export const LARGE_BYTES = 1 << 16;
 
 /**
+ * Maximum size of a medium range response, in bytes. Medium responses, such as the pages of a paged list,
+ * have their own queue, so that they do not wait for larger ones.
+ */
+export const MEDIUM_BYTES_MAX = 16 << 20;
+/** Maximum number of keys in a medium range response. */
+export const MEDIUM_KEYS_MAX = 10_000;
+
+/**
  * Protobuf tags of the fields that this file encodes by hand: the range in a RangeStream message, the results
  * in a TxnResponse, and each kind of result in a ResponseOp.
  */
@@ -110,6 +118,13 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Resp
  */
 export function isLong(kvs: readonly KeyValue[]): boolean {
   return batchEnd(kvs, 0, bytesOf) < kvs.length;
+}
+
+/** Returns whether the key-value pairs are within the limits of a medium response. */
+export function fitsMedium(kvs: readonly KeyValue[]): boolean {
+  return (
+    kvs.length <= MEDIUM_KEYS_MAX && kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) <= MEDIUM_BYTES_MAX
+  );
 }
 
 /**

@@ -1,0 +1,81 @@
+import assert from "node:assert/strict";
+import {
+  decodeRangeResponse,
+  encodeRangeRequest,
+  encodeRangeResponse,
+  type RangeRequest,
+} from "../../../../../../src/codec/index.ts";
+import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
+import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
+import { createPrng } from "../../../../../../src/lib/prng.ts";
+import { completeHeader } from "../../../../../../src/server/api/response-header.ts";
+import { DiskEngine, MemoryEngine } from "../../../../../../src/server/storage/index.ts";
+import { SimDiskDatabase } from "../../../../../simulation/environment/disk-database.ts";
+import { keyOf, putsOf } from "../../../mvcc/history-fixture.ts";
+import { yieldControl } from "../../../mvcc/store-fixture.ts";
+import { FakeApi } from "../../fake-call.ts";
+import { FakeNode } from "../../fake-node.ts";
+import { rangeRequest } from "../../requests.ts";
+
+/** The first 10,500 keys are small, and the 200 after them have values of 100,000 bytes. */
+const SMALL_KEYS = 10_500;
+const KEYS = SMALL_KEYS + 200;
+
+const list = (from: number, to: number, fields: Partial<RangeRequest> = {}): RangeRequest =>
+  rangeRequest(keyOf(from), { rangeEnd: fromUtf8(keyOf(to)), ...fields });
+
+for (const kind of ["memory", "disk"] as const) {
+  describe(`KvReads (${kind} engine)`, function () {
+    this.timeout(120_000);
+    let node: FakeNode;
+    let api: FakeApi;
+    const call = (request: RangeRequest) => api.call("/etcdserverpb.KV/Range", encodeRangeRequest(request));
+
+    before(async () => {
+      const database = new SimDiskDatabase({ seed: 1 });
+      const onFailure = (error: Error) => assert.fail(error);
+      const options = { database, cacheSizeBytes: 0, yieldControl, onFailure };
+      node = new FakeNode(1n, kind === "memory" ? new MemoryEngine() : await DiskEngine.open(options));
+      api = new FakeApi(node);
+      await node.propose({ kind: "txn", request: putsOf(0, SMALL_KEYS) });
+      await node.propose({ kind: "txn", request: putsOf(SMALL_KEYS, KEYS, "v".repeat(100_000)) });
+    });
+
+    it("returns what the store returns, whichever queue the size of a list selects", async () => {
+      const seed = 1;
+      const prng = createPrng(seed);
+      const pick = <T>(...choices: T[]): T => choices[prng.below(choices.length)] as T;
+      for (let run = 0; run < 30; run++) {
+        const request = list(pick(0, 500, 6_404, SMALL_KEYS), pick(SMALL_KEYS, SMALL_KEYS + 20, KEYS), {
+          limit: pick(0, 0, 500, 4_096, 4_097, 10_000, 10_001),
+          ...pick({}, {}, { revision: 2 }, { sortOrder: 2 }, { minModRevision: 3 }, { sortTarget: 3 }),
+        });
+        const expected = encodeRangeResponse(completeHeader(await node.kv.range(request), node));
+        assert.ok(expected.equals(await call(request)), `seed ${seed}: ${JSON.stringify(request)}`);
+      }
+    });
+
+    it("serves short lists and pages while a large list blocks its queue", async () => {
+      const { kv } = node;
+      const { range } = kv;
+      const [blocked, released] = [createDeferred<void>(), createDeferred<void>()];
+      kv.range = async (request, ...rest) => {
+        if (request.limit === 0 && request.rangeEnd === keyOf(KEYS)) {
+          blocked.resolve();
+          await released.promise;
+        }
+        return range.call(kv, request, ...rest);
+      };
+      const large = call(list(0, KEYS));
+      await blocked.promise;
+      const lengthOf = async (request: RangeRequest) => decodeRangeResponse(await call(request)).kvs.length;
+      assert.equal(await lengthOf(list(0, 300)), 300);
+      assert.equal(await lengthOf(list(0, 3_000)), 3_000);
+      assert.equal(await lengthOf(list(0, KEYS, { limit: 5_000 })), 5_000);
+      assert.equal(await lengthOf(list(SMALL_KEYS, KEYS, { limit: 50 })), 50);
+      released.resolve();
+      assert.equal(decodeRangeResponse(await large).kvs.length, KEYS);
+      kv.range = range;
+    });
+  });
+}
