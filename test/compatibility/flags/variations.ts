@@ -181,6 +181,15 @@ export const differences: readonly Difference[] = [
     variations: [`${peerHttps} ${peerPair} peer-cert-allowed-cn=a`],
   },
   {
+    setting: "Allowed certificate names on an https URL that are all empty, or have spaces around them",
+    starts: "etcd",
+    reason: "etcd compares them literally, so dropping or trimming them would admit more certificates.",
+    variations: [
+      `${https} ${pair} trusted-ca-file={cert} client-cert-allowed-hostname=,`,
+      `${peerHttps} ${peerPair} peer-trusted-ca-file={cert} peer-cert-allowed-cn=,`,
+    ],
+  },
+  {
     setting: "`--wal-dir` names a file, or a directory with unrelated files",
     starts: "etcd",
     reason: "etcd deletes the files. They may mean that the path is wrong.",

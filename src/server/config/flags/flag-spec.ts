@@ -41,3 +41,11 @@ export function environmentNames(flag: FlagSpec): readonly string[] {
   if (flag.name === "config") return ["ETCD_CONFIG"];
   return flag.family === "etcd" ? [`METASTORE_${suffix}`, `ETCD_${suffix}`] : [`METASTORE_${suffix}`];
 }
+
+/**
+ * Returns whether the flag lists what is allowed, such as host names. An empty value must not select the default
+ * of such a flag, because the default allows everything.
+ */
+export function isAllowList({ group, type }: FlagSpec): boolean {
+  return group === "SECURITY" && type === "list";
+}

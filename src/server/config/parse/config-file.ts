@@ -1,8 +1,8 @@
 /** Parses the YAML file given to --config-file, which has the same format as etcd's config file. */
 
-import { type Document, parseAllDocuments, type Tags } from "yaml";
+import { type Document, parseAllDocuments, type Tags, visit } from "yaml";
 import { UsageError } from "../../../lib/errors.ts";
-import type { FlagSpec } from "../flags/flag-spec.ts";
+import { type FlagSpec, isAllowList } from "../flags/flag-spec.ts";
 import type { RawValue } from "./values.ts";
 
 export interface ConfigFile {
@@ -64,26 +64,34 @@ const sections: Section = {
   "socket-options": { "reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address" },
 };
 
+/** Keys, in lower case, with which etcd restricts certificates and for which MetaStore has no flag. */
+const unsupportedKeys = new Set(["client-transport-security.allowed-cn", "clienttlsinfo", "peertlsinfo"]);
+
 /**
  * Parses a config file. Keys are flag names, except in the sections above. A duration is a string or a
  * number of nanoseconds. A list is a comma-separated string or a YAML sequence. As in etcd, unknown keys are
  * not an error; they produce a warning. Also as in etcd, the file is YAML 1.1 (`yes` is true and 010 is 8),
- * keys ignore case, the last of two equal keys wins, and only the first document is read.
+ * keys ignore case, the last of two equal keys wins, and only the first document is read. A setting in a
+ * section takes precedence over the top-level key for the same flag.
  *
- * @throws UsageError if the YAML is invalid or a value has the wrong type.
+ * @throws UsageError if the YAML is invalid, a value has the wrong type, or a security setting would not have
+ *   the effect that it has in etcd.
  */
 export function parseConfigFile(path: string, text: string, flags: readonly FlagSpec[]): ConfigFile {
   const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
   const [document] = parseAllDocuments(text, options);
   const problem = document?.errors[0];
   if (problem !== undefined) throw invalidYamlError(path, problem);
-  const values = new Map<string, RawValue>();
+  const topLevel = new Map<string, RawValue>();
+  const nested = new Map<string, RawValue>();
   const warnings: string[] = [];
   const known = new Map(flags.map((flag) => [flag.name, flag]));
   const read = (mapping: unknown, section: Section, parents: readonly string[]): void => {
     if (mapping === null || mapping === undefined) return;
     const where = parents.length === 0 ? path : `${parents.join(".")} in ${path}`;
-    for (const [key, value] of Object.entries(asMapping(mapping, where))) {
+    // etcd applies the keys in sorted order, so "name" overrides "Name" wherever the two are in the file.
+    const entries = Object.entries(asMapping(mapping, where)).sort(([a], [b]) => (a < b ? -1 : 1));
+    for (const [key, value] of entries) {
       const keys = [...parents, key];
       const name = key.toLowerCase();
       const target = Object.hasOwn(section, name) ? section[name] : undefined;
@@ -92,17 +100,68 @@ export function parseConfigFile(path: string, text: string, flags: readonly Flag
         continue;
       }
       const flag = known.get(target ?? keys.join(".").toLowerCase());
+      const source = `${keys.join(".")} in ${path}`;
       if (flag === undefined) {
+        if (unsupportedKeys.has(keys.join(".").toLowerCase())) assertEmpty(value, source);
         warnings.push(`${path}: ignoring unknown key ${keys.join(".")}`);
         continue;
       }
-      const source = `${keys.join(".")} in ${path}`;
       const scalar = scalarText(value, flag, source);
-      if (scalar !== "") values.set(flag.name, { text: scalar, source });
+      const hasItems = isAllowList(flag) && Array.isArray(value) && value.length > 0;
+      if (scalar !== "" || hasItems)
+        (parents.length === 0 ? topLevel : nested).set(flag.name, { text: scalar, source });
     }
   };
   read(document && plainValue(path, document), sections, []);
-  return { values, warnings };
+  for (const [name, { source }] of topLevel) {
+    const winner = nested.get(name);
+    if (winner === undefined) assertSectionUnused(name, source, nested);
+    else warnings.push(`${source} is ignored, because ${winner.source} is set`);
+  }
+  return { values: new Map([...topLevel, ...nested]), warnings };
+}
+
+/**
+ * Throws UsageError if a top-level key belongs in a security section that the file also uses. etcd ignores such
+ * a key. Applying it could admit more than etcd does, and ignoring it could admit more than its author intends.
+ */
+function assertSectionUnused(name: string, source: string, nested: ReadonlyMap<string, RawValue>): void {
+  for (const key of ["client-transport-security", "peer-transport-security", "discovery-config"]) {
+    const names = flagsIn(sections[key] ?? {});
+    if (!names.includes(name) || !names.some((other) => nested.has(other))) continue;
+    throw new UsageError(
+      `${source} is outside the section ${key}, so etcd would ignore it`,
+      `Move the setting into ${key}, or remove it.`,
+    );
+  }
+}
+
+function flagsIn(section: Section | string): string[] {
+  return typeof section === "string" ? [section] : Object.values(section).flatMap(flagsIn);
+}
+
+function assertEmpty(value: unknown, source: string): void {
+  if (Object.keys(value ?? "").length === 0) return;
+  throw new UsageError(
+    `${source} is not supported, and ignoring it could admit certificates that etcd rejects`,
+    "Restrict certificates with trusted-ca-file, allowed-hostname or crl-file in client-transport-security or peer-transport-security, then remove this key.",
+  );
+}
+
+/** Makes each merge key (<<) override the keys before it, as in etcd. In standard YAML, those keys win. */
+function mergeInOrder(document: Document.Parsed): void {
+  visit(document, {
+    Scalar(_, key) {
+      const merge = key.addToJSMap;
+      if (merge === undefined) return;
+      key.addToJSMap = (context, target, value) => {
+        const merged = new Map<unknown, unknown>();
+        merge(context, merged, value);
+        if (target instanceof Map) for (const [name, item] of merged) target.set(name, item);
+        else Object.assign(target, Object.fromEntries(merged));
+      };
+    },
+  });
 }
 
 /** Removes the dates and base-60 numbers of YAML 1.1 from a schema, because etcd reads them as strings. */
@@ -117,6 +176,7 @@ function withoutTimes(tags: Tags): Tags {
  * prevent a "billion laughs" attack.
  */
 function plainValue(path: string, document: Document.Parsed): unknown {
+  mergeInOrder(document);
   try {
     return document.toJS({ maxAliasCount: 100 });
   } catch (error) {
@@ -143,6 +203,12 @@ function scalarText(value: unknown, flag: FlagSpec, source: string): string {
     return `${value}ns`;
   if (typeof value !== "object") return String(value);
   const isList = flag.type === "list" || flag.type === "urls";
+  if (isAllowList(flag) && Array.isArray(value) && value.some((item) => String(item).includes(","))) {
+    throw new UsageError(
+      `${source} has an item that contains a comma`,
+      "Write each name as a separate item. Names that contain a comma are not supported.",
+    );
+  }
   if (isList && Array.isArray(value)) return value.map((item) => scalarText(item, flag, source)).join(",");
   throw new UsageError(`${source} has the wrong type`, `Write a plain ${flag.type} value.`);
 }

@@ -4,7 +4,7 @@
  */
 
 import { UsageError } from "../../../lib/errors.ts";
-import { environmentNames, type FlagSpec } from "../flags/flag-spec.ts";
+import { environmentNames, type FlagSpec, isAllowList } from "../flags/flag-spec.ts";
 import { serveFlags } from "../flags/flags.ts";
 import type { AvailableMemory } from "../memory-budget.ts";
 import { parseConfigFile } from "./config-file.ts";
@@ -72,7 +72,8 @@ export function resolveValues(input: ConfigInput): ResolvedValues {
 function userValue(flag: FlagSpec, input: ConfigInput, warnings: string[]): RawValue | undefined {
   const found: RawValue[] = [];
   const given = input.flags[flag.name];
-  if (given !== undefined && given !== "") found.push({ text: String(given), source: `--${flag.name}` });
+  if (given !== undefined && (given !== "" || isAllowList(flag)))
+    found.push({ text: String(given), source: `--${flag.name}` });
   for (const name of environmentNames(flag)) {
     const text = input.env[name];
     if (text === undefined || text === "") continue;

@@ -127,8 +127,8 @@ function optionalFiles(settings: Settings, flags: Flags): Omit<TlsFiles, "pair">
 }
 
 function rulesOf(settings: Settings, flags: Flags): Omit<TlsRules, keyof Protocol> {
-  const allowedNames = flags.allowedNames === undefined ? [] : settings.list(flags.allowedNames);
-  const allowedHosts = settings.list(flags.allowedHosts);
+  const allowedNames = flags.allowedNames === undefined ? [] : allowedNamesOf(settings, flags.allowedNames);
+  const allowedHosts = allowedNamesOf(settings, flags.allowedHosts);
   if (allowedNames.length > 0 && allowedHosts.length > 0) {
     throw new UsageError(
       `--${flags.allowedNames} and --${flags.allowedHosts} cannot be used together`,
@@ -142,6 +142,21 @@ function rulesOf(settings: Settings, flags: Flags): Omit<TlsRules, keyof Protoco
     isSanCheckSkipped:
       flags.allowedNames !== undefined && settings.boolean("peer-skip-client-san-verification"),
   };
+}
+
+/**
+ * Returns a list of allowed certificate names. etcd compares empty names and spaces literally, so a list that has
+ * only empty names, or spaces around a name, throws UsageError instead of admitting more certificates.
+ */
+function allowedNamesOf(settings: Settings, flag: string): string[] {
+  const { text, source } = settings.raw(flag);
+  const names = settings.list(flag);
+  const isLiteral = names.length > 0 && text.split(",").every((name) => name === name.trim());
+  if (isLiteral || !settings.isSet(flag)) return names;
+  throw new UsageError(
+    `${source}: ${JSON.stringify(text)} contains no name, or has spaces around a name`,
+    "List the allowed names, separated by commas only. To allow every name, remove the setting.",
+  );
 }
 
 /**

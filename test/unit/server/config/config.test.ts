@@ -165,6 +165,28 @@ describe("loadConfig", () => {
     ]);
   });
 
+  it("allows no host and no origin if --host-whitelist and --cors are empty", () => {
+    const config = load({ flags: { "host-whitelist": "", cors: "" } });
+    assert.deepEqual([config.hostWhitelist, config.corsOrigins], [[], []]);
+  });
+
+  it("rejects an empty list of allowed certificate names as a flag, but ignores an empty variable", () => {
+    const secure = {
+      ...{ "listen-client-urls": "https://localhost:1", "listen-peer-urls": "https://localhost:2" },
+      ...{ "cert-file": "c", "key-file": "k", "trusted-ca-file": "ca" },
+      ...{ "peer-cert-file": "c", "peer-key-file": "k", "peer-trusted-ca-file": "ca" },
+    };
+    for (const name of [
+      "client-cert-allowed-hostname",
+      "peer-cert-allowed-hostname",
+      "peer-cert-allowed-cn",
+    ]) {
+      for (const text of ["", ",", " ", "a, b"])
+        assert.throws(() => load({ flags: { ...secure, [name]: text } }), usageError(/allowed-/), text);
+    }
+    load({ flags: secure, env: { ETCD_PEER_CERT_ALLOWED_CN: "" } });
+  });
+
   it("allows CORS origins for the key API only if --cors is set", () => {
     assert.deepEqual([load().corsOrigins, load().keyApiCorsOrigins], [["*"], []]);
     const config = load({ flags: { cors: "http://a,http://b" } });

@@ -72,8 +72,8 @@ peer-transport-security:
     const config = loadFile("name: ''\ndata-dir:\nnonsense: 1\nclient-transport-security:\n  oops: 2\n");
     assert.equal(config.name, "default");
     assert.deepEqual(config.warnings, [
-      "c.yml: ignoring unknown key nonsense",
       "c.yml: ignoring unknown key client-transport-security.oops",
+      "c.yml: ignoring unknown key nonsense",
     ]);
   });
 
@@ -102,6 +102,59 @@ peer-transport-security:
       [config.name, config.peers.isPreVote, config.txnOpsMax, config.peers.token, config.dataDir],
       ["b", false, 8, "2024-01-01", "12:30"],
     );
+  });
+
+  it("applies keys that differ in case, and merge keys, in the same order as etcd", () => {
+    for (const text of [
+      "name: a\nName: b",
+      "Name: b\nname: a",
+      "x: &x {name: a}\nname: b\n<<: *x",
+      "x: &x {name: b}\n<<: *x\nname: a",
+      "x: &x {name: b, <<: {name: a}}\n<<: [*x, {name: c}]",
+    ])
+      assert.equal(loadFile(text).name, "a", text);
+  });
+
+  for (const [side, prefix] of [
+    ["client", ""],
+    ["peer", "peer-"],
+  ] as const) {
+    const section = (more: string): string =>
+      `listen-${side}-urls: https://localhost:1\n${side}-transport-security: {cert-file: c, key-file: k, ${more}}\n`;
+
+    it(`prefers ${side}-transport-security to top-level keys before or after it, with a warning`, () => {
+      const inner = section("client-cert-auth: true, trusted-ca-file: ca");
+      const outer = `${prefix}client-cert-auth: false\n${prefix}trusted-ca-file: other\n`;
+      for (const text of [inner + outer, outer + inner]) {
+        const config = loadFile(text);
+        assert.equal((side === "client" ? config.tls : config.peers.tls)?.files.ca?.path, "ca");
+        assert.match(config.warnings.join(), /client-cert-auth in c\.yml is ignored/);
+      }
+    });
+
+    it(`rejects a top-level key that would add to ${side}-transport-security`, () => {
+      const text = `${section("client-cert-auth: true")}${prefix}trusted-ca-file: other`;
+      assert.throws(() => loadFile(text), usageError(/trusted-ca-file in c\.yml is outside/));
+    });
+
+    it(`rejects allowed ${side} names that would admit more certificates than in etcd`, () => {
+      for (const key of side === "peer" ? ["hostname", "cn"] : ["hostname"]) {
+        const loadNames = (list: string) => loadFile(section(`trusted-ca-file: ca, allowed-${key}: ${list}`));
+        for (const list of ['[""]', "[null]", '["", ""]', '[" a"]', '["a,b"]'])
+          assert.throws(() => loadNames(list), usageError(/allowed-/), list);
+        for (const list of ["[]", "null", "[a, b]"]) loadNames(list);
+      }
+    });
+  }
+
+  it("rejects restrictions that etcd enforces and that have no flag", () => {
+    for (const text of [
+      "client-transport-security: {allowed-cn: [a]}",
+      "ClientTLSInfo: {CRLFile: a}",
+      "PeerTLSInfo: {CRLFile: a}",
+    ])
+      assert.throws(() => loadFile(text), usageError(/is not supported/), text);
+    for (const list of ["[]", ""]) loadFile(`client-transport-security:\n  allowed-cn: ${list}`);
   });
 
   it("reads the discovery-config section", () => {
