@@ -24,7 +24,7 @@ export default class SnapshotSave extends ConnectedCommand {
 
 The --endpoints are tried in random order, and the snapshot is taken from the first that responds. --timeout limits the wait for each chunk of data. If FILE is -, the snapshot goes to stdout; verify it at the other end of the pipe with metastore snapshot status -.
 
-With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. Only one process at a time can save to a directory. Use a separate directory for each cluster.
+With --dir instead of FILE, the snapshot is saved in that directory as metastore-SEQUENCE-TIME.snap. --keep then removes the files with such a name that have the lowest sequence numbers, but only after the new snapshot is verified and synced to disk. If the cluster id changes or the revision goes back from one snapshot to the next, all earlier snapshots are kept, with a warning. Only one process at a time can save to a directory. Use a separate directory for each cluster.
 
 With --data-dir, the snapshot is made from the data directory of a stopped member, such as the last survivor of a cluster that has lost its quorum. It includes every entry in that member's log. The directory is not modified, and may be a copy or on a read-only file system. For RocksDB, temporary files are written next to FILE, in --dir, or in TMPDIR if FILE is -.`;
   static override examples = [
@@ -106,10 +106,15 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
       dir === undefined
         ? server
             .saveBackup(fs, target, blocks, signal)
-            .then((report) => ({ file: target, report, removed: undefined }))
+            .then((report) => ({ file: target, report, removed: undefined, protectedFiles: [] }))
         : server.saveAndRotate(fs, blocks, { directory: dir, keep, now: new Date(), signal });
     this.#saving = saving.catch(() => undefined);
-    const { file, report, removed } = await saving.finally(() => out.progress(undefined));
+    const { file, report, removed, protectedFiles } = await saving.finally(() => out.progress(undefined));
+    if (protectedFiles.length > 0) {
+      out.notice(
+        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, from another cluster, or ahead of the snapshot after it. Check that the cluster has not lost data, then move or delete those files.`,
+      );
+    }
     const from = source.name();
     if (out.isJson) {
       const origin = dataDir === undefined ? { endpoint: from } : { dataDir };

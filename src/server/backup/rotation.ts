@@ -3,7 +3,8 @@
 import { dirname, join } from "node:path";
 import { StorageFailure, UsageError } from "../../lib/errors.ts";
 import { DirectoryLocked, errorCode, type Fs, type FsLock } from "../../lib/fs/fs.ts";
-import type { BackupReport } from "./reader.ts";
+import { BackupFile } from "./backup-file.ts";
+import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup } from "./save.ts";
 
 /** Matches a generated name. The group is the sequence number, which alone determines the order of backups. */
@@ -26,11 +27,17 @@ export interface RotationResult {
   readonly report: BackupReport;
   /** Paths of the backups that were removed, oldest first. */
   readonly removed: readonly string[];
+  /** Paths of the backups that `keep` does not apply to, because they may be from another history. Oldest first. */
+  readonly protectedFiles: readonly string[];
 }
+
+/** The point in a cluster's history at which a backup was taken. */
+type Position = Pick<BackupReport, "clusterId" | "revision" | "term" | "index">;
 
 /**
  * Saves a backup in a directory, which is created if necessary. Once the backup is verified and durable,
- * removes the oldest backups so that `keep` remain. Files with other names are never touched.
+ * removes the oldest backups so that `keep` remain. Files with other names are never touched, and neither are
+ * backups from before a break in the history (see `countBeforeBreak`).
  *
  * @throws UsageError if the directory cannot be written or another process is saving to it, and
  *   StorageFailure if the disk fails or the backup is corrupt. Errors from `blocks` propagate.
@@ -54,12 +61,44 @@ export async function saveAndRotate(
     const time = now.toISOString().replace(/[-:]|\.\d+/g, "");
     const file = join(directory, `metastore-${sequence}-${time}.snap`);
     const report = await saveBackup(fs, file, blocks, signal);
-    const removed = older.slice(0, Math.max(0, older.length + 1 - keep)).map(({ path }) => path);
+    const paths = older.map(({ path }) => path);
+    const count = Number.isFinite(keep) ? await countBeforeBreak(fs, paths, report) : 0;
+    // The first backup after a break stays too. Without it, later runs could not see the break once the new
+    // cluster's revision has passed that of the old one.
+    const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
     for (const path of removed) await removeBackup(fs, path, file);
-    return { file, report, removed };
+    return { file, report, removed, protectedFiles: paths.slice(0, count) };
   } finally {
     // A lock file that remains is stale once this process exits, and the next run removes it.
     await lock.release().catch(() => undefined);
+  }
+}
+
+/**
+ * Returns how many of the backups at `paths` (oldest first) precede the latest break in the history. A break
+ * follows a backup that is unreadable, or whose successor has another cluster id or is at an earlier position.
+ * The id alone is not enough, because a cluster that is created again with the same flags has the same id.
+ */
+async function countBeforeBreak(fs: Fs, paths: readonly string[], newest: Position): Promise<number> {
+  let next = newest;
+  for (const [i, path] of [...paths.entries()].reverse()) {
+    const at = await positionOf(fs, path).catch(() => undefined);
+    if (at === undefined || at.clusterId !== next.clusterId) return i + 1;
+    if (at.revision > next.revision || at.term > next.term || at.index > next.index) return i + 1;
+    next = at;
+  }
+  return 0;
+}
+
+/** Reads the position from a backup's metadata, without verifying the rest of the file. */
+async function positionOf(fs: Fs, path: string): Promise<Position> {
+  const file = await BackupFile.open(fs, path);
+  try {
+    const { header, meta } = await BackupReader.ofDatabase(file);
+    const { term, index } = header.metadata;
+    return { clusterId: header.clusterId, revision: meta.currentRevision, term, index };
+  } finally {
+    await file.close();
   }
 }
 

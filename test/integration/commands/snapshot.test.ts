@@ -81,6 +81,10 @@ describe("snapshot commands", function () {
     assert.deepEqual(files(), [first.file]);
     const lines = (await succeeds(args, server.endpoint)).split("\n");
     assert.deepEqual([lines[0], lines[2]], [`Snapshot saved at ${files().join()}`, `Removed ${first.file}`]);
+    const damaged = files().join();
+    writeFileSync(damaged, "damaged");
+    assert.match((await run(args, server.endpoint)).err, /warning: --keep does not remove \S+000002/);
+    assert.ok(files().includes(damaged));
   });
 
   it("save a snapshot and report the same summary as a line, a table and JSON", async () => {

@@ -7,7 +7,7 @@ import { StorageFailure } from "../../../../src/lib/errors.ts";
 import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { type RotationOptions, saveAndRotate } from "../../../../src/server/backup/rotation.ts";
 import { SimFs, SimFsError, type SimFsOptions } from "../../../simulation/environment/disk.ts";
-import { backupOf, blocksOf, busyState } from "./backup-fixture.ts";
+import { backupOf, blocksOf, busyState, header } from "./backup-fixture.ts";
 
 const directory = "/var/backups";
 const now = new Date("2026-03-01T14:00:00.250Z");
@@ -52,6 +52,40 @@ describe("saveAndRotate", () => {
       await fs.readDirectory(directory),
       files.slice(1).map((file) => basename(file)),
     );
+  });
+
+  it("never removes the backups of a lost cluster, even after a new one with the same id has overtaken it", async () => {
+    const fs = await withTwoBackups();
+    for (const commands of [0, 100, 200, 300, 400]) {
+      const { protectedFiles } = await save(
+        fs,
+        { keep: 2 },
+        blocksOf(await backupOf(busyState(2, commands))),
+      );
+      assert.deepEqual(protectedFiles, [pathOf(1), pathOf(2)]);
+    }
+    assert.deepEqual(await fs.readDirectory(directory), [1, 2, 3, 6, 7].map(nameOf));
+    for (const sequence of [1, 2]) await fs.unlink(pathOf(sequence));
+    const { removed } = await save(fs, { keep: 3 }, blocksOf(await backupOf(busyState(2, 400))));
+    assert.deepEqual(removed, [pathOf(3)]);
+  });
+
+  it("removes no backup with another cluster id, or with a higher log term or index", async () => {
+    for (const other of [
+      { ...header, clusterId: 0xc2n },
+      { ...header, metadata: { ...header.metadata, term: 4 } },
+      { ...header, metadata: { ...header.metadata, index: 76 } },
+    ]) {
+      const blocks = blocksOf(await backupOf(busyState(1, 100), other));
+      assert.deepEqual((await save(await withTwoBackups(), {}, blocks)).removed, []);
+    }
+  });
+
+  it("saves the backup but removes none if the previous one is unreadable", async () => {
+    const fs = await withTwoBackups();
+    fs.place(pathOf(3), Buffer.from("damaged"));
+    await save(fs);
+    assert.deepEqual(await fs.readDirectory(directory), [1, 2, 3, 4].map(nameOf));
   });
 
   it("orders sequence numbers numerically when they gain a digit", async () => {
