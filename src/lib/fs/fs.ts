@@ -23,6 +23,8 @@ export interface Fs {
   open(path: string, options: OpenOptions): Promise<FsFile>;
   /** Returns the file's metadata, or undefined if `path` does not exist. */
   stat(path: string): Promise<FileStat | undefined>;
+  /** Returns whether both paths exist and lead to the same file or directory, for example through a link. */
+  isSameFile(first: string, second: string): Promise<boolean>;
   /** Returns the sorted names of a directory's entries. */
   readDirectory(path: string): Promise<string[]>;
   /** Creates a directory and its missing parents with mode 0700. Succeeds if the directory exists. */
@@ -152,6 +154,13 @@ export class NodeFs implements Fs {
       if (errorCode(error) === "ENOENT" || errorCode(error) === "ENOTDIR") return undefined;
       throw error;
     }
+  }
+
+  async isSameFile(first: string, second: string): Promise<boolean> {
+    if ((await this.stat(first)) === undefined || (await this.stat(second)) === undefined) return false;
+    const a = await nodeFs.promises.stat(first, { bigint: true });
+    const b = await nodeFs.promises.stat(second, { bigint: true });
+    return a.dev === b.dev && a.ino === b.ino;
   }
 
   async readDirectory(path: string): Promise<string[]> {

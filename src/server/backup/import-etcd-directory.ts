@@ -3,7 +3,6 @@
  * procedures written for etcd keep working.
  */
 
-import { resolve } from "node:path";
 import { UsageError } from "../../lib/errors.ts";
 import type { Fs } from "../../lib/fs/fs.ts";
 import { createDigest } from "../../lib/hash/sha256.ts";
@@ -47,7 +46,7 @@ export async function importEtcdDirectory(options: ImportOptions): Promise<void>
     log.info("importing the data directory restored by etcdutl", { path });
     const database = await BackupFile.open(fs, etcdPathsIn(path).database);
     await convert(options, directory, restored, database, wal).finally(() => database.close());
-    if (resolve(wal) !== resolve(etcdPathsIn(path).wal)) await setEtcdLogAside(fs, wal);
+    if (!(await fs.isSameFile(wal, etcdPathsIn(path).wal))) await setEtcdLogAside(fs, wal);
     log.info(
       "imported the data directory restored by etcdutl; the original files are kept as member.etcd* and can be deleted",
       {

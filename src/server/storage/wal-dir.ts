@@ -30,6 +30,12 @@ const COPYING = 0;
 const COPIED = 1;
 const OWNER = "owner";
 const LOCK = "lock";
+/**
+ * Matches what a WAL directory may contain before its first use: the remains of an interrupted start, etcd's log
+ * after an import, and the entries that file systems create at a mount point.
+ */
+const UNUSED_ENTRY =
+  /^(?:owner\.tmp|lock\.[\da-f]{12}-[\da-f-]+|.+\.etcd|lost\+found|\.(?:snapshots?|zfs|fseventsd|Trashes|Spotlight-V100))$/;
 const NOT_ADVANCED = "could not update the generation of the WAL directory";
 
 /** A WAL directory outside `member/wal`, locked for this process and known to belong to its data directory. */
@@ -72,6 +78,7 @@ export class WalDir {
       return undefined;
     }
     const walDir = resolve(given);
+    if (!isMoved && (await guard(walDir, () => fs.isSameFile(walDir, paths.wal)))) return undefined;
     // Check before locking, so that a rejected directory stays unchanged, and again under the lock.
     const check = () =>
       isMoved ? assertPaired(fs, paths, walDir, recorded) : assertUnused(fs, walDir, recorded);
@@ -199,7 +206,8 @@ async function copyLog(
 
 async function removeSegments(fs: Fs, directory: string): Promise<void> {
   for (const name of await fs.readDirectory(directory))
-    if (parseSegmentName(name) !== undefined || name.endsWith(".tmp")) await fs.unlink(join(directory, name));
+    if (parseSegmentName(name) !== undefined || (name.endsWith(".tmp") && !isAuxiliaryFile(name)))
+      await fs.unlink(join(directory, name));
   await fs.syncDirectory(directory);
 }
 
@@ -209,7 +217,7 @@ async function assertUnused(fs: Fs, walDir: string, begun: Pairing | undefined):
   const owner = await readPairing(fs, join(walDir, OWNER));
   if (owner !== undefined && owner.id === begun?.id && owner.generation === COPIED) return;
   const found =
-    owner === undefined ? (await fs.readDirectory(walDir)).find((name) => !isAuxiliaryFile(name)) : OWNER;
+    owner === undefined ? (await fs.readDirectory(walDir)).find((name) => !UNUSED_ENTRY.test(name)) : OWNER;
   if (found === undefined) return;
   throw new UsageError(
     `the WAL directory ${walDir} is not empty (it contains ${found}), but the data directory has never used it`,
@@ -232,8 +240,12 @@ async function assertPaired(
   if (owner === undefined) return reject(`is missing or does not contain the log of ${member}`);
   if (owner.id !== recorded.id) reject(`belongs to a different data directory than ${member}`);
   const generations = `(generation ${owner.generation}, expected ${recorded.generation})`;
-  if (owner.generation < recorded.generation)
-    reject(`is an outdated copy of the log of ${member} ${generations}`);
+  if (owner.generation < recorded.generation) {
+    throw new UsageError(
+      `the WAL directory ${walDir} is an outdated copy of the log of ${member} ${generations}`,
+      `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If that start used the wrong copy, or its files are lost, delete nothing and see "Recover from a start with an outdated log" in docs/operations/deployment.md.`,
+    );
+  }
   if (owner.generation > recorded.generation + 1)
     reject(`is newer than ${member}, which is an outdated copy ${generations}`);
 }

@@ -169,6 +169,11 @@ export class SimFs implements Fs {
     return { kind: node.kind, sizeBytes, mode: node.mode, linkCount: 1 };
   }
 
+  async isSameFile(first: string, second: string): Promise<boolean> {
+    const node = this.#find(first);
+    return node !== undefined && node === this.#find(second);
+  }
+
   async readDirectory(path: string): Promise<string[]> {
     this.#checkDescriptors("readdir", path);
     return [...this.#directoryAt(path, "readdir").entries.keys()].sort();

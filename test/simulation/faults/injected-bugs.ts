@@ -213,6 +213,10 @@ class NoSyncFs implements Fs {
     return this.#inner.stat(path);
   }
 
+  isSameFile(first: string, second: string): Promise<boolean> {
+    return this.#inner.isSameFile(first, second);
+  }
+
   readDirectory(path: string): Promise<string[]> {
     return this.#inner.readDirectory(path);
   }

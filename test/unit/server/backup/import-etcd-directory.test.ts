@@ -1,6 +1,14 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { StorageFailure } from "../../../../src/lib/errors.ts";
@@ -74,6 +82,13 @@ describe("Importing a data directory that etcdutl has restored", function () {
       (await fixture.connect(await fixture.start(flags)).kv.get("after"))?.value.toString(),
       "import",
     );
+  });
+
+  it("keeps the imported log if --wal-dir is a symbolic link to member/wal", async () => {
+    const [dataDir, walDir] = [restore({}), join(folder, "link")];
+    symlinkSync(join(dataDir, "member", "wal"), walDir);
+    await fixture.start({ "data-dir": dataDir, "wal-dir": walDir });
+    assert.ok(!readdirSync(walDir).some((name) => name.endsWith(".etcd")));
   });
 
   /**

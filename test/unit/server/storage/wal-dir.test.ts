@@ -1,4 +1,9 @@
 import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { UsageError } from "../../../../src/lib/errors.ts";
+import { type Fs, NodeFs } from "../../../../src/lib/fs/fs.ts";
 import { silentLogger } from "../../../../src/lib/logger.ts";
 import { type MemberStorage, openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import { emptyConfState, entryType } from "../../../../src/server/raft/index.ts";
@@ -7,7 +12,7 @@ import { SimFs } from "../../../simulation/environment/disk.ts";
 import { createState, inMemory } from "../../../simulation/members/state-member.ts";
 import { usageError } from "../config/config-fixture.ts";
 
-function open(fs: SimFs, walDir: string | undefined, path = "/data"): Promise<MemberStorage> {
+function open(fs: Fs, walDir: string | undefined, path = "/data"): Promise<MemberStorage> {
   return openMemberStorage({
     ...{ fs, path, walDir, clock: new SimClock(), log: silentLogger, segmentBytes: 4_096 },
     engine: "memory",
@@ -27,7 +32,7 @@ function append({ opened }: MemberStorage): Promise<void> {
 }
 
 /** Opens the member, appends one entry and closes it. Returns the number of entries that it found. */
-async function run(fs: SimFs, walDir: string | undefined, path?: string): Promise<number> {
+async function run(fs: Fs, walDir: string | undefined, path?: string): Promise<number> {
   const storage = await open(fs, walDir, path);
   await append(storage);
   await storage.close();
@@ -100,6 +105,51 @@ describe("A separate WAL directory", () => {
     fs.place(`/data/member/snap/${newer}`, Buffer.alloc(1));
     await assert.rejects(open(fs, "/wal"), /continues from a snapshot at index 1/);
     assert.deepEqual(await fs.readDirectory("/data/member/snap"), [newer]);
+  });
+
+  it("is rejected at first use if it holds a hidden file or one that resembles a lock", async () => {
+    for (const [i, name] of [".notes.tmp", ".bashrc", "lock.txt"].entries()) {
+      await fs.createDirectory(`/wal${i}`);
+      fs.place(`/wal${i}/${name}`, Buffer.from("mine"));
+      await assert.rejects(open(fs, `/wal${i}`), usageError(/is not empty/));
+      assert.deepEqual(await fs.readDirectory(`/wal${i}`), [name]);
+    }
+  });
+
+  it("keeps a hidden temporary file when it is emptied", async () => {
+    const storage = await open(fs, "/wal");
+    fs.place("/wal/.notes.tmp", Buffer.from("mine"));
+    storage.discardOnClose();
+    await storage.close();
+    assert.deepEqual(await fs.readDirectory("/wal"), [".notes.tmp"]);
+  });
+
+  it("is not used if the path leads to the member's own log through a symbolic link", async function () {
+    this.timeout(60_000);
+    const root = mkdtempSync(join(tmpdir(), "wal-dir-"));
+    try {
+      symlinkSync(root, join(root, "link"));
+      const alias = join(root, "link/data/member/wal");
+      for (const [entries, walDir] of [alias, alias, undefined].entries())
+        assert.equal(await run(new NodeFs(), walDir, join(root, "data")), entries);
+    } finally {
+      rmSync(root, { recursive: true });
+    }
+  });
+
+  it("can be read again as the hint's section describes, after a start with an outdated copy", async () => {
+    const storage = await open(fs, "/wal");
+    await copy(fs, "/wal", "/stale");
+    await append(storage);
+    fs = fs.reboot("clean", { seed: 1 });
+    await (await open(fs, "/stale")).close();
+    await assert.rejects(open(fs, "/wal"), ({ hint }: UsageError) =>
+      hint.includes('"Recover from a start with an outdated log" in docs/operations/deployment.md'),
+    );
+    await copy(fs, "/data", "/data-copy");
+    await copy(fs, "/wal", "/wal-copy");
+    fs.place("/wal-copy/owner", fs.contentOf("/data-copy/member/wal-location"));
+    assert.equal(await run(fs, "/wal-copy", "/data-copy"), 1);
   });
 
   it("is locked against a copy of its data directory", async () => {
