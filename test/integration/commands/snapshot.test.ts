@@ -120,7 +120,8 @@ describe("snapshot commands", function () {
       ["none", "simple"],
     ] as const) {
       const live = await succeeds(["get", start, "--prefix", "-o", format], server.endpoint);
-      const withoutValues = live.replace(/\t.*|"value":"[^"]*",/g, "");
+      // The "more" field of JSON Lines is for `import`, which cannot read a listing without values.
+      const withoutValues = live.replace(/\t.*|"value":"[^"]*",|,"more":true/g, "");
       assert.equal(await succeeds(["snapshot", "ls", backup, start, "-o", format]), withoutValues);
     }
     const bytes = readFileSync(backup);
