@@ -119,7 +119,7 @@ export interface TestMember {
    */
   restart(): Promise<void>;
   /**
-   * Freezes the member, like SIGSTOP. Its timers stop and its connections stay open, but nothing is answered.
+   * Freezes the member, like SIGSTOP. Its timers stop and its connections stay open, but it sends no responses.
    *
    * @throws Error if the member is not running.
    */

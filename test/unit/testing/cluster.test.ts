@@ -96,18 +96,18 @@ describe("startCluster", function () {
     assert.equal(await read(client, "a"), "new");
   });
 
-  it("holds the requests to a paused leader, and answers them after it resumes", async () => {
+  it("holds the requests to a paused leader, and responds to them after it resumes", async () => {
     const cluster = await start({ members: 3 });
     const leader = await cluster.leader();
     const client = clientOf(cluster, leader);
     await client.kv.put("a", "old");
     await leader.pause();
-    let isAnswered = false;
+    let hasResponded = false;
     const held = read(client, "a", true).finally(() => {
-      isAnswered = true;
+      hasResponded = true;
     });
     await clientOf(cluster, await cluster.leader()).kv.put("a", "new");
-    assert.equal(isAnswered, false);
+    assert.equal(hasResponded, false);
     await leader.resume();
     await held;
     assert.equal(await read(client, "a"), "new");

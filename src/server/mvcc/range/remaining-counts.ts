@@ -23,7 +23,7 @@ export class RemainingCounts {
   readonly #counts = new Map<string, number>();
 
   /**
-   * Runs a Range request through `read`, which is told not to count the keys if their number is known.
+   * Runs a Range request through `read`, which skips counting the keys if their number is known.
    *
    * @param currentRevision - The revision that `read` uses if the request names none.
    * @param isCounted - False if the caller does not need the count.
