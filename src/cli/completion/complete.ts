@@ -15,7 +15,7 @@ const unprintable = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\ufffd]/u;
 
 /**
  * Returns the candidates for the word at the cursor, or "files" if the shell should complete a file name.
- * If the config file or the cluster fails, or does not respond in time, their candidates are missing.
+ * Context names and keys are omitted if they cannot be read within the timeout.
  */
 export async function complete(
   definitions: Pick<Config, "commands" | "topics">,

@@ -11,7 +11,8 @@ const SLASH = 0x2f;
 
 /**
  * Returns the keys that start with `typed`, each cut off after the next slash. Segments that are not valid
- * UTF-8 are omitted. The keys below a segment are skipped, so a large subtree costs one request.
+ * UTF-8 are omitted. The keys below a segment are skipped, so a large subtree costs one request. The list
+ * is cut short soon after it reaches `CANDIDATES_MAX` entries.
  */
 export async function keyCandidates(
   client: Pick<MetaStoreClient, "kv">,

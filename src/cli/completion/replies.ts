@@ -44,12 +44,15 @@ function forBash({ value, isPartial }: Candidate, line: TypedLine, replaced: str
   return start + quoted + (quoted.endsWith(line.quote) ? line.quote : "");
 }
 
-/** fish does not escape a leading tilde, so it would expand such a key to a home directory. */
+/** Returns false for an unquoted leading tilde, which fish does not escape and would expand to a directory. */
 function isSafeInFish(value: string, { quote }: TypedLine): boolean {
   return quote !== "" || !value.startsWith("~");
 }
 
-/** PowerShell also treats typographic single quotes as quotes, and converts unquoted words such as 1kb to numbers. */
+/**
+ * Quotes a value unless it is a plain word. PowerShell also treats typographic single quotes as quotes, and
+ * converts unquoted words such as 1kb to numbers.
+ */
 function quoteForPowerShell(value: string): string {
   if (/^(--)?[A-Za-z_/][\w/.=-]*$/.test(value)) return value;
   return `'${value.replace(/['\u2018-\u201b]/g, "$&$&")}'`;

@@ -14,7 +14,7 @@ const LOCK_RETRY_MS = 20;
 
 /**
  * Returns the contexts in the config file. A missing file has no contexts.
- * @throws UsageError if the file is unreadable, invalid or accessible to other users.
+ * @throws UsageError if the file is unreadable, invalid, accessible to other users or owned by another user.
  */
 export function readContexts(path: string): Contexts {
   return toContexts(readDocument(path).toJS(), path);
@@ -48,7 +48,10 @@ export async function updateConfig(
   }
 }
 
-/** Returns false if the file is locked. It is synchronous, so that no signal handler runs while it holds the lock. */
+/**
+ * Updates the file, or returns false if the file is locked. The function is synchronous, so that no signal
+ * handler runs while the lock is held.
+ */
 function tryUpdate(path: string, change: (document: Document, before: Contexts) => void): boolean {
   const lockPath = `${path}.lock`;
   let file: number;
@@ -103,7 +106,7 @@ function readPrivateFile(path: string): string {
   }
 }
 
-/** Rejects a file that other users can access. A user who can change the file can run any password command. */
+/** Rejects a file that other users can access. Write access would let them run code as a password command. */
 function assertPrivate(path: string, { mode, uid }: fs.Stats): void {
   // Windows has neither user ids nor these mode bits.
   if (process.geteuid === undefined) return;

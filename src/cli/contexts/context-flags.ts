@@ -49,7 +49,7 @@ export const contextFlags = {
 
 /**
  * Returns the context that the flags describe, with absolute paths.
- * @throws UsageError if the name, a setting or a PEM file is invalid.
+ * @throws UsageError if the endpoints are missing, or if the name, a setting or a PEM file is invalid.
  */
 export async function toContext(
   name: string,

@@ -1,4 +1,7 @@
-/** Passes a command's choice of cluster on to the commands that it suggests or starts. Passwords are left out. */
+/**
+ * Passes a command's choice of cluster on to the commands that it suggests or starts. A password in a flag is
+ * never passed on, but a started command can inherit one from the environment.
+ */
 
 import { resolve } from "node:path";
 import { type Environment, environmentSetting } from "../../lib/settings.ts";
@@ -28,7 +31,7 @@ export function flagWords(flags: ConnectionFlagValues): string[] {
   ];
 }
 
-/** Adds the connection flags to each `metastore` command in a message that connects to a cluster. */
+/** Adds the connection flags to each command in `text` that `suggestedCommand` recognizes as connecting. */
 export function withConnectionFlags(
   text: string,
   flags: ConnectionFlagValues,
@@ -42,7 +45,10 @@ export function withConnectionFlags(
   );
 }
 
-/** Returns the environment in which a command without connection flags reaches the cluster that `flags` select. */
+/**
+ * Returns the environment in which a command without connection flags reaches the cluster that `flags` select.
+ * The user, password and timeout flags are not passed on.
+ */
 export function childEnvironment(flags: ConnectionFlagValues, variables: Environment): Environment {
   const { context, config, endpoints, cacert, cert, key } = flags;
   const isOverridden = context && !endpoints && environmentSetting(variables, "ENDPOINTS");

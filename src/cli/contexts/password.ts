@@ -8,7 +8,7 @@ import { canPrompt } from "../terminal/confirm.ts";
 
 const OUTPUT_BYTES_MAX = 64 * 1024;
 
-/** The password of each command that has run, so that `batch` runs a command only once. */
+/** The passwords by password command, so that `batch` does not repeat a password command that has succeeded. */
 const passwords = new Map<string, string>();
 
 /**

@@ -58,7 +58,7 @@ export async function selectContext(flags: SelectionFlags, environment: Environm
   const directory = dirname(configPathOf(flags.config, environment) ?? "");
   const context = withAbsolutePaths(contextNamed(file, name), directory, environment);
   if (hasOtherEndpoints) return { environment, context: withoutCredentials(context) };
-  // Variables that are set together with an ENDPOINTS variable describe that other cluster.
+  // If --context overrides an ENDPOINTS variable, the TLS and user variables belong to that variable's cluster.
   return { environment: hasVariable ? withoutClusterVariables(environment) : environment, context };
 }
 

@@ -9,8 +9,8 @@ import { formatTable } from "../output/table.ts";
 import type { Context } from "./context.ts";
 
 /**
- * Returns the name of the context that commands use without `--context`, and prints a notice if a variable
- * overrides the config file's current context.
+ * Returns the name in METASTORE_CONTEXT, or else the config file's current context. Prints a notice if
+ * METASTORE_CONTEXT or an ENDPOINTS variable overrides the current context.
  */
 export function contextInUse(
   current: string | undefined,

@@ -18,7 +18,7 @@ import type { ListedMember, Tools } from "./examination.ts";
 import type { Finding, Outcome, Step } from "./finding.ts";
 
 const dayMs = 86_400_000;
-/** The same period as in `cert status` and in the members' warnings. */
+/** How long before its expiry a certificate is reported. The members log a warning for the same period. */
 const warningMs = 30 * dayMs;
 
 /** An address that serves TLS. */
@@ -146,7 +146,8 @@ async function renewalSteps({ certificate, listener }: Found, { commands }: Tool
 
 /**
  * Returns whether `cert init` can renew a certificate in `directory`. That needs the key of the CA that signed
- * it. Without the key, the command would create a new CA, which no member trusts.
+ * it, and that CA must not be about to expire. Without the key, the command would create a new CA, which no
+ * member trusts.
  */
 async function canRenew(
   certificate: X509Certificate,

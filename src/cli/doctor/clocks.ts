@@ -7,7 +7,7 @@ import { formatAge } from "../../monitor/index.ts";
 import { type Examination, type LiveMember, silentMembers } from "./examination.ts";
 import type { Outcome } from "./finding.ts";
 
-/** The difference between two clocks at which etcd also logs a warning, in milliseconds. */
+/** Maximum tolerated difference between two clocks, in milliseconds. etcd warns above the same limit. */
 const skewMsMax = 1_000;
 const dateResolutionMs = 1_000;
 
@@ -22,7 +22,7 @@ interface Clock extends Offset {
   readonly member?: string;
 }
 
-/** Returns the offsets that can explain a Date header, which was written between the two local times. */
+/** Returns the range of a clock's offset, from a Date header written between `sentMs` and `receivedMs`. */
 export function offsetOf(dateMs: number, sentMs: number, receivedMs: number): Offset {
   return { minMs: dateMs - receivedMs, maxMs: dateMs + dateResolutionMs - sentMs };
 }

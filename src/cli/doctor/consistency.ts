@@ -19,7 +19,7 @@ export function checkVersions(examination: Examination): Outcome[] {
   const { live } = examination;
   const unread = live.filter(({ metrics }) => metrics === undefined);
   const outcomes = [...unread.map(noMetrics), ...silentMembers(examination)];
-  // A MetaStore release is known only from /metrics. If one is missing, only the API versions are compared.
+  // A MetaStore release is known only from /metrics. Without every member's metrics, only API versions count.
   const groups = groupBy(live, ({ metrics, status }) => {
     const release = unread.length === 0 ? metrics?.metastoreVersion : undefined;
     return `${release === undefined ? "" : `MetaStore ${release} with `}etcd API ${status.version}`;

@@ -53,7 +53,7 @@ const pollsMax = 4;
 
 /**
  * Examines the cluster within the client's timeout, without changing anything.
- * @throws MetaStoreError if the cluster rejects the credentials.
+ * @throws MetaStoreError if no member reports its status and one of them rejects the credentials.
  */
 export async function diagnose(connected: Connected, commands: CommandLines): Promise<Report> {
   const { client, library, options, timeoutMs } = connected;
@@ -84,8 +84,8 @@ export async function diagnose(connected: Connected, commands: CommandLines): Pr
 }
 
 /**
- * Polls the members, and polls again while some are late. The checks need a part of the timeout, but they
- * get less of it if no member has responded yet.
+ * Polls the members, up to `pollsMax` times while a response is late. No further poll starts once the remaining
+ * time is needed for the checks. Less time is reserved for the checks if no member has responded yet.
  */
 async function poll(
   observer: ClusterObserver,
@@ -117,7 +117,7 @@ function listedMembers({ members }: ClusterSample, observer: ClusterObserver): L
   });
 }
 
-/** Finds out why no member has responded. Only the certificates can be checked in addition. */
+/** Finds out why no member has responded. Of the other checks, only that of the certificates can run. */
 async function diagnoseUnreachable(connected: Connected, tools: Tools): Promise<Report> {
   const { cluster, maintenance } = connected.client;
   const { endpoints, http, deadline } = tools;

@@ -22,7 +22,7 @@ export interface LiveMember extends ListedMember {
   readonly client: MetaStoreClient;
 }
 
-/** What is available even if the member list is unknown. */
+/** The inputs of the checks that are available even if the member list is unknown. */
 export interface Tools {
   readonly commands: CommandLines;
   readonly http: MetricsRequester;
@@ -35,7 +35,7 @@ export interface Tools {
 export interface Examination extends Tools {
   readonly members: readonly ListedMember[];
   readonly live: readonly LiveMember[];
-  /** Resolves with true once a member has served a linearizable read, or with false at the deadline. */
+  /** The result of {@link confirmQuorum}. */
   readonly hasQuorum: Promise<boolean>;
   /** The result of waiting for each live member to catch up. */
   readonly progress: Promise<readonly Progress[]>;
@@ -66,12 +66,13 @@ export class Deadline {
 }
 
 const retryMs = 100;
-/** How long a member may take to apply a committed entry before it counts as lagging, in milliseconds. */
+/** Maximum wait for a member to catch up, in milliseconds. The wait is shorter if the deadline is near. */
 const lagMsMax = 2_000;
 
 /**
  * Returns whether a member serves a linearizable read before the deadline. A failed read is repeated, so that
- * an election is not mistaken for the loss of the quorum.
+ * an election is not mistaken for the loss of the quorum. A read that is rejected because of the credentials
+ * or a CORRUPT alarm counts as served.
  */
 export async function confirmQuorum(live: readonly LiveMember[], deadline: Deadline): Promise<boolean> {
   let isConfirmed = false;
@@ -112,13 +113,13 @@ export interface Progress {
 }
 
 /**
- * Waits until each member knows a leader and has applied what was committed at the first poll. The target is
- * fixed, so that neither new writes nor the round-trip time make a member appear to lag.
+ * Waits a limited time until each member knows a leader and has applied the highest commit index in `live`.
+ * That target is fixed, so that neither new writes nor the round-trip time make a member appear to lag.
  */
 export function awaitProgress(live: readonly LiveMember[], deadline: Deadline): Promise<Progress[]> {
   const target = Math.max(0, ...live.map(({ status }) => status.index));
   const startedMs = performance.now();
-  // Half of the remaining time is left for the comparison of hashes, which follows.
+  // At least half of the remaining time is left for the comparison of hashes, which follows.
   const limitMs = Math.min(lagMsMax, deadline.timeoutMs / 2);
   const follow = async (member: LiveMember): Promise<Progress> => {
     const { leaderId, revision, applied } = member.status;

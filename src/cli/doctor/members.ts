@@ -5,7 +5,7 @@ import { countText } from "../output/pluralize.ts";
 import { type Examination, isInSync, type ListedMember, silentMembers } from "./examination.ts";
 import { type Finding, listText, type Outcome, type Step } from "./finding.ts";
 
-/** The shortest wait that allows a conclusion about lag, in milliseconds. */
+/** Minimum time for which a member must be observed before it is reported as lagging, in milliseconds. */
 const lagMsMin = 500;
 /** Maximum wait for /metrics of a member that has not reported its status, in milliseconds. */
 const probeMsMax = 2_000;

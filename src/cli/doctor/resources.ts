@@ -12,11 +12,11 @@ import {
 import { checkMetrics, type Examination, isInSync, type LiveMember } from "./examination.ts";
 import { type Outcome, percentText } from "./finding.ts";
 
-/** The same threshold as in the alert rule of docs/operations/monitoring.md. */
+/** Maximum tolerated share of the heap limit. The alert MetaStoreHeapFilling has the same threshold. */
 const heapRatioMax = 0.85;
 const heapReadings = 4;
 const heapIntervalMs = 250;
-/** The number of slow syncs below which a high percentile is put down to chance. */
+/** Minimum number of slow fsync calls for a finding, so that a few outliers are not reported. */
 const slowSyncsMin = 5;
 
 export function checkHeap(examination: Examination): Promise<Outcome[]> {

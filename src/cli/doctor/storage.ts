@@ -5,9 +5,9 @@ import { type Examination, type LiveMember, noMetrics, silentMembers } from "./e
 import { type Finding, type Outcome, percentText, type Step } from "./finding.ts";
 import { replaceStep } from "./members.ts";
 
-/** The share of the quota at which a member also logs a warning. */
+/** The used share of the quota at which `quota-high` is reported. A member logs a warning at the same share. */
 const quotaRatioMax = 0.8;
-/** The number of revisions of history from which a missing compaction is reported. */
+/** A missing compaction is reported only if the history holds at least this many revisions. */
 const historyRevisionsMax = 10_000;
 /** The number of revisions that the suggested compaction keeps, so that current watchers can resume. */
 const keptRevisions = 1_000;
@@ -16,7 +16,10 @@ const compactionAgeSecondsMax = 86_400;
 interface Usage {
   readonly member: LiveMember;
   readonly quotaBytes: number;
-  /** The used share of the quota. It is 0 if the quota is disabled or unknown. */
+  /**
+   * The used share of the quota, or 0 if the quota is disabled or unknown. MetaStore reports the used share of
+   * its memory limit for leases instead if that is higher.
+   */
   readonly ratio: number;
 }
 
@@ -106,7 +109,7 @@ export function checkQuota(examination: Examination): Outcome[] {
   return [{ id: "quota-high", member: usage.member.label, message, fix }, ...outcomes];
 }
 
-/** Returns the steps that bring the usage below the quota. They never include a command that deletes keys. */
+/** Returns the steps that free space, or none if the usage is low. No step has a command that deletes keys. */
 function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Examination): Step[] {
   if (ratio < quotaRatioMax) return [];
   const { commands, live, endpoints } = examination;

@@ -24,7 +24,7 @@ export class ChangeRunner {
   readonly #failure = createDeferred<never>();
   /** The latest change for which the command has not been started. */
   #pending: Change | undefined;
-  /** Set until no change has arrived for the debounce time. */
+  /** The debounce timer, which each change restarts. Undefined once it has fired. */
   #timer: NodeJS.Timeout | undefined;
   #runs: Promise<void> | undefined;
   #job: Job | undefined;
@@ -54,6 +54,7 @@ export class ChangeRunner {
   /**
    * Waits for the watch to end, and then for the runs that its changes still require.
    * @throws ExitWith with the exit code of the last failed run, if a run has failed.
+   * @throws CommandError if the command cannot be started. An error of `watching` is rethrown.
    */
   async finishAfter(watching: Promise<void>): Promise<void> {
     const drained = watching.finally(() => {

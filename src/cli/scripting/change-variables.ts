@@ -1,4 +1,4 @@
-/** The environment variables that describe a change to the command of `watch KEY -- COMMAND`. */
+/** The environment variables through which `watch KEY -- COMMAND` passes a change of a key to the command. */
 
 import { isUtf8 } from "node:buffer";
 import type { WatchEvent } from "../../client/index.ts";

@@ -64,7 +64,7 @@ export abstract class HolderCommand extends ConnectedCommand {
     const ttlMs = parseTtlMs(flags.ttl ?? "10s");
     const limit = flags.wait === undefined ? {} : { waitMs: parseDuration(flags.wait) };
     const { client } = await this.connect(flags);
-    // A contender waits through outages, so this read reports a cluster that is unreachable from the start.
+    // A contender waits through outages, so this call reports a cluster that is unreachable from the start.
     await client.ready();
     const signal = this.#takeOverSignals();
     const options = { ttl: ttlMs / 1_000, marginMs: ttlMs * ttlLeftAt.sigterm, signal, ...limit };
@@ -94,7 +94,7 @@ export abstract class HolderCommand extends ConnectedCommand {
     }
   }
 
-  /** Returns a signal that SIGHUP, SIGINT and SIGTERM abort, instead of ending the command immediately. */
+  /** Makes SIGHUP, SIGINT and SIGTERM abort the returned AbortSignal instead of ending the CLI immediately. */
   #takeOverSignals(): AbortSignal {
     const controller = new AbortController();
     this.handlesSignals = true;

@@ -1,4 +1,4 @@
-/** The logic of `lock`, `elect`, `wait` and `watch KEY -- COMMAND`. See DESIGN.md. */
+/** The logic of `lock`, `elect`, `wait` and `watch KEY -- COMMAND`. See src/cli/DESIGN.md. */
 
 export { ChangeRunner, parseDebounce } from "./change-runner.ts";
 export { HolderCommand, holderFlags, holderHelp } from "./holder-command.ts";

@@ -51,7 +51,7 @@ export function describeExit({ code, signal }: CommandExit): string {
  */
 export class Job {
   readonly address: JobAddress;
-  /** The identities of the processes that were found last, which stay members after their parents exit. */
+  /** The identities of the processes found by the last scan. They stay in the job after their parents exit. */
   #known = new Set<string>();
 
   constructor(address: JobAddress = newAddress()) {
@@ -59,7 +59,7 @@ export class Job {
   }
 
   /**
-   * Starts the command before it returns, and resolves when that process exits. Its descendants may still run.
+   * Starts the command synchronously, and resolves when that process exits. Its descendants may still run.
    * @param input - The command's stdin. By default, it inherits the CLI's stdin.
    * @throws CommandError if the command cannot be started.
    */
@@ -92,7 +92,7 @@ export class Job {
     const { pid, sharedSession } = this.address;
     const hasTerminal = sharedSession !== undefined && readProcess("self")?.isForeground === true;
     if (pid === undefined || (hasTerminal && ["SIGINT", "SIGQUIT", "SIGWINCH"].includes(signal))) return;
-    // These signals have a meaning that the command defines, and would terminate its other processes.
+    // The command defines the meaning of SIGUSR1 and SIGUSR2. They would terminate the job's other processes.
     if (signal === "SIGUSR1" || signal === "SIGUSR2") send(pid, signal);
     else this.#signal(signal);
   }

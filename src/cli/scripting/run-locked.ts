@@ -11,8 +11,9 @@ import type { CommandLine } from "./split-command.ts";
 import type { Watchdog, WatchdogReport } from "./watchdog.ts";
 
 /**
- * The fractions of the TTL that are left of a lease when each step is taken. The lease is renewed when two
- * thirds are left, so these steps are reached only if the renewal fails or the CLI does not run.
+ * The fraction of the lease's TTL that is left when the command receives SIGTERM from the CLI, SIGTERM from the
+ * watchdog, and SIGKILL at the latest. The lease is renewed when two thirds are left, so these points are
+ * reached only if the renewal fails or is late, for example because the CLI is suspended.
  */
 export const ttlLeftAt = { sigterm: 1 / 3, watchdogSigterm: 1 / 4, sigkill: 1 / 10 } as const;
 
@@ -38,7 +39,8 @@ export interface LockedRun {
 }
 
 /**
- * Runs the command, and returns how it ended once all of its processes have exited. Does not release the lock.
+ * Runs the command, terminates the processes that it leaves behind, and returns how the command ended. A daemon
+ * that starts its own session can escape termination. Does not release the lock.
  * @throws CommandError if the command cannot be started, if the lock is lost (code LOCK_LOST), or if a process
  *   cannot be terminated (code STILL_RUNNING).
  */

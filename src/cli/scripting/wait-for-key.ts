@@ -23,7 +23,8 @@ export interface KeyState {
 /**
  * Resolves as soon as the condition holds, and keeps trying while the cluster is unreachable.
  * @throws CommandError with the code TIMEOUT if `timeoutMs` passes. If the key could never be read, the
- *   connection error is thrown instead.
+ *   connection error or a CommandError with the code UNAVAILABLE is thrown instead.
+ * @throws MetaStoreError if the cluster rejects the request, for example because of missing permissions.
  */
 export async function waitForKey(
   { client }: Connected,

@@ -20,7 +20,7 @@ export interface WatchdogReport {
   readonly job: JobAddress;
   /** The time at which the watchdog starts to terminate the job, unless a later report postpones it. */
   readonly terminateAtMs: number;
-  /** The time at which the remaining processes receive SIGKILL. */
+  /** The latest time at which the remaining processes receive SIGKILL. */
   readonly killAtMs: number;
 }
 
@@ -80,7 +80,10 @@ export class Watchdog {
   }
 }
 
-/** Runs in the watchdog process until the job has ended. Returns true if it has terminated the job. */
+/**
+ * Runs the watchdog. Terminates the job and returns true if the CLI disconnects or `terminateAtMs` passes.
+ * Returns false if the CLI dismisses the watchdog, or disconnects before its first report.
+ */
 export async function runWatchdog(): Promise<boolean> {
   let latest: WatchdogReport | undefined;
   let isDismissed = false;

@@ -100,7 +100,7 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     }
   }
 
-  /** After a signal, waits until the results are printed and the keys are removed. */
+  /** After a signal, waits until the results are printed and the lease's revocation has finished or failed. */
   protected override async dispose(): Promise<void> {
     this.#stopped.abort();
     if (this.#hasLease) await this.work?.catch(() => undefined);

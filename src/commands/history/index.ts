@@ -66,7 +66,7 @@ function changeLine(out: Output, { type, revision, time, kv }: HistoryChange): s
   return out.format === "table" ? toRow(cells) : cells.join("\t");
 }
 
-/** The rows are printed as they are read, so the columns have fixed widths. */
+/** The widths of the table's columns. They are fixed, because the rows are printed as they are read. */
 const columnWidths = [8, 24, 6];
 
 function toRow(cells: readonly string[]): string {

@@ -30,7 +30,7 @@ import { ListPrinter } from "../../cli/output/list-printer.ts";
 import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
 import * as library from "../../client/index.ts";
 
-/** Interval between two lines about the lag in a log. JSON output and a terminal get every report. */
+/** Minimum interval between lag messages if stderr is not a terminal. JSON output includes every lag report. */
 const LAG_LINE_INTERVAL_MS = 10_000;
 
 const { context: _context, endpoints: _endpoints, ...sharedConnectionFlags } = connectionFlags;
@@ -102,7 +102,7 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     });
   }
 
-  /** An error can come from either cluster, so its endpoint decides. Otherwise the user has to choose. */
+  /** Returns the flags of the cluster that the error came from, or a placeholder if its endpoint is unknown. */
   protected override flagsForHint(error: unknown): ConnectionFlagValues {
     const { endpoint = "" } = ((error instanceof ExplainedError ? error.cause : error) ?? {}) as {
       endpoint?: string;
