@@ -24,7 +24,7 @@ export interface Result {
   readonly elapsedMs: number;
   /** The latencies of the successful requests, in microseconds. */
   readonly latencies: Histogram;
-  /** The number of successful requests for each `n` whose latency was up to 2^n microseconds, and above half that. */
+  /** Element `n` counts the successful requests with a latency above 2^(n-1) and up to 2^n microseconds. */
   readonly buckets: readonly (number | undefined)[];
   /** The number of failed requests for each error message. */
   readonly errors: ReadonlyMap<string, number>;

@@ -22,8 +22,8 @@ export interface EditOptions {
 }
 
 /**
- * Edits a key, and returns the revision of the write, or undefined if the text was not changed. The temporary
- * file is removed only if it holds nothing new, and every error after a change names the file.
+ * Edits a key, and returns the revision of the write, or undefined if the text was not changed. If changed
+ * text cannot be stored, the temporary file is kept, and the error names the file.
  */
 export async function editKey(
   connected: Connected,
@@ -83,7 +83,7 @@ async function save({ client, library }: Connected, edit: Edit, signals: EditSig
   const { key, current, edited, file } = edit;
   const { signal } = signals.stop;
   const commit = async () => {
-    // The connection may have broken while the editor was open. The client retries a read, but not a write.
+    // The connection may have broken while the editor was open. This read reconnects, because it is safe to retry.
     await client.get(key, { signal });
     return client
       .txn({ signal })
@@ -123,7 +123,7 @@ function storeCommand(key: string, file: string, expected: KeyValue | undefined)
   return `metastore put ${shellWord(key)} --file ${shellWord(file)} ${condition}`;
 }
 
-/** Runs the editor and handles signals, so that the command always gets to report where the text is. */
+/** Runs the editor and handles signals, so that an interrupted command can still report where the text is. */
 class EditSignals {
   readonly stop = new AbortController();
   /** The exit code for the signal that stopped the edit, if any. */

@@ -33,7 +33,7 @@ export function parseSince(text: string, flag: string): Date {
 
 /**
  * Parses a revision.
- * @throws UsageError if it is not a whole number or is 0, which a read would take for the present.
+ * @throws UsageError if it is not a whole number or is 0, which in a read means the current revision.
  */
 export function parseRevision(text: string, flag: string): number {
   const revision = parseWholeNumber(text, flag);
@@ -52,7 +52,7 @@ export function parseRevisionRange(text: string, flag: string): { from: number; 
   return { from: parseRevision(from, flag), to: to ? parseRevision(to, flag) : undefined };
 }
 
-/** Returns the store's revision. The user needs permission to read only `target`. */
+/** Returns the store's revision. Read permission for `target` is sufficient. */
 export async function currentRevision(store: Namespace, target: KeyTarget): Promise<number> {
   return (await store.kv.range(target, { countOnly: true })).header.revision;
 }
@@ -62,14 +62,14 @@ export function revisionSince(store: Namespace, target: KeyTarget, time: Date): 
   return store.revisionAt(time).catch(async (error: TimeCompactedError) => {
     if (error.name !== "TimeCompactedError" || error.oldestRevision > 1) throw error;
     if ((await currentRevision(store, target)) === 1) return 1;
-    // The first write has no time if it was made before the cluster recorded times. It may then be older.
+    // A first write from before the cluster recorded commit times has none, and may be older than `time`.
     const [firstWrite] = await store.commitTimes([2]);
     if (firstWrite === undefined) throw error;
     return 1;
   });
 }
 
-/** Throws `error`. If the error is about a compacted state, adds the oldest revision and time that can be read. */
+/** Throws `error`. For a compacted state, adds the oldest readable revision and its time, if they are known. */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
   if (error.etcdCode !== "compacted") throw error;
   if (error.name === "TimeCompactedError") {

@@ -14,9 +14,9 @@ import { withProgress } from "../terminal/progress.ts";
 import { differenceRecord, diffText } from "./differences.ts";
 import { type Action, isWrite, type Rollback, type Step } from "./rollback.ts";
 
-/** Maximum number of keys that are listed above the question. */
+/** Maximum number of keys that are listed above the confirmation prompt. */
 const shownStepsMax = 20;
-/** Maximum length of a value that is shown above the question, in bytes. */
+/** Maximum length of a value that is shown above the confirmation prompt, in bytes. */
 const shownValueBytes = 24;
 
 type Counts = Record<Action, number>;
@@ -116,7 +116,7 @@ async function readPlan(
   return { counts, transactions, lines };
 }
 
-/** Reads the plan again and applies it. Yields each step once its outcome is certain. */
+/** Reads the plan again and applies it. A step is yielded only after its outcome is certain. */
 async function* applyPlan(rollback: Rollback, plan: Plan): AsyncGenerator<Step, void, undefined> {
   for await (const group of rollback.groups()) {
     if (!isWrite(group[0]!)) yield* group;
@@ -131,7 +131,10 @@ async function* applyPlan(rollback: Rollback, plan: Plan): AsyncGenerator<Step, 
   }
 }
 
-/** Returns the error for a failed request. It says how much was written, and how to continue. */
+/**
+ * Returns the error for a failed request. If keys may have been written or the request was too large, the error
+ * says how much was written and how to continue.
+ */
 function failure(error: MetaStoreError, rollback: Rollback, plan: Plan, counts: Counts): Error {
   const written = counts.put + counts.delete;
   const isUnknown = error.outcome === "unknown";

@@ -3,7 +3,8 @@
  * began, to the target revision. Both are fixed, so the plan can be read again instead of being held in memory.
  *
  * Each write requires that its key is still as it was at the base revision. A resumed rollback uses the same two
- * revisions, and therefore leaves alone every key that another client has changed since the first attempt began.
+ * revisions, and therefore skips the keys that another client has changed since the first attempt began. One change
+ * is not detected: a key that another client creates and deletes again during the current attempt.
  */
 
 import {
@@ -21,7 +22,7 @@ import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { currentRevision } from "./points.ts";
 
-/** Number of keys in a transaction, by default. An atomic rollback needs one more comparison for its range. */
+/** Default maximum number of keys in a transaction. An atomic rollback needs one more comparison for its range. */
 export const stepsPerTxnDefault = limits.txnOpsMax - 1;
 /** Upper bound of the encoded size of one step besides its key and value, in bytes. */
 const stepOverheadBytes = 64;
@@ -141,15 +142,18 @@ export class Rollback {
   }
 
   /**
-   * Applies the only transaction of a plan. Returns false, having written nothing, if any key in the range was
-   * written since this attempt began, if a key of the plan was deleted, or if a lease of the plan has ended.
+   * Applies the only transaction of a plan. Returns false, having written nothing, if a key that exists in the
+   * range was written since this attempt began, if a key of the plan was deleted, or if a lease of the plan has ended.
    */
   async applyAtomically(steps: readonly Step[]): Promise<boolean> {
     const isRangeUnchanged = compare.modRevision(this.#target).lessThan(this.#start + 1);
     return (await this.#commit(steps, isRangeUnchanged)) === "applied";
   }
 
-  /** Applies one of several transactions, and yields each step with the action that was taken. */
+  /**
+   * Applies one of several transactions, and yields each step with the action that was taken. After a conflict, the
+   * steps are retried one by one, and a key that already has its target state is not yielded.
+   */
   async *apply(steps: readonly Step[]): AsyncGenerator<Step, void, undefined> {
     const result = await this.#commit(steps);
     const first = steps[0]!;

@@ -31,7 +31,7 @@ export function mirrored({ leases }: Clusters, kv: KeyValue): KeyValue | undefin
   return leases === "skip" && kv.lease !== 0n ? undefined : kv;
 }
 
-/** Returns a cluster's revision and ID from a linearizable read, which needs permission only for `range`. */
+/** Returns a cluster's revision and ID from a linearizable read, for which read permission for `range` suffices. */
 export async function readHeader(client: MetaStoreClient, range: KeyRange) {
   return (await client.kv.range(toBytes(range.start), { countOnly: true })).header;
 }
@@ -41,7 +41,7 @@ export async function readHeader(client: MetaStoreClient, range: KeyRange) {
  * were started with the same flags. In that case, this grants a lease at the destination and looks for it at the
  * source.
  *
- * @throws UsageError if they are the same cluster.
+ * @throws UsageError if they are the same cluster, or if their IDs are equal and granting the lease is not permitted.
  */
 export async function assertDistinct({ source, destination, range }: Clusters): Promise<void> {
   const [from, to] = await Promise.all([readHeader(source, range), readHeader(destination, range)]);

@@ -1,6 +1,6 @@
 /**
  * Detects that a cluster of a running mirror was replaced or restored. Clusters that were started with the same
- * flags have the same ID, and a restored cluster reuses revisions, so the source's latest changes are checked too.
+ * flags have the same ID, and a restored cluster can reuse revisions, so the source's latest changes are checked too.
  */
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
@@ -61,8 +61,8 @@ export class Continuity {
   }
 
   /**
-   * Checks both clusters. Returns false if a compaction has left no evidence for or against the source's history.
-   * @throws CommandError if a cluster was replaced or restored.
+   * Checks both clusters. Returns false if a compaction prevents checking that the source still has its recorded puts.
+   * @throws CommandError if the check shows that a cluster was replaced or restored.
    */
   async check(): Promise<boolean> {
     await Promise.all([this.readRevision("source"), this.readRevision("destination")]);

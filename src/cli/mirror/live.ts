@@ -56,8 +56,8 @@ interface Revision {
 }
 
 /**
- * Applies the changes after revision `after` until the attempt is aborted or fails. Always rejects with the reason,
- * and only when no write is in flight.
+ * Applies the changes after revision `after` until the attempt is aborted or fails. Then waits for the pending
+ * write request to settle, and rejects with the reason.
  */
 export async function applyChanges(context: Context, after: number): Promise<never> {
   const { clusters, continuity, watcher, attempt } = context;

@@ -1,7 +1,7 @@
 /**
  * Runs a mirror, which stores no state. It compares both clusters, writes what differs, and then applies the
  * source's changes from a watch. After any interruption it compares again instead of resuming the watch, because
- * the source may have been compacted in the meantime. It stops if either cluster was replaced or restored.
+ * the source may have been compacted in the meantime. It stops if it detects a replaced or restored cluster.
  *
  * The client's `follow()` is not used, because it neither marks the end of a transaction nor reports progress.
  */
@@ -23,7 +23,7 @@ const EXAMPLES_MAX = 20;
 export type MirrorEvent =
   | LiveEvent
   | {
-      /** The destination now equals the source at `revision`. */
+      /** The destination now equals the source at `revision`, except for leases and skipped keys. */
       readonly type: "synced";
       readonly revision: number;
       readonly created: number;
@@ -53,9 +53,10 @@ export interface MirrorOptions {
 }
 
 /**
- * Mirrors until the signal is aborted. Temporary failures are reported as events and retried, unless `once` is set.
- * @throws CommandError if another client writes to the destination, or if a cluster was replaced or restored.
- * @throws MetaStoreError for a permanent failure.
+ * Mirrors until the signal is aborted or, with `once`, until the first copy is complete. Temporary failures are
+ * reported as events and retried, except with `once` and during the initial reads and the confirmation.
+ * @throws CommandError if another client writes to the destination, or if a replaced or restored cluster is detected.
+ * @throws MetaStoreError for a failed request that is not retried.
  */
 export async function runMirror(clusters: Clusters, options: MirrorOptions): Promise<void> {
   const { destination, range } = clusters;

@@ -3,7 +3,7 @@
  *
  * Two listings differ in the keys that the mirror is about to write, and a key that changes often may never be
  * equal in both clusters at one instant. A key that differs is therefore read again until the destination has a
- * state that the source had at the revision of its listing or later.
+ * state that the source had at the revision of its listing or later, or until `waitMs` has passed.
  */
 
 import { createHash } from "node:crypto";

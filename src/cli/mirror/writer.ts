@@ -56,7 +56,7 @@ export class Writer {
   }
 
   /**
-   * Writes revisions of the source in order. A transaction holds one or more whole revisions.
+   * Writes revisions of the source in order. A transaction holds whole revisions, unless a revision is too large.
    *
    * @param onSplit - Called for a revision that is too large for one transaction, before its parts are written.
    */

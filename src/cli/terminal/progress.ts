@@ -1,4 +1,4 @@
-/** Shows the progress of a long operation on one line of stderr, if stderr is a terminal. */
+/** Shows the progress of a long operation on stderr if that is a terminal, except with `--quiet` or JSON output. */
 
 import type { Output } from "../output/output.ts";
 

@@ -5,7 +5,10 @@ import { Chalk } from "chalk";
 import { structuredPatch } from "diff";
 import { escapeControls, toLine } from "../output/escape.ts";
 
-/** Maximum number of added and removed lines to search for. The search takes quadratic time. */
+/**
+ * Maximum number of added and removed lines in a minimal diff, which takes quadratic time to find. A larger change
+ * is shown as a replacement of the whole value.
+ */
 const EDIT_LINES_MAX = 2_000;
 
 /** Two values of a key. A value is undefined if the key does not exist on that side. */

@@ -20,8 +20,8 @@ const resumeHint = "run the import again to write the remaining changes";
  * Applies the puts and then the deletes, in key order and one transaction at a time, so that the changes that were
  * written are always the start of the plan. Returns the revision of the last write, if there was one.
  *
- * @throws UsageError, before the first write, if an entry is too large for the server. Every other error states
- *   what was written.
+ * @throws UsageError, before the first write, if an entry is too large for the server. The error for a
+ *   conflict or a failed request states what was written.
  */
 export async function applyPlan(
   store: Store,

@@ -9,7 +9,8 @@ export const BATCH_BYTES = 1024 * 1024;
 
 /**
  * Calls `send` with consecutive batches of `items`, one at a time. A server does not publish its limits, so
- * batches start at the default limits, and are halved whenever the server rejects one as too large.
+ * batches start within the default limits, and are halved if the server rejects one as too large. The rejection
+ * of a single item is thrown.
  */
 export async function inBatches<T>(
   items: Iterable<T>,

@@ -13,8 +13,8 @@ import { loadFormat, type TextFormat } from "./formats/index.ts";
 const CHUNK_LENGTH = 65_536;
 
 /**
- * The last line of a failed export. Its unclosed quote is a syntax error in every format. Without it, an export that
- * fails before its first write would look like that of an empty range.
+ * The last line of a failed export. Its unclosed quote is a syntax error in every format. Without this line, an export
+ * that fails before its first write would look like that of an empty range.
  */
 const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
 
@@ -25,7 +25,7 @@ export interface Export {
   readonly format: TextFormat;
 }
 
-/** Writes the export to stdout. If it fails, the output ends with a line that no parser accepts. */
+/** Writes the export to stdout. If the export fails and stdout is not a terminal, appends {@link FAILURE_LINE}. */
 export async function exportToStdout(out: Output, source: Export): Promise<void> {
   try {
     for await (const chunk of chunksOf(source))

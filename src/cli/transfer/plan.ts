@@ -19,7 +19,7 @@ export type Store = Pick<Connected, "client" | "library">;
 export interface PlanOptions {
   /** Deletes the keys under the input's prefix that the input does not have. */
   readonly prunes: boolean;
-  /** Accepts an input that lacks its end, unless `prunes` is set. */
+  /** Accepts an input that is marked as incomplete, unless `prunes` is set. */
   readonly acceptsPartial?: boolean;
   readonly leases: (typeof leaseModes)[number];
   /** Records the current value of each changed key, for a diff. */
@@ -52,7 +52,8 @@ export interface Plan {
 
 /**
  * Makes the plan. This only reads from the store.
- * @throws UsageError if the input has conflicting duplicates, names a missing lease, is partial, or is unfit for pruning.
+ * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, is incomplete
+ *   (see `acceptsPartial`), or is empty while `prunes` is set.
  */
 export async function makePlan(store: Store, input: SortedInput, options: PlanOptions): Promise<Plan> {
   if (input.isPartial && (options.prunes || !options.acceptsPartial)) {

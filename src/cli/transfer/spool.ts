@@ -1,4 +1,4 @@
-/** Temporary storage on disk, which keeps the memory of an import independent of the size of its input. */
+/** Temporary storage on disk, so that an import does not have to hold its input in memory. */
 
 import { closeSync, openSync, readSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +12,7 @@ const BLOCK_BYTES = 32_768;
 /** The position of some bytes in a {@link Spool}. */
 export type Extent = readonly [offset: number, length: number];
 
-/** An append-only temporary file. It has no name, so other users cannot open it and a crash leaves nothing. */
+/** An append-only temporary file. It is unlinked as soon as it is open, so that a crash leaves no data behind. */
 export class Spool {
   #descriptor: number;
   #pending: Buffer[] = [];

@@ -100,7 +100,8 @@ function fromFileName(name: string): string {
 
 /**
  * Adds every file under `root` to `sink`, except for `.git`.
- * @throws UsageError for a symbolic link or special file, and for the result of a failed export.
+ * @throws UsageError for a symbolic link, a special or oversized file, the result of a failed export, or a non-empty
+ *   prefix that does not end with a slash.
  */
 export async function readDirectory(root: string, sink: EntrySink): Promise<void> {
   assertWholeLevels(sink.prefix);

@@ -26,7 +26,7 @@ export interface EntrySink {
   /** The prefix that formats with relative names put in front of each name. */
   readonly prefix: Buffer;
   add(entry: Entry): void;
-  /** Set by a format if the input so far promises more entries, or states that it is a part of its range. */
+  /** True if the input read so far is marked as incomplete, by `"more": true` or by a missing closing comment. */
   isPartial: boolean;
 }
 

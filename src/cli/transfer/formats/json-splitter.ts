@@ -13,7 +13,7 @@ export interface JsonPieces {
   onElement(text: string, line: number): void;
 }
 
-/** @throws UsageError if the input is not exactly one object. */
+/** @throws UsageError if the input is not exactly one object, or if a piece is too long or not UTF-8. */
 export async function splitJsonObject(chunks: AsyncIterable<Buffer>, pieces: JsonPieces): Promise<void> {
   const splitter = new Splitter(pieces);
   for await (const chunk of chunks) splitter.write(chunk.toString("latin1"));

@@ -51,7 +51,7 @@ export function fromMapping(name: unknown, value: unknown, line: number): Entry 
 }
 
 async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void> {
-  // The first field decides. A response starts with etcd's header, a numeric revision or the array of keys.
+  // The first field determines the kind. A range response starts with `header`, a numeric `revision` or `kvs`.
   let kind: "mapping" | "get" | "etcdctl" | undefined;
   await splitJsonObject(chunks, {
     onField(text, line) {
