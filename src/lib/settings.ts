@@ -17,7 +17,7 @@ export function environmentSetting(
   return environment[`METASTORE_${name}`] || environment[`ETCDCTL_${etcdctlName}`] || undefined;
 }
 
-/** Parses a boolean in Go's spellings (1, t, true, 0, f, false). Returns undefined for any other text. */
+/** Parses 1, t, true, 0, f or false as a boolean, ignoring case. Returns undefined for any other text. */
 export function parseBoolean(value: string): boolean | undefined {
   if (/^(1|t|true)$/i.test(value)) return true;
   return /^(0|f|false)$/i.test(value) ? false : undefined;

@@ -18,14 +18,14 @@ export interface Extensions {
   readonly keyUsage: number | undefined;
   /** The bits of the Netscape certificate type, with the SSL client as 0x80. */
   readonly nsCertType: number | undefined;
-  /** This and the following fields are in upper-case hexadecimal. */
+  /** The subjectKeyIdentifier. Key ids and the serial number are in upper-case hexadecimal. */
   readonly subjectKeyId: string | undefined;
   readonly authorityKeyId: string | undefined;
   /** The serial number of the CA certificate that authorityKeyIdentifier names. */
   readonly authoritySerial: string | undefined;
 }
 
-/** The DER encodings of the extensions' object identifiers. */
+/** The extensions' object identifiers, as the hexadecimal content of their DER encodings. */
 const oids = {
   subjectKeyIdentifier: "551d0e",
   keyUsage: "551d0f",

@@ -21,7 +21,7 @@ const requirements = {
 };
 
 /**
- * Returns a sentence for each property of a certificate that etcd accepts and OpenSSL rejects.
+ * Returns a sentence for each known property of a certificate that etcd accepts and OpenSSL rejects.
  *
  * @param cas - Certificates among which to look for the issuer.
  * @param roles - The uses to check. A use that etcd does not allow either is ignored.
@@ -80,7 +80,7 @@ function explainChain(
   return isTrusted && problems.length > 0 ? problems.join("; ") : undefined;
 }
 
-/** Returns the certificates in `cas` that have signed `certificate`, other than a self-signed certificate's copies. */
+/** Returns the CA certificates in `cas` that have signed `certificate`, except those with the same public key. */
 function issuersOf(certificate: X509Certificate, cas: readonly X509Certificate[]): X509Certificate[] {
   return cas.filter((ca) => {
     if (!ca.ca || ca.subject !== certificate.issuer) return false;

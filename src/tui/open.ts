@@ -1,4 +1,4 @@
-/** Opens the dashboard for a command, without loading it at startup. */
+/** Opens the dashboard for a command. The dashboard's code is imported on first use. */
 
 import { isatty, type ReadStream, type WriteStream } from "node:tty";
 import { type Connected, ExitWith, exitCode } from "../cli/index.ts";
@@ -31,7 +31,7 @@ export interface ShowOptions {
 }
 
 /**
- * Runs the dashboard. Ink and React take half a second to load, so they are imported only after the header is
+ * Runs the dashboard. Ink and React are slow to load, so they are imported only after the header is
  * on the screen.
  */
 export async function openDashboard(options: DashboardOptions): Promise<DashboardExit> {
@@ -48,7 +48,10 @@ export function canShowDashboard(): boolean {
   return isatty(0) && process.stdout.isTTY === true && !isDumb;
 }
 
-/** Shows the dashboard on this process's terminal until the user quits or a signal arrives. */
+/**
+ * Shows the dashboard on this process's terminal until the user quits or a signal arrives. Rejects with
+ * `ExitWith` on Ctrl-C, and with the error of a permanent failure to connect, such as a wrong password.
+ */
 export async function showDashboard(
   connected: Connected,
   { intervalMs, isColored, browse }: ShowOptions,

@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 /**
  * Returns a function that finds a member's own instance of some state, and creates it on first use.
  *
- * A member is identified by its clock. Each member has exactly one, and all its components receive it.
+ * A member is identified by its `Clock` object, so all callers within a member must pass the same object.
  */
 export function perMember<T>(create: () => T): (clock: Clock) => T {
   const instances = new WeakMap<Clock, T>();

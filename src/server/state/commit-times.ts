@@ -12,7 +12,7 @@ const BLOCK_ROWS = 256;
 
 /** Consecutive rows of the table, as the disk engine stores them. */
 export interface CommitTimeBlock {
-  /** The position of the block's first row. Positions are local to a member, and are never reused. */
+  /** The position of the block's first row. Positions number the rows consecutively and are local to a member. */
   readonly position: number;
   /** The encoded rows, or undefined if the block no longer exists. */
   readonly rows: Buffer | undefined;
@@ -23,10 +23,11 @@ export type CommitTimeReader = Pick<CommitTimes, "earliestTimeMs" | "timeOf" | "
 
 /**
  * A sparse table of commit times. A row holds a revision and a time, and applies to all revisions up to the
- * next row's. Its revision may not exist yet, because a time is recorded before the write that it applies to.
+ * next row's. A row's revision may not exist yet, because a time is recorded before the write that it applies to.
  *
- * A row keeps the time that the leader reported. Queries use the latest time of any row up to it, so that times
- * never decrease, and so that a time far in the future has no effect once its row is compacted.
+ * A row keeps the time that the leader reported. Queries use the maximum time of that row and all earlier rows.
+ * Times therefore never decrease with the revision, and a time far in the future has no effect once its row is
+ * compacted.
  */
 export class CommitTimes {
   readonly #store: { readonly currentRevision: number; readonly compactRevision: number };
@@ -36,7 +37,7 @@ export class CommitTimes {
   #timesMs: number[] = [];
   /** The position of the first row. */
   #start = 0;
-  /** The positions of the rows that `takeChanges` has returned, and the first of them that has changed since. */
+  /** The range of positions that is already saved, and the first position that has changed since. */
   #saved = { start: 0, end: 0, changedFrom: 0 };
 
   constructor(store: { readonly currentRevision: number; readonly compactRevision: number }) {

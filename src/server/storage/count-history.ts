@@ -6,7 +6,7 @@
 import type { ByteString } from "../../lib/bytes.ts";
 import { isBeforeEnd, type KeyInterval } from "./engine.ts";
 
-/** Approximate memory limit of a history, in bytes. It holds about 50,000 changes of keys of 50 bytes. */
+/** Approximate memory limit of a history, in bytes. With 50-byte keys, that is about 50,000 changes. */
 const SIZE_BYTES_MAX = 4 * 1_048_576;
 /** Approximate memory that one change takes in addition to its key, in bytes. */
 const CHANGE_OVERHEAD_BYTES = 32;
@@ -40,7 +40,7 @@ export class CountHistory {
    * Returns the number of keys in a range now, minus their number at `revision`. The interval must not be a
    * single key.
    *
-   * @param changesMax - Maximum number of changes to examine, in any range.
+   * @param changesMax - Maximum number of changes to examine, including those outside the range.
    * @returns The difference, or undefined if the history does not reach back to `revision` or has more than
    *   `changesMax` changes after it. The caller must then visit the keys.
    */

@@ -12,7 +12,7 @@ import { keyText } from "./document.ts";
 import { type BrowserState, type Row, selectedRow } from "./state.ts";
 import type { ValuePane, ValuePaneCache } from "./value-pane.ts";
 
-/** A narrower terminal shows only the pane that has the focus. */
+/** Minimum terminal width for two panes. A narrower terminal shows one pane at a time. */
 const twoPanesColumnsMin = 60;
 /** How long a key is marked after it has changed. */
 const changedMs = 3_000;

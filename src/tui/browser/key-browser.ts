@@ -13,7 +13,7 @@ import { type BrowserState, initialBrowserState, isSameRow, selectedRow, type Wr
 import { mergeSlice, readSlice, type TreeSource } from "./tree.ts";
 import { ValuePaneCache } from "./value-pane.ts";
 
-/** The user can step back to this many newer changes. Beyond them, the browser returns to the current value. */
+/** Maximum number of newer changes that the history remembers. A step past the newest shows the current value. */
 const newerChangesMax = 10_000;
 
 export interface BrowserOptions extends TreeSource {
@@ -36,7 +36,7 @@ export class KeyBrowser {
   readonly #content: Refresher;
   #state: BrowserState;
   #isOpen = false;
-  /** Counts the searches, so that a search can tell that a later one has replaced it. */
+  /** Counts the searches, so that a search can detect that a later one has replaced it. */
   #searches = 0;
 
   constructor(options: BrowserOptions, host: BrowserHost) {

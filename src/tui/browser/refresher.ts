@@ -1,7 +1,7 @@
 /** Repeats a read of the key browser, with one run in flight at a time. */
 
 const intervalMs = 500;
-/** The pause after a run is at least this multiple of the run's duration, which limits the load on the server. */
+/** The pause after a slow run is this multiple of its duration, up to `pauseMsMax`, to limit the server's load. */
 const pauseFactor = 4;
 const pauseMsMax = 5_000;
 

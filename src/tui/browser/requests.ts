@@ -30,7 +30,8 @@ export async function readContent(
 
 /**
  * Searches for keys that contain `text`, ignoring case, and yields the results so far after each page. Each page
- * is read at the latest revision, so that a compaction cannot end the search.
+ * is read at the latest revision, so that a compaction cannot end the search. The search stops early if the results
+ * would exceed `searchRowsMax` or `listBytesMax`.
  */
 export async function* searchKeys(
   { client, library, root }: TreeSource,
@@ -62,7 +63,7 @@ export async function* searchKeys(
 
 /**
  * Reads the latest change of a key at or before a revision, where 0 is the current revision. Returns "none" if the
- * key has no such change, and "compacted" if the history no longer says.
+ * key has no such change, and "compacted" if the history that could contain it has been compacted.
  */
 export async function readVersion(
   { client, library }: Store,

@@ -1,4 +1,4 @@
-/** The state of the key browser. Every part of it is immutable and limited in size. */
+/** The state of the key browser. It is immutable, so each change creates a new object. */
 
 import type { HistoryChange, KeyValue, MetaStoreError } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
@@ -8,14 +8,14 @@ import type { Segment } from "../styled-line.ts";
 export interface Row {
   readonly type: "key" | "prefix";
   readonly path: ByteString;
-  /** The start of `path` that the row's parent already shows. */
+  /** Length of the part of `path` that the row's parent already shows, in bytes. */
   readonly parentLength: number;
   readonly depth: number;
   /** The revision of the key's last change, or 0 for a prefix. */
   readonly modRevision: number;
-  /** Monotonic time at which the browser saw the row appear or change. */
+  /** Monotonic time at which the browser saw the key appear or change. Not set for a prefix. */
   readonly changedAtMs?: number | undefined;
-  /** True if the row no longer exists. Such a row is kept only while it is selected. */
+  /** True if the row no longer exists. A refresh that covers such a row keeps it only if it is selected. */
   readonly isDeleted?: boolean;
 }
 

@@ -5,7 +5,7 @@ import type { Connected } from "../../cli/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { isSameRow, type Row, type Tree } from "./state.ts";
 
-/** Memory limit for the rows of the tree, and separately for the search results. */
+/** Approximate memory limit for the rows of the tree, and separately for the search results. */
 export const listBytesMax = 8 * 1024 * 1024;
 
 export type Store = Pick<Connected, "client" | "library">;
@@ -66,8 +66,8 @@ async function readRows(
 }
 
 /**
- * Replaces the rows from the start of the slice on, and keeps the cursor on its row. Returns undefined if the
- * cursor moved past the end of the slice while the slice was read.
+ * Replaces all rows at or after `slice.from` with the slice, and keeps the cursor on its row. Returns undefined if
+ * the cursor moved past the end of the slice while the slice was read.
  */
 export function mergeSlice(tree: Tree, slice: TreeSlice, nowMs: number): Tree | undefined {
   const selected = tree.rows[tree.cursor];

@@ -25,7 +25,7 @@ export interface ValuePane {
   readonly format: Format | undefined;
 }
 
-/** Remembers the last pane, because formatting a large value takes longer than a frame. */
+/** Remembers the last pane, because formatting a large value is too slow to repeat for each frame. */
 export class ValuePaneCache {
   #inputs: readonly unknown[] = [];
   #pane: ValuePane | undefined;

@@ -5,7 +5,7 @@ import type { InitialMembers } from "./members.ts";
 
 /**
  * Returns the membership of --initial-cluster if it differs from this member's advertised peer URLs only in
- * host names that resolve to the same addresses. Otherwise returns `initial` unchanged.
+ * host names that resolve to a common address. Otherwise returns `initial` unchanged.
  *
  * @param addressesOf - Resolves a host name. A rejection counts as no address.
  */

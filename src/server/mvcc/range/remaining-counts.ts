@@ -1,5 +1,5 @@
 /**
- * Saves the later pages of a paged list from counting. Each Range response reports the number of keys from
+ * Avoids counting keys again for each page of a list. Each Range response reports the number of keys from
  * its start key to the end of the range. A client requests the next page at the same revision, starting just
  * after the last key that it received, so the count of that page follows from the previous response.
  */
@@ -12,7 +12,7 @@ import { isReordered } from "./sort.ts";
 
 /** Maximum number of remembered counts. The oldest is dropped first. */
 const COUNTS_MAX = 512;
-/** Maximum size of a remembered range's two keys and revision, in bytes. */
+/** Maximum size of a cache key, which holds a range's start, end and revision, in bytes. */
 const NAME_BYTES_MAX = 2_048;
 
 /**

@@ -9,9 +9,9 @@ import { clusterVersionCommitTimes, encodeCommand, type StateMachine } from "../
 
 /** Interval between two readings of a peer's clock. */
 const POLL_INTERVAL_MS = 10_000;
-/** Timeout of a reading of a peer's clock, and the delay before a failed reading is repeated. */
+/** Timeout of a reading of a peer's clock, and the interval between attempts after a failure. */
 const POLL_TIMEOUT_MS = 1_000;
-/** This member's clock is overruled if it differs from the median of the voters' clocks by more than this. */
+/** The leader uses the median of the voters' clocks if its own clock differs from it by more than this. */
 const SKEW_MS_MAX = 2_000;
 
 /**
@@ -40,10 +40,10 @@ interface PeerClock {
 
 /**
  * On the leader, appends a `commitTime` command before the first write of each second. The command shares that
- * write's WAL write and messages, and an idle cluster appends none.
+ * write's WAL write and messages, and an idle cluster appends none once it has recorded its first time.
  *
- * Every voter also reads the clocks of the others, so that it can overrule its own clock from the moment at which
- * it is elected.
+ * With three or more voters, followers also read the voters' clocks, so that a new leader can correct for a skew of
+ * its own clock as soon as it is elected.
  */
 export class CommitTimeProposer {
   readonly #options: CommitTimeProposerOptions;
@@ -66,7 +66,7 @@ export class CommitTimeProposer {
     if (!raw.isLeader) return;
     const wallMs = clock.wallMs();
     if (this.#isRecorded(wallMs + this.#correctionMs)) return;
-    // The cluster fingerprint is derived from the id of the first command, so that command must have one.
+    // The cluster fingerprint is derived from the id of the first command, and a `commitTime` command has none.
     if (state.clusterVersion < clusterVersionCommitTimes || state.isBeforeFirstCommand) return;
     const timeMs = Math.max(1, Math.floor(this.#agreedTimeMs(wallMs)));
     this.#correctionMs = timeMs - wallMs;
@@ -76,12 +76,12 @@ export class CommitTimeProposer {
     wake();
   }
 
-  /** Records a first time without waiting for a write, so that the store can be read at any later time. */
+  /** Proposes a commit time if none is recorded yet, so that reads by time work before the next write. */
   afterApply(): void {
     if (this.#options.state.commitTimes.size === 0) this.beforeWrite();
   }
 
-  /** Reads the clocks of the other voters when that is due. Fewer than three voters have no majority of clocks. */
+  /** Reads the clocks of the other voters when due. Does not read them with fewer than three voters. */
   tick(): void {
     const { memberId, clock, raw, state } = this.#options;
     const { voters } = raw.confState;
@@ -89,7 +89,7 @@ export class CommitTimeProposer {
     if (voters.length < 3 || state.clusterVersion < clusterVersionCommitTimes) return;
     const nowMs = clock.nowMs();
     const ownOffsetMs = clock.wallMs() - nowMs;
-    // The monotonic clock stands still while the host is suspended, which makes all readings outdated.
+    // The monotonic clock stands still while the host is suspended, which invalidates all readings.
     const hasJumped = Math.abs(ownOffsetMs - this.#ownOffsetMs) > SKEW_MS_MAX;
     this.#ownOffsetMs = ownOffsetMs;
     for (const id of voters) {

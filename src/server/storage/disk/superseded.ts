@@ -1,5 +1,5 @@
 /**
- * Finds the records that given changes replaced, for watch events with `prev_kv`. The compaction index (`G`
+ * Finds the previous records of changed keys, for watch events with `prev_kv`. The compaction index (`G`
  * in layout.ts) lists each superseded record under the position of its successor. Two batched lookups
  * therefore serve many keys, whereas searching the old versions takes one iterator per key.
  */
@@ -9,8 +9,8 @@ import { decodeGarbage, decodeRecord, garbageKind, type RecordPosition } from ".
 import type { ReadPoint } from "./scan.ts";
 
 /**
- * Returns the requested records that can be found through `nextSub`. The caller must look up the others by
- * key. That includes those whose successor is not in the database yet, or has been compacted.
+ * Returns the requested records that can be found through the `nextSub` hint of their request. The caller must
+ * look up the others by key, including those whose successor is not in the database yet or has been compacted.
  */
 export async function readSuperseded(
   { database, layout }: ReadPoint,

@@ -42,7 +42,8 @@ export function metadataOf(req: IncomingMessage): Map<string, string> {
 
 /**
  * Returns the token from the subprotocols "Bearer, TOKEN" or from the cookie `token`. etcd accepts both, because
- * a browser cannot add an Authorization header to a WebSocket handshake.
+ * a browser cannot add an Authorization header to a WebSocket handshake. The cookie is ignored in a
+ * cross-origin request.
  */
 function webSocketTokenOf(req: IncomingMessage): string | undefined {
   if (!isWebSocketHandshake(req)) return undefined;

@@ -27,8 +27,8 @@ export interface LargeResponse {
  * Sends a protobuf message as a JSON body with chunked encoding. Resolves when the response has ended or the
  * connection has closed.
  *
- * Only the protobuf message and one batch of JSON are in memory, and both count toward the budget for unread
- * responses.
+ * Only the protobuf message and one batch of JSON are in memory. The message counts toward the budget for unread
+ * responses, and so does a batch while it waits for the client.
  */
 export async function sendLargeResponse(res: ServerResponse, response: LargeResponse): Promise<void> {
   const { type, message, clock } = response;

@@ -1,4 +1,4 @@
-/** Carries a streaming call of the JSON gateway over a WebSocket. The first handshake loads `ws`. */
+/** Carries a streaming call of the JSON gateway over a WebSocket. The `ws` package is loaded on first use. */
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -78,7 +78,7 @@ class WebSocketBody extends Duplex {
     };
     webSocket.on("ping", onParsed).on("pong", onParsed);
     webSocket.on("message", (message: Buffer) => {
-      // Frame headers can be larger than assumed. The limit keeps that difference from adding up.
+      // Frame headers can be larger than assumed. This cap keeps the uncounted header bytes from accumulating.
       this.#partialBytes = Math.min(this.#partialBytes, message.length + this.#lastChunkBytes);
       this.#unprocessedBytes += message.length;
       onParsed(message);

@@ -10,7 +10,8 @@ import type { Socket } from "node:net";
 const handshakes = new WeakSet<IncomingMessage>();
 
 /**
- * A request that Node treats as a protocol upgrade only if it asks for a WebSocket on a path of the gateway.
+ * A request that Node treats as a protocol upgrade only if it asks for a WebSocket on a path of the gateway, or
+ * if its method is CONNECT.
  *
  * Once a server listens for "upgrade", Node stops parsing every request that has an Upgrade header. That would
  * lose the body of a POST from a client that merely offers HTTP/2, as Java's does. Node 20 has no option to
