@@ -6,7 +6,7 @@ import { type Environment, environmentSetting, parseBoolean, parseDuration } fro
 import type { ConnectOptions, TlsOptions, User } from "./options.ts";
 
 /**
- * Fills in the options that the application has left out from the environment. If the application gives
+ * Uses environment variables for the options that the application has omitted. If the application gives
  * `endpoints`, the environment is ignored, so that credentials for one cluster are not sent to another.
  *
  * @throws UsageError if a variable is invalid or names a file that cannot be read.

@@ -101,7 +101,7 @@ export class MetaStoreError extends Error {
   readonly retryable: boolean;
   /**
    * The method that failed, such as `"put"` or `"lock"`. It is undefined for the low-level API, such as
-   * `kv.put()`, whose messages are exactly the server's.
+   * `kv.put()`, which passes on the server's messages unchanged.
    */
   readonly operation: string | undefined;
   /**
@@ -138,8 +138,8 @@ export class MetaStoreError extends Error {
 
 /**
  * The error for a write that failed in a way that leaves its outcome unknown, such as a timeout. The write may
- * have been applied, or may still be applied. The client never retries such a write: read the current state
- * before writing again.
+ * have been applied, or may still be applied. The client retries such a write only if repeating it is harmless,
+ * as for the revocation of a {@link Lease}. Read the current state before writing again.
  */
 export class OutcomeUnknownError extends MetaStoreError {
   /** Always `"OutcomeUnknownError"`. */
@@ -161,8 +161,8 @@ export function createError(fields: MetaStoreErrorFields): MetaStoreError {
 }
 
 /**
- * Returns a copy of a low-level error that names the operation and the key. Any other error is returned
- * unchanged.
+ * Returns a copy of a MetaStoreError with the operation and the key added. A CompactedError, an error that
+ * already names an operation, and an error that is not a MetaStoreError are returned unchanged.
  */
 export function inContext(error: unknown, operation: string, key: () => string): unknown {
   const isLowLevel = error instanceof MetaStoreError && error.operation === undefined;

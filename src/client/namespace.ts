@@ -311,12 +311,12 @@ export class Namespace {
 
   /**
    * Runs a function as a serializable transaction. The function reads from one snapshot, and its writes are
-   * committed together. If a key that it read has changed in the meantime, or the snapshot was compacted, the
-   * function runs again. If it throws, nothing is written.
+   * committed together. The function runs again if it has written and a key that it read has changed in the
+   * meantime, or if a read finds the snapshot compacted. If the function throws, nothing is written.
    *
    * @typeParam T - The type of the function's result.
-   * @param body - The function. It can run several times, so it should have no other side effects. By default,
-   *   the server allows a transaction that writes to read 128 keys and write 128 keys.
+   * @param body - The function. It can run several times, so it should have no other side effects. If it writes,
+   *   the server's `--max-txn-ops` (default 128) limits both the keys that it reads and the keys that it writes.
    * @param options - The timeout of all attempts together, and cancellation.
    * @returns The result of the run that was committed.
    * @throws {@link OutcomeUnknownError} if the commit may have been applied. Such a commit is never retried.
@@ -337,8 +337,9 @@ export class Namespace {
   }
 
   /**
-   * Yields a `put` for each key in a range, then `synced`, and then each change. It waits out outages. After a
-   * compaction or a restore, it yields the difference from what it has reported, and `synced` again.
+   * Yields a `put` for each key in a range, then `synced`, and then each change. It waits out outages. If a
+   * compaction or a restore prevents it from resuming, it yields the difference from what it has reported, and
+   * `synced` again.
    *
    * @param target - A key, or a range such as `prefix("config/")`.
    * @param options - Cancellation.
@@ -390,7 +391,8 @@ export class Namespace {
 
   /**
    * Watches a key or a range of keys for changes. The watch resumes automatically after a lost connection,
-   * without missing or repeating events.
+   * without missing or repeating events, unless the store was restored from a backup meanwhile. It fails with a
+   * {@link CompactedError} if the revisions that it needs have been compacted.
    *
    * @param target - A key, or a range such as `prefix("config/")`.
    * @param options - The start revision, filters and cancellation.
@@ -432,7 +434,7 @@ export class Namespace {
 
   /**
    * Creates a session, whose keys exist while this process lives and are written again after a lost lease.
-   * Nothing is sent until the first key is registered.
+   * Creating the session sends no request.
    *
    * @param options - The TTL and the safety margin of the session's leases.
    * @returns The session.
@@ -450,15 +452,16 @@ export class Namespace {
 
   /**
    * Waits for a lock. Waiters acquire it in the order of their arrival, and calls of the same client exclude
-   * each other too. Once the caller has joined the queue, it waits through leader changes and outages.
+   * each other too. Once the caller has joined the queue, it waits through leader changes and outages. If it
+   * loses its key while waiting, it joins again at the end of the queue.
    *
    * @param name - The name of the lock. The queue consists of all keys under `name + "/"`.
    * @param options - The lease, the maximum time to wait, and cancellation.
    * @returns The held lock.
    * @throws {@link LockTimeoutError} if `waitMs` passes first.
    * @throws {@link LeaseLostError} if the lease given in `lease` is lost.
-   * @throws {@link MetaStoreError} if the caller cannot join the queue. The `code` is `"CANCELLED"` if the
-   *   signal is aborted or the client is closed.
+   * @throws {@link MetaStoreError} if the caller cannot join the queue, or if the key before its own has no
+   *   lease. The `code` is `"CANCELLED"` if the signal is aborted or the client is closed.
    *
    * @example
    * ```ts

@@ -118,7 +118,8 @@ export interface ConnectOptions {
    * Maximum size of one message from the server, in bytes. The client discards a larger message without holding
    * it in memory. A key-value call then rejects with the `etcdCode` `"responseTooLarge"`, and `list()` requests
    * smaller pages, which bounds its memory even if large values follow small ones. The limit applies to streams
-   * too, so do not set it on a client that watches keys.
+   * too, so do not set it on a client that watches keys. Locks, elections, `follow()`, `mirror()` and `history()`
+   * also use watches.
    *
    * @defaultValue No limit
    */

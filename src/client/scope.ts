@@ -29,7 +29,7 @@ export interface ClientParts {
   readonly timeoutMs: number;
 }
 
-/** The KV, watch and lease calls of one namespace. They keep working during a graceful close. */
+/** The KV, watch and lease calls of one namespace. During a graceful close, the KV and lease calls keep working. */
 export class Scope {
   /** @internal */
   readonly parts: ClientParts;

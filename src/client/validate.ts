@@ -76,7 +76,7 @@ export function oneOf(...choices: readonly string[]): Kind {
 /** Throws a TypeError if the argument `value` fails the run-time type check `kind`. */
 export function checkArgument(call: string, name: string, value: unknown, kind: Kind): void {
   if (kind.matches(value)) return;
-  // These kinds cover passwords, and the `user` and `tls` options, for which a secret is easily passed instead.
+  // These kinds cover passwords, and the `user` and `tls` options, where a caller may pass a secret by mistake.
   const mayBeSecret = kind === kinds.text || kind === kinds.object;
   const actual = mayBeSecret ? describeType(value) : describeValue(value);
   throw new TypeError(`${call}: ${name} must be ${kind.description}, not ${actual}`);

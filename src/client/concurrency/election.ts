@@ -51,8 +51,8 @@ export class Election {
    * @returns The leadership, which lasts until the leader resigns or loses it.
    * @throws {@link LockTimeoutError} if `waitMs` passes first.
    * @throws {@link LeaseLostError} if the lease given in `lease` is lost.
-   * @throws {@link MetaStoreError} if the candidate cannot join the election. The `code` is `"CANCELLED"` if
-   *   the signal is aborted or the client is closed.
+   * @throws {@link MetaStoreError} if the candidate cannot join the election, or if the key before its own has
+   *   no lease. The `code` is `"CANCELLED"` if the signal is aborted or the client is closed.
    * @throws TypeError if an argument has the wrong type or an option is unknown.
    */
   async campaign(value: Bytes, options: LockOptions = {}): Promise<Leadership> {

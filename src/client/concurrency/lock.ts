@@ -28,7 +28,10 @@ export async function acquireLock(scope: Scope, name: string, options: LockOptio
 export class Lock implements AsyncDisposable {
   /** The key that represents the holder in the queue, such as `nightly/694d7c3f1a2b0c04`. */
   readonly key: string;
-  /** The fencing token: the create revision of the key. Every later holder has a higher one. */
+  /**
+   * The fencing token: the create revision of the key. Every later holder has a higher one, unless a restore
+   * from a backup lowers the store's revision.
+   */
   readonly revision: number;
   /**
    * A signal that is aborted when the lock is released or lost, with a {@link LockLostError} as its `reason`.
@@ -64,7 +67,7 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Writes a key if the lock is still held. The key remains after the lock is released.
+   * Writes a key if the lock is still held. By default, the key has no lease and outlives the lock.
    *
    * @param key - The key, within the namespace of the lock.
    * @param value - The value.

@@ -69,7 +69,7 @@ export class QueueEntry {
     ];
   }
 
-  /** A condition that holds while the key exists. The first key of a queue stays first for as long. */
+  /** A condition that holds while the key exists. The first key of a queue stays first until it is deleted. */
   get isQueued(): Compare {
     return compare.createRevision(this.key).equals(this.revision);
   }

@@ -39,8 +39,11 @@ export interface SessionEvents {
  *
  * The keys share one lease, which the first registration grants. If the lease is lost, the session grants a
  * new one and writes the keys again. After each reconnection, it also writes the keys that are missing and repeats
- * the changes that a restore from a backup has undone. It does not watch the keys, so a key that another client
- * deletes stays missing until one of these happens. The object is an `EventEmitter` with the events in {@link SessionEvents}.
+ * the changes that a restore from a backup has undone. For that, it remembers the last 10,000 unregistered keys.
+ * It does not watch the keys, so a key that another client deletes stays missing until the lease is lost or the
+ * client reconnects.
+ *
+ * The object is an `EventEmitter` with the events in {@link SessionEvents}.
  */
 export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   readonly #scope: Scope;
@@ -88,7 +91,8 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   }
 
   /**
-   * Deletes a registered key and stops restoring it. A key that another client has overwritten is not deleted.
+   * Deletes a registered key and stops restoring it. The key is deleted only if it is still attached to the
+   * session's lease.
    *
    * @param key - The key. It is not an error if the key is not registered.
    * @throws {@link MetaStoreError} if the call fails. The key is no longer restored, but may exist until the

@@ -53,7 +53,7 @@ export class Feed {
   readonly #digests = new Digests();
   /** The revision that the digests describe. Undefined while the range has to be listed. */
   #revision: number | undefined;
-  /** Number of consecutive watches that ended before the feed was in step with the store. */
+  /** Number of watches that have ended since the feed last listed or verified the range. It sets the backoff. */
   #failures = 0;
 
   /**

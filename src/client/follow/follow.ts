@@ -28,8 +28,8 @@ export interface ViewFollowOptions extends FollowOptions {
 }
 
 /**
- * Marks the end of a listing: the puts and deletes so far add up to the range as it was at `revision`. It
- * follows the initial values, and the differences that are reported after a compaction or a restore.
+ * Marks the end of a listing: the puts and deletes so far add up to the range as it was at `revision`.
+ * This event comes after the initial values, and again whenever a compaction or a restore forces a new listing.
  */
 export interface Synced {
   /** Identifies this event as the end of a listing. */

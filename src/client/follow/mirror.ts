@@ -33,7 +33,8 @@ export interface MirrorOptions {
    */
   readonly probeIntervalMs?: number;
   /**
-   * Receives the error for each value that cannot be decoded, from the initial load on. That value is skipped.
+   * Receives the error for each value that cannot be decoded, during the initial load and afterwards. That value
+   * is skipped.
    *
    * @defaultValue The initial load rejects with the error, and a running mirror emits `invalid`
    */
@@ -159,8 +160,8 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
 
   /**
    * An upper bound on the age of the data, in milliseconds: the mirror has processed every write that was
-   * completed longer ago than this. It normally stays below `probeIntervalMs` plus two round trips. It grows
-   * while the mirror cannot confirm that it is current, and after it has stopped.
+   * completed longer ago than this. It normally stays below `probeIntervalMs` plus a few round trips. It
+   * grows while the mirror cannot confirm that it is current, and after it has stopped.
    */
   get staleMs(): number {
     return this.#freshness.staleMs;
@@ -175,7 +176,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
    * Returns the value of a key.
    *
    * @param key - The key, without the mirror's prefix.
-   * @returns The decoded value, or undefined if the key does not exist.
+   * @returns The decoded value, or undefined if the key does not exist or the mirror has no valid value for it.
    */
   get(key: Bytes): T | undefined {
     return this.#entries.get(toByteString(key))?.value;

@@ -1,6 +1,6 @@
 /**
- * Reads the changes of one key, newest first. Each put leads to the change before it, by a read at the preceding
- * revision. If the key did not exist at that revision, a replay of its deletions finds where to continue.
+ * Reads the changes of one key, newest first. To find the change before revision R, the reader reads the key at
+ * R - 1. If the key did not exist then, the reader replays the key's deletions to find the latest one.
  */
 
 import { CompactedError, MetaStoreError } from "../errors.ts";
@@ -35,7 +35,7 @@ export interface HistoryChange {
   readonly time: Date | undefined;
 }
 
-/** The last item in the history of a key if the store has been compacted, so that older changes may be missing. */
+/** The last item in the history of a key if the store has been compacted. Older changes may be missing. */
 export interface HistoryCompacted {
   /** Always `"compacted"`. */
   readonly type: "compacted";

@@ -1,4 +1,4 @@
-/** The errors of conditional writes and typed views. None of these errors changes the store. */
+/** The errors of conditional writes and typed views. A call that fails with one has not changed any key. */
 
 import { grpcCode } from "../../lib/errors.ts";
 import { MetaStoreError } from "../errors.ts";

@@ -12,7 +12,7 @@ import { checkAt, revisionAt } from "./commit-times.ts";
 export interface GetOptions extends CallOptions, Pick<RangeOptions, "revision" | "serializable"> {
   /**
    * Reads the key as it was at this time (see {@link Namespace.revisionAt}). It cannot be combined with
-   * `revision`, and etcd does not support it.
+   * `revision`, and etcd does not support it. With this option, `serializable` is ignored.
    *
    * @defaultValue The present
    */

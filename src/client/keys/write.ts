@@ -1,4 +1,4 @@
-/** Writes and deletes of single keys with a TTL or a condition on the key's revision. */
+/** Writes and deletes for the high-level API, with an optional TTL or condition on the key's revision. */
 
 import { MetaStoreError } from "../errors.ts";
 import type { Bytes, KeyTarget } from "../kv/key.ts";
@@ -14,8 +14,8 @@ import { ConflictError, ExistsError } from "./errors.ts";
 /** Options of {@link Namespace.create}. */
 export interface CreateOptions extends CallOptions {
   /**
-   * Deletes the key after this many seconds, unless it is written again. The client grants a new lease for the
-   * key. The server enforces a minimum, which is 2 by default.
+   * Deletes the key after about this many seconds, by attaching it to a new lease. A later `put` replaces or
+   * removes that lease, but {@link View.update} keeps it. The server enforces a minimum, which is 2 by default.
    *
    * @defaultValue The key does not expire
    */
