@@ -16,36 +16,39 @@ export interface Candidate {
   readonly isPartial?: boolean;
 }
 
-/** The kinds of values that can be typed at the cursor. */
+/** What shell completion can offer at the cursor: fixed words, or keys, context names or file names. */
 export interface Expectation {
-  /** The part of the current word before the value, such as "--output=". */
+  /** The part of the word being completed that precedes the value, such as "--output=". */
   readonly lead: string;
-  /** The candidates that the definitions list. They are not yet filtered by what has been typed. */
+  /**
+   * The completions that the CLI's command definitions supply, such as command names and flag names. They are
+   * not yet filtered by what the user has typed.
+   */
   readonly listed: readonly Candidate[];
   readonly source?: "keys" | "contexts" | "files" | undefined;
-  /** The values of the flags that are already on the line. */
+  /** The values of the flags that the user has already typed in the command line that is being completed. */
   readonly flags: ConnectionFlagValues & { readonly from?: string };
-  /** True if a value that starts with a dash would be taken for a flag. */
+  /** True if the CLI would parse a completed argument that starts with a dash as a flag. */
   readonly isDashAFlag?: boolean;
 }
 
 type Flag = Command.Flag.Cached;
 type Definitions = Pick<Config, "commands" | "topics">;
 
-/** The result of reading the finished words of a line. */
+/** What shell completion has learned from the words before the one that it is completing. */
 interface Scanned {
-  /** The words that name the command, or its topic if the name is incomplete. */
+  /** The typed words that name a CLI command, or only a group of commands such as `lease`. */
   path: string[];
   command: Command.Loadable | undefined;
   flags: Record<string, unknown>;
   argCount: number;
-  /** The flag whose value comes next. */
+  /** The flag that the user has just typed, if it still needs a value. */
   pending: Flag | undefined;
-  /** The number of arguments before `--`, or undefined if there is no `--`. */
+  /** The number of positional arguments typed before `--`, or undefined if the user has not typed `--`. */
   argsBeforeDashes: number | undefined;
 }
 
-/** Returns what can be typed at the end of the line. */
+/** Returns what shell completion can offer at the end of a partly typed command line. */
 export function expectationOf(definitions: Definitions, line: TypedLine): Expectation {
   const scanned = scan(definitions, line.words);
   const { command, pending, argsBeforeDashes } = scanned;

@@ -43,7 +43,10 @@ export async function keyCandidates(
     }));
 }
 
-/** Returns the key at which the next request starts, or undefined if no request is needed. */
+/**
+ * Returns the start key of the next range request that lists keys for shell completion, or undefined if no
+ * further request is needed.
+ */
 function nextStart(segments: readonly Buffer[], typedLength: number): Buffer | undefined {
   const [first, last] = [segments[0]!, segments.at(-1)!];
   if (segments.length < CANDIDATES_MAX) {

@@ -1,15 +1,16 @@
 /**
- * Formats candidates for the scripts in scripts.ts. The first line of a reply is "files" or "words", and each
- * further line is one candidate. zsh and fish quote a candidate themselves; for bash and PowerShell, this
- * module does.
+ * Formats the CLI's reply to a shell's completion script. The first line is "files" or "words", and each
+ * further line is one completion. zsh and fish quote the completions themselves; for bash and PowerShell,
+ * this module quotes them.
  */
 
 import type { Candidate } from "./expectation.ts";
 import type { Shell, TypedLine } from "./shell-words.ts";
 
 /**
- * Returns the reply to a completion request.
- * @param replaced - For bash, the end of the line that a candidate replaces. Bash breaks words at ":" and "=".
+ * Returns the text that the CLI prints for a shell's completion script.
+ * @param replaced - For bash, the end of the typed command line that a completion replaces. Bash breaks words
+ *   at ":" and "=".
  */
 export function formatReply(
   shell: Shell,
@@ -29,7 +30,10 @@ export function formatReply(
   return ["words", ...lines, ""].join("\n");
 }
 
-/** Returns the text that the user typed, followed by the rest of the candidate in the quoting that is open. */
+/**
+ * Formats a completion for bash: the text that the user typed, followed by the remaining characters. Those
+ * are escaped to suit the quote, if any, that the user has opened.
+ */
 function forBash({ value, isPartial }: Candidate, line: TypedLine, replaced: string): string {
   const start = line.isEscaping ? replaced.slice(0, -1) : replaced;
   const rest = value.slice(line.current.length);

@@ -14,13 +14,16 @@ export interface TypedLine {
   readonly current: string;
   /** The quote that is still open at the cursor. */
   readonly quote: Quote;
-  /** True if the line ends with an escape character that has nothing to escape yet. */
+  /** True if the partly typed command line ends with an escape character, such as a backslash. */
   readonly isEscaping: boolean;
   /** True if the word at the cursor is the target of a redirection. */
   readonly isRedirected: boolean;
 }
 
-/** Splits a line by the quoting rules of a shell. Exported variables and a leading `~/` are expanded. */
+/**
+ * Splits a partly typed command line into words by the quoting rules of a shell. Exported variables and a
+ * leading `~/` are expanded.
+ */
 export function splitLine(line: string, shell: Shell, environment: Environment): TypedLine {
   const escapeCharacter = shell === "powershell" ? "`" : "\\";
   const words: string[] = [];

@@ -9,7 +9,10 @@ import { shellWord } from "../cluster/join-instructions.ts";
 import type { ConnectionFlagValues } from "../flags.ts";
 import { withoutClusterVariables } from "./selection.ts";
 
-/** Matches a quoted shell word, which must stay as it is, or captures the name of a command that connects. */
+/**
+ * Matches either a quoted shell word, which must stay as it is, or the name of a `metastore` command that
+ * connects to a cluster. Only the command name is captured.
+ */
 const suggestedCommand =
   / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|role|user) [a-z-]+|snapshot save|compact|defrag|del|diff|doctor|edit|elect|export|get|history|import|lock|ls|put|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
 

@@ -18,9 +18,14 @@ export interface SelectionFlags {
   readonly endpoints?: readonly string[] | undefined;
 }
 
-/** The sources of connection settings that rank below the flags. */
+/**
+ * The environment variables and the context (saved connection settings) that apply to a command. The
+ * command's flags override both.
+ */
 export interface Selection {
-  /** The variables that apply. They take precedence over the context. */
+  /**
+   * The environment variables that apply to a command. They override the settings of the selected context.
+   */
   readonly environment: Environment;
   /** The settings of the context that apply, with absolute paths. Empty if no context applies. */
   readonly context: Partial<Context>;

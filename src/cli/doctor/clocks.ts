@@ -18,7 +18,7 @@ export interface Offset {
 }
 
 interface Clock extends Offset {
-  /** The member's label, or undefined for this host. */
+  /** The name or id of the member whose clock was measured, or undefined for the host that runs `doctor`. */
   readonly member?: string;
 }
 

@@ -9,10 +9,10 @@ import type { ConnectionFlagValues } from "../flags.ts";
 import { programName } from "../program-name.ts";
 
 export interface CommandLines {
-  /** Returns a command that needs no connection. */
+  /** Formats a command that `doctor` suggests and that does not connect to the cluster. */
   local(words: readonly string[]): string;
   /**
-   * Returns a command with the user's connection flags, but without a password.
+   * Formats a command that `doctor` suggests, adding the user's connection flags except for the password.
    * @param changes - Values that replace those of the user's flags.
    */
   connected(words: readonly string[], changes?: Pick<ConnectionFlagValues, "endpoints" | "timeout">): string;
@@ -20,7 +20,10 @@ export interface CommandLines {
   readonly caDirectory: string | undefined;
 }
 
-/** Returns the builder for a run of `doctor` with the given flags and environment variables. */
+/**
+ * Returns the object that formats the commands that `doctor` suggests, given the flags and environment
+ * variables with which `doctor` was run.
+ */
 export async function commandLines(
   flags: ConnectionFlagValues,
   variables: Environment,

@@ -47,7 +47,7 @@ const checks: Record<string, (examination: Examination) => Outcome[] | Promise<O
   authentication: checkAuthentication,
 };
 
-/** The share of the timeout for which one poll waits for a member. */
+/** The fraction of the timeout of `doctor` for which one status poll waits for a member's response. */
 const pollShare = 0.2;
 const pollsMax = 4;
 
@@ -117,7 +117,10 @@ function listedMembers({ members }: ClusterSample, observer: ClusterObserver): L
   });
 }
 
-/** Finds out why no member has responded. Of the other checks, only that of the certificates can run. */
+/**
+ * Builds the report of `doctor` when no member has responded. It looks for the reason and checks the
+ * certificates; the other checks cannot run.
+ */
 async function diagnoseUnreachable(connected: Connected, tools: Tools): Promise<Report> {
   const { cluster, maintenance } = connected.client;
   const { endpoints, http, deadline } = tools;

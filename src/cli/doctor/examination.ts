@@ -22,7 +22,7 @@ export interface LiveMember extends ListedMember {
   readonly client: MetaStoreClient;
 }
 
-/** The inputs of the checks that are available even if the member list is unknown. */
+/** The inputs that the checks of `doctor` can use even if the cluster's member list could not be read. */
 export interface Tools {
   readonly commands: CommandLines;
   readonly http: MetricsRequester;
@@ -108,7 +108,9 @@ export interface Progress {
   readonly revision: number;
   /** The number of entries that were committed when the wait began and that the member has not applied. */
   readonly missing: number;
-  /** The time from the start of the wait until the last successful status request was sent. */
+  /**
+   * How long `doctor` waited for the member to catch up, until it sent the last successful status request.
+   */
   readonly waitedMs: number;
 }
 

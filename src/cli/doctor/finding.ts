@@ -57,7 +57,7 @@ export interface NotApplicable {
   readonly notApplicable: string;
 }
 
-/** A check passes if it returns none of these. */
+/** One result of a `doctor` check. A check that passes returns no results. */
 export type Outcome = Finding | NotChecked | NotApplicable;
 
 /** Formats a list as "a", "a and b" or "a, b, and c". */

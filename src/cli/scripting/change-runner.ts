@@ -20,9 +20,11 @@ export class ChangeRunner {
   readonly #environment: NodeJS.ProcessEnv;
   readonly #debounceMs: number | undefined;
   readonly #out: Output;
-  /** Rejected if a debounced run cannot be started. */
+  /** Rejected if `watch --debounce` cannot start the user's command. */
   readonly #failure = createDeferred<never>();
-  /** The latest change for which the command has not been started. */
+  /**
+   * The latest change of a watched key for which `watch --debounce` has not yet started the user's command.
+   */
   #pending: Change | undefined;
   /** The debounce timer, which each change restarts. Undefined once it has fired. */
   #timer: NodeJS.Timeout | undefined;
@@ -43,7 +45,10 @@ export class ChangeRunner {
     this.#out = out;
   }
 
-  /** Accepts a change. Without a debounce time, resolves after the run, which slows the watch down. */
+  /**
+   * Runs the user's command for a change of a watched key. With `--debounce`, it only schedules the command.
+   * Otherwise it resolves after the command has exited, so a slow command slows the watch down.
+   */
   async add(change: Change): Promise<void> {
     if (this.#debounceMs === undefined) return this.#run(change);
     this.#pending = change;
@@ -52,8 +57,8 @@ export class ChangeRunner {
   }
 
   /**
-   * Waits for the watch to end, and then for the runs that its changes still require.
-   * @throws ExitWith with the exit code of the last failed run, if a run has failed.
+   * Waits until the watch has ended and the user's command has run for the changes that are still pending.
+   * @throws ExitWith with the exit code of the command's last failure, if it has ever failed.
    * @throws CommandError if the command cannot be started. An error of `watching` is rethrown.
    */
   async finishAfter(watching: Promise<void>): Promise<void> {
@@ -65,7 +70,9 @@ export class ChangeRunner {
     if (this.#failedExitCode !== undefined) throw new ExitWith(this.#failedExitCode);
   }
 
-  /** Terminates the current run and prevents further runs. */
+  /**
+   * Terminates the command that `watch KEY -- COMMAND` is running, and prevents it from being started again.
+   */
   async stop(): Promise<void> {
     this.#isStopped = true;
     clearTimeout(this.#timer);

@@ -10,8 +10,9 @@ export type Change = Pick<WatchEvent, "type" | "kv">;
 const variableBytesMax = 128 * 1024;
 
 /**
- * Returns the variables for a change. A variable that cannot be represented is undefined, so that it also
- * hides an inherited variable of the same name.
+ * Returns the environment variables that describe a change of a key to the command of `watch KEY -- COMMAND`.
+ * If a variable cannot hold its data, it is set to undefined, which also hides an inherited variable of the
+ * same name.
  * @param hasData - If false, the variables with the key and the value are undefined.
  */
 export function changeVariables({ type, kv }: Change, hasData = true): NodeJS.ProcessEnv {

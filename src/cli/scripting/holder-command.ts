@@ -34,20 +34,20 @@ Before the next contender can take over, all processes of COMMAND receive SIGTER
 
 Exits with code 6 if --wait passes, 11 if the lease or the key is lost, 126 if COMMAND cannot be started and 127 if it is not found. --timeout limits each request, not the wait.`;
 
-/** What a subclass acquires, and what happens while it is held. */
+/** How `lock` or `elect` acquires its lock or leadership, and what it runs or prints while holding it. */
 export interface Holding {
   /** What is acquired, for messages, such as `the lock "deploy"`. */
   readonly title: string;
   readonly command: CommandLine | undefined;
   acquire(client: MetaStoreClient, options: LockOptions): Promise<Lock>;
-  /** Prints the lock after it has been acquired. Called only if there is no command. */
+  /** Prints the acquired lock. Called only if the user gave `lock` or `elect` no command to run. */
   print(out: Output, lock: Lock): Promise<void>;
 }
 
 type HolderFlagValues = ConnectionFlagValues &
   OutputFlagValues & { readonly ttl?: string | undefined; readonly wait?: string | undefined };
 
-/** Time after which a terminal shows that the command is waiting, in milliseconds. */
+/** Time after which `lock` and `elect` say on a terminal that they are still waiting, in milliseconds. */
 const waitingNoteMs = 500;
 
 /** Base class of the commands that hold a lock until a command exits or a signal arrives. */

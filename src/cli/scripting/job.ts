@@ -20,11 +20,14 @@ const hasProcessGroups = process.platform !== "win32";
 /** Returns the time of the host's monotonic clock, which all processes share, in milliseconds. */
 export const monotonicMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
 
-/** The data with which any process can find the processes of a job. */
+/** The data with which any process can find a command that the CLI has started, and its descendants. */
 export interface JobAddress {
-  /** The name of an environment variable that only the processes of this job inherit. */
+  /** The name of an environment variable that only the user's command and its descendants have. */
   readonly marker: string;
-  /** The CLI's session, if the job shares it in order to use the terminal. Otherwise the job has its own. */
+  /**
+   * The id of the CLI's POSIX session, if the user's command shares it in order to use the terminal.
+   * Undefined if the command has its own session.
+   */
   readonly sharedSession: number | undefined;
   /** The pid of the command, once it has started. */
   pid: number | undefined;
@@ -51,7 +54,10 @@ export function describeExit({ code, signal }: CommandExit): string {
  */
 export class Job {
   readonly address: JobAddress;
-  /** The identities of the processes found by the last scan. They stay in the job after their parents exit. */
+  /**
+   * The pid and start time of each process of the user's command, as last read from /proc. They identify a
+   * descendant even after its parent has exited.
+   */
   #known = new Set<string>();
 
   constructor(address: JobAddress = newAddress()) {
@@ -85,7 +91,10 @@ export class Job {
     }
   }
 
-  /** Passes on a signal that the CLI has received, unless the terminal also sends that signal to the job. */
+  /**
+   * Passes a signal that the CLI has received on to the user's command, unless the terminal also sends that
+   * signal to the command.
+   */
   forward(signal: NodeJS.Signals): void {
     // On Windows, every signal comes from the console, and sending one would kill the command without cleanup.
     if (!hasProcessGroups) return;
@@ -98,9 +107,10 @@ export class Job {
   }
 
   /**
-   * Sends SIGTERM to all processes of the job, and SIGKILL to those that have not exited by the deadline or
-   * after five seconds. Returns false if a process is still running five seconds after SIGKILL.
-   * @param deadlineMs - Returns the latest `monotonicMs()` time for SIGKILL, which may change during the wait.
+   * Sends SIGTERM to the user's command and its descendants, and SIGKILL to those that have not exited by the
+   * deadline or after five seconds. Returns false if a process is still running five seconds after SIGKILL.
+   * @param deadlineMs - Returns the latest `monotonicMs()` time for SIGKILL, which may change during the
+   *   wait.
    */
   async terminate(deadlineMs: () => number = () => Number.POSITIVE_INFINITY): Promise<boolean> {
     const graceEndMs = monotonicMs() + graceMsMax;
@@ -117,7 +127,9 @@ export class Job {
     return true;
   }
 
-  /** Sends a signal once to each process of the job, and returns true if the job has a running process. */
+  /**
+   * Sends a signal once to each process of the user's command, and returns true if any of them is running.
+   */
   #signal(signal: NodeJS.Signals | 0): boolean {
     const { pid, sharedSession } = this.address;
     const group = sharedSession === undefined ? pid : undefined;
@@ -129,7 +141,10 @@ export class Job {
     return members === undefined ? wasSent : members.length > 0;
   }
 
-  /** Returns the running processes of the job, or undefined if the process table is not available. */
+  /**
+   * Returns the running processes of the user's command, including its descendants, or undefined if the
+   * processes cannot be listed from /proc.
+   */
   #members(): ProcessInfo[] | undefined {
     const all = listProcesses();
     if (all === undefined) return undefined;

@@ -28,7 +28,10 @@ const forwardedSignals = [
 ] as const;
 const reportIntervalMs = 100;
 
-/** What {@link runLocked} needs. The watchdog must be ready. */
+/**
+ * The inputs for running the user's command while a lock is held. The watchdog process, which terminates the
+ * command if the CLI dies, must already be ready.
+ */
 export interface LockedRun {
   readonly lock: Lock;
   readonly ttlMs: number;

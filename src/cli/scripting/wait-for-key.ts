@@ -7,14 +7,16 @@ import type { Connected } from "../base-command.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import type { Output } from "../output/output.ts";
 
-/** The state to wait for. Without `value` and `isAbsent`, the key must exist. */
+/**
+ * What `metastore wait` waits for. If neither `value` nor `isAbsent` is set, it waits for the key to exist.
+ */
 export interface KeyCondition {
   readonly key: string;
   readonly value: string | undefined;
   readonly isAbsent: boolean;
 }
 
-/** The state of the key at a revision at which the condition held. */
+/** The state of a key at a revision at which it met the condition of `metastore wait`. */
 export interface KeyState {
   readonly kv: KeyValue | undefined;
   readonly revision: number;

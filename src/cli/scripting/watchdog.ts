@@ -8,27 +8,38 @@ import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:tim
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { Job, type JobAddress, monotonicMs } from "./job.ts";
 
-/** The argument of `metastore lock` that makes the process a watchdog. */
+/**
+ * The internal argument that makes `metastore lock` run as a watchdog: a second process that terminates the
+ * user's command if the CLI is killed or suspended.
+ */
 export const watchdogArgument = "--internal-watchdog";
 
 const pollIntervalMs = 50;
 /** Maximum time for which the CLI waits for its watchdog to exit, in milliseconds. */
 const exitWaitMsMax = 5_000;
 
-/** What the CLI reports to its watchdog. The times are those of `monotonicMs()`. */
+/**
+ * A message from the CLI to its watchdog process. It says which command runs under the lock and when to
+ * terminate that command. The times are those of `monotonicMs()`.
+ */
 export interface WatchdogReport {
   readonly job: JobAddress;
-  /** The time at which the watchdog starts to terminate the job, unless a later report postpones it. */
+  /**
+   * The time at which the watchdog process starts to terminate the command that runs under the lock, unless a
+   * later message from the CLI postpones it.
+   */
   readonly terminateAtMs: number;
-  /** The latest time at which the remaining processes receive SIGKILL. */
+  /** The latest time at which the watchdog process sends SIGKILL to what remains of the user's command. */
   readonly killAtMs: number;
 }
 
 /** The CLI's handle of its watchdog process. */
 export class Watchdog {
-  /** Resolves when the watchdog accepts reports. Rejects if it cannot be started. */
+  /**
+   * Resolves when the watchdog process is ready for messages from the CLI. Rejects if it cannot be started.
+   */
   readonly ready: Promise<void>;
-  /** Resolves when the watchdog has exited. The value is true if the watchdog has terminated the job. */
+  /** Resolves when the watchdog process has exited, to true if it has terminated the user's command. */
   readonly exited: Promise<boolean>;
   readonly #child: ChildProcess;
   #isSending = false;
@@ -59,7 +70,10 @@ export class Watchdog {
     this.ready.catch(() => undefined);
   }
 
-  /** Sends a report. A periodic report is dropped while the watchdog has not accepted the previous one. */
+  /**
+   * Tells the watchdog process when to terminate the user's command. A periodic message is dropped if the
+   * previous message is still being sent.
+   */
   report(report: WatchdogReport, { isPeriodic = false } = {}): void {
     if (isPeriodic && this.#isSending) return;
     this.#isSending = true;
@@ -68,7 +82,10 @@ export class Watchdog {
     });
   }
 
-  /** Ends the watchdog once the job has ended. Returns true if the watchdog has terminated the job. */
+  /**
+   * Tells the watchdog process to exit, after the user's command has ended. Returns true if it was the
+   * watchdog that terminated the command.
+   */
   async dismiss(): Promise<boolean> {
     const timer = setTimeout(() => this.kill(), exitWaitMsMax);
     this.#child.send("dismiss", () => undefined);
@@ -81,8 +98,9 @@ export class Watchdog {
 }
 
 /**
- * Runs the watchdog. Terminates the job and returns true if the CLI disconnects or `terminateAtMs` passes.
- * Returns false if the CLI dismisses the watchdog, or disconnects before its first report.
+ * The main function of the watchdog, a child process of `lock` and `elect`. If the CLI disconnects or lets
+ * the deadline that it last sent pass, the watchdog terminates the user's command and returns true. It
+ * returns false if the CLI tells it to exit, or disconnects before it has sent any deadline.
  */
 export async function runWatchdog(): Promise<boolean> {
   let latest: WatchdogReport | undefined;

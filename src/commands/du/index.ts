@@ -63,7 +63,10 @@ In a pipe, each line is BYTES<tab>KEYS<tab>PREFIX.`;
   }
 }
 
-/** Formats a row of the table. The widths are fixed, so that each row can be printed as soon as it is known. */
+/**
+ * Formats one line of the output of `metastore du`. The column widths are fixed, so that each line can be
+ * printed as soon as it is known.
+ */
 function row(size: string, keys: string, prefix: string): string {
   return `${size.padStart(7)}  ${keys.padStart(8)}  ${prefix}`;
 }

@@ -19,7 +19,7 @@ The key keeps its lease, and a missing key is created. If the value did not end 
   static override flags = {
     "keep-newline": Flags.boolean({ description: "Store the file exactly as the editor saved it." }),
   };
-  /** The command handles signals itself, because it must outlive the editor. */
+  /** `metastore edit` handles signals itself, because it must not exit before the user's editor does. */
   static override readonly isService = true;
 
   protected override async execute(): Promise<void> {

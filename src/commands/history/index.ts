@@ -66,7 +66,7 @@ function changeLine(out: Output, { type, revision, time, kv }: HistoryChange): s
   return out.format === "table" ? toRow(cells) : cells.join("\t");
 }
 
-/** The widths of the table's columns. They are fixed, because the rows are printed as they are read. */
+/** The column widths of `metastore history`. They are fixed, because each change is printed as it is read. */
 const columnWidths = [8, 24, 6];
 
 function toRow(cells: readonly string[]): string {

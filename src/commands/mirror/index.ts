@@ -102,7 +102,10 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     });
   }
 
-  /** Returns the flags of the cluster that the error came from, or a placeholder if its endpoint is unknown. */
+  /**
+   * Returns the connection flags for a command that an error's hint suggests. They select the mirror's source
+   * or destination cluster, whichever the error came from, or are a placeholder if that is unknown.
+   */
   protected override flagsForHint(error: unknown): ConnectionFlagValues {
     const { endpoint = "" } = ((error instanceof ExplainedError ? error.cause : error) ?? {}) as {
       endpoint?: string;

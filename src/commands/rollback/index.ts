@@ -83,7 +83,10 @@ A larger rollback says first that it needs several transactions, and how to resu
   }
 }
 
-/** Returns the revision or time to restore, and the base revision if the rollback is resumed. */
+/**
+ * Parses the flags of `rollback` into the revision or time to restore (`point`). With `--resume`, `base` is
+ * the revision that was current when the interrupted rollback began.
+ */
 function parseTarget(
   toRev?: string,
   toTime?: string,

@@ -6,7 +6,10 @@ import { unifiedDiff } from "../../cli/terminal/unified-diff.ts";
 import { type ByteString, toBytes } from "../../lib/bytes.ts";
 import { characterWidth, plain, type StyledLine, type Tone, toned } from "../styled-line.ts";
 
-/** Rows of text. A row is styled only when it is drawn, so that a large value costs little. */
+/**
+ * The lines of text in the key browser's value pane. A line is styled only when it is drawn, so that a large
+ * value is cheap to show.
+ */
 export interface Document {
   readonly rowCount: number;
   row(index: number): StyledLine;

@@ -14,7 +14,7 @@ import type { ValuePane, ValuePaneCache } from "./value-pane.ts";
 
 /** Minimum terminal width for two panes. A narrower terminal shows one pane at a time. */
 const twoPanesColumnsMin = 60;
-/** How long a key is marked after it has changed. */
+/** How long the key browser marks a key as recently changed, in milliseconds. */
 const changedMs = 3_000;
 /** At most this many bytes of a key are formatted, because a key can be as large as a value. */
 const keyBytesMax = 1_024;
@@ -23,10 +23,10 @@ export interface Frame {
   readonly lines: readonly StyledLine[];
   /** Number of rows inside the panes. */
   readonly listRows: number;
-  /** Number of rows of the value that fit on the screen. */
+  /** Number of lines of a value that fit in the key browser's value pane. */
   readonly bodyRows: number;
   readonly pane: ValuePane;
-  /** False if a prompt is open but does not fit the terminal. */
+  /** False if the key browser is asking the user for input, but the question does not fit in the terminal. */
   readonly isPromptVisible: boolean;
 }
 

@@ -13,18 +13,24 @@ import { type BrowserState, initialBrowserState, isSameRow, selectedRow, type Wr
 import { mergeSlice, readSlice, type TreeSource } from "./tree.ts";
 import { ValuePaneCache } from "./value-pane.ts";
 
-/** Maximum number of newer changes that the history remembers. A step past the newest shows the current value. */
+/**
+ * Maximum number of steps back through a key's history that the key browser remembers. Stepping forward past
+ * the newest remembered change shows the key's current value.
+ */
 const newerChangesMax = 10_000;
 
 export interface BrowserOptions extends TreeSource {
   readonly canWrite: boolean;
 }
 
-/** The screen that shows the browser. */
+/** The callbacks through which the key browser talks to the dashboard that displays it. */
 export interface BrowserHost {
   size(): Size;
   onChange(): void;
-  /** Receives errors that are not failed requests. */
+  /**
+   * Receives the key browser's unexpected errors, that is, all errors other than failed requests to the
+   * cluster.
+   */
   onError(error: unknown): void;
 }
 
@@ -58,7 +64,7 @@ export class KeyBrowser {
     this.#content.refresh();
   }
 
-  /** Stops refreshing and searching. The state is kept for the next `open`. */
+  /** Stops the key browser's periodic reads and any running search. Its state is kept for the next `open`. */
   close(): void {
     this.#isOpen = false;
     this.#tree.stop();
@@ -72,7 +78,10 @@ export class KeyBrowser {
     return browserFrame(this.#state, this.#host.size(), this.#panes, performance.now());
   }
 
-  /** Handles a key press. Returns the action that the host must perform, if any. */
+  /**
+   * Handles a key press in the key browser. Returns whether the dashboard must quit or switch to its cluster
+   * view, or undefined for neither.
+   */
   press(key: KeyPress): "quit" | "showCluster" | undefined {
     const { tree } = this.#state;
     const { effect, ...change } = pressInBrowser(this.#state, key, this.frame());

@@ -15,10 +15,16 @@ export type BrowserEffect =
   | { readonly kind: "search"; readonly text: string }
   | { readonly kind: "write"; readonly write: Write };
 
-/** The fields of the state that change, and an action for the caller to perform. */
+/**
+ * The result of a key press in the key browser: the state fields that change, and an optional action, such as
+ * a search, for the caller to perform.
+ */
 export type BrowserOutcome = Partial<BrowserState> & { readonly effect?: BrowserEffect };
 
-/** Returns the outcome of a key press. `frame` is what the user sees. */
+/**
+ * Returns how a key press changes the key browser's state, and any action that the caller must perform.
+ * `frame` is what is currently on the screen.
+ */
 export function pressInBrowser(state: BrowserState, key: KeyPress, frame: Frame): BrowserOutcome {
   const name = key.name ?? key.input;
   if (state.isWriting) return {};
@@ -68,7 +74,10 @@ function pressInPanes(state: BrowserState, key: KeyPress, frame: Frame): Browser
   }
 }
 
-/** Returns the number of rows that a key moves by, or undefined for other keys. */
+/**
+ * Returns the number of rows by which a navigation key, such as Page Down, moves the cursor or scrolls.
+ * Returns undefined for other key presses.
+ */
 function stepOf(key: KeyPress, pageRows: number): number | undefined {
   const name = key.name ?? key.input;
   if (key.up || name === "k") return -1;
@@ -124,7 +133,10 @@ function confirm(write: Write): BrowserOutcome {
   return { prompt: { kind: "confirm", typed: "", write }, scroll: 0 };
 }
 
-/** Opens the prompt for the key e, d or r. The write is conditional on the value that was last read. */
+/**
+ * Opens the key browser's prompt to edit (e), delete (d) or restore (r) the selected key. The write will
+ * apply only if the key has not changed since the browser last read it.
+ */
 function startWrite(state: BrowserState, letter: string): BrowserOutcome {
   const { content, history } = state;
   if (!state.canWrite) return warn("The browser is read-only. To change keys, run: metastore browse --write");

@@ -1,7 +1,10 @@
 /** Repeats a read of the key browser, with one run in flight at a time. */
 
 const intervalMs = 500;
-/** The pause after a slow run is this multiple of its duration, up to `pauseMsMax`, to limit the server's load. */
+/**
+ * After a slow refresh, the key browser pauses for this multiple of the refresh's duration, up to
+ * `pauseMsMax`, to limit the server's load.
+ */
 const pauseFactor = 4;
 const pauseMsMax = 5_000;
 
@@ -18,7 +21,9 @@ export class Refresher {
     this.#onError = onError;
   }
 
-  /** Reads now, or as soon as the run in flight ends, and then periodically. */
+  /**
+   * Refreshes the key browser's data now, or as soon as the refresh in progress ends, and then periodically.
+   */
   refresh(): void {
     clearTimeout(this.#timer);
     this.#isStopped = false;

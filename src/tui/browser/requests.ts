@@ -10,7 +10,10 @@ import { listBytesMax, rowBytes, type Store, type TreeSource } from "./tree.ts";
 const searchPageKeys = 2_000;
 const searchRowsMax = 1_000;
 
-/** Reads the content of a row. Returns `known` if it is still current, without transferring the value again. */
+/**
+ * Reads what the key browser shows for a key (its value) or for a prefix (its number of keys). If the earlier
+ * result `known` is still current, returns it without transferring the value again.
+ */
 export async function readContent(
   { client, library }: Store,
   row: Row,

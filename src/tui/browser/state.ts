@@ -4,34 +4,39 @@ import type { HistoryChange, KeyValue, MetaStoreError } from "../../client/index
 import type { ByteString } from "../../lib/bytes.ts";
 import type { Segment } from "../styled-line.ts";
 
-/** One row of the key tree or of the search results. */
+/** A key or a prefix, as one row of the key browser's tree or search results. */
 export interface Row {
   readonly type: "key" | "prefix";
   readonly path: ByteString;
-  /** Length of the part of `path` that the row's parent already shows, in bytes. */
+  /**
+   * Number of bytes at the start of `path` that the parent prefix already shows in the key browser's tree.
+   */
   readonly parentLength: number;
   readonly depth: number;
   /** The revision of the key's last change, or 0 for a prefix. */
   readonly modRevision: number;
   /** Monotonic time at which the browser saw the key appear or change. Not set for a prefix. */
   readonly changedAtMs?: number | undefined;
-  /** True if the row no longer exists. A refresh that covers such a row keeps it only if it is selected. */
+  /**
+   * True if the key or prefix no longer exists. When the key browser rereads that part of its tree, it keeps
+   * such an entry only if the cursor is on it.
+   */
   readonly isDeleted?: boolean;
 }
 
 export interface RowList {
   readonly rows: readonly Row[];
   readonly cursor: number;
-  /** True if rows may follow the last one. */
+  /** True if more keys or prefixes may follow the last one that the key browser has loaded. */
   readonly hasMore: boolean;
 }
 
-/** The part of the key tree that has been read. */
+/** The part of the tree of keys and prefixes that the key browser has loaded. */
 export interface Tree extends RowList {
   readonly expanded: ReadonlySet<ByteString>;
-  /** False if the first rows were dropped to limit memory. */
+  /** False if the key browser has dropped the first rows of its tree to limit memory. */
   readonly hasStart: boolean;
-  /** The revision of the last read, or 0 before the first one. */
+  /** The revision at which the key browser last read its tree, or 0 before the first read. */
   readonly revision: number;
 }
 
@@ -41,7 +46,10 @@ export interface Search extends RowList {
   readonly isRunning: boolean;
 }
 
-/** The current content of a row. `kv` is undefined if the key does not exist. */
+/**
+ * What the key browser shows for the selected key (its value) or prefix (its number of keys). `kv` is
+ * undefined if the key does not exist.
+ */
 export type Content =
   | { readonly type: "key"; readonly path: ByteString; readonly kv: KeyValue | undefined }
   | { readonly type: "prefix"; readonly path: ByteString; readonly keys: number };
@@ -51,14 +59,17 @@ export interface Version {
   readonly change: HistoryChange;
   /** The previous value. It is undefined if the key did not exist, and "compacted" if it is unknown. */
   readonly before: Buffer | undefined | "compacted";
-  /** The revision that was read to find this change. */
+  /** The revision at which the key browser read the key in order to find this change in its history. */
   readonly readRevision: number;
 }
 
 export interface History {
-  /** The change on display. It is undefined while the first one is read. */
+  /** The past change of a key that the key browser shows. Undefined until the first one has been read. */
   readonly version: Version | undefined;
-  /** The read revisions of the newer changes that the user has stepped past, newest first. */
+  /**
+   * One `readRevision` for each change that the user has passed while stepping back through a key's history,
+   * newest first. The key browser uses them to step forward again.
+   */
   readonly newer: readonly number[];
   readonly isLoading: boolean;
 }
@@ -82,14 +93,17 @@ export interface BrowserState {
   readonly root: ByteString;
   readonly canWrite: boolean;
   readonly tree: Tree;
-  /** The search whose results replace the tree. */
+  /** The key browser's active search, if any. Its results are shown instead of the key tree. */
   readonly search: Search | undefined;
   readonly content: Content | undefined;
   readonly history: History | undefined;
   readonly focus: "list" | "value" | "help";
-  /** The format that the user chose. If it is undefined, the format depends on the value. */
+  /**
+   * The display format that the user chose for values. If undefined, the key browser picks one to suit the
+   * value.
+   */
   readonly format: Format | undefined;
-  /** The first row of the value that is on the screen. */
+  /** The index of the first visible line in the key browser's value pane. */
   readonly scroll: number;
   readonly prompt: Prompt | undefined;
   readonly isWriting: boolean;

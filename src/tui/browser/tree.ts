@@ -15,7 +15,7 @@ export interface TreeSource extends Store {
   readonly separator: string;
 }
 
-/** Consecutive rows at one revision, starting at the path `from`. */
+/** Consecutive rows of the key browser's tree, read at one revision, starting at the key or prefix `from`. */
 export interface TreeSlice {
   readonly from: ByteString;
   readonly rows: readonly Row[];
@@ -23,12 +23,15 @@ export interface TreeSlice {
   readonly revision: number;
 }
 
-/** Estimates the memory that a row uses. */
+/** Estimates the memory that one row of the key browser's list uses, in bytes. */
 export function rowBytes({ path }: Row): number {
   return path.length + 160;
 }
 
-/** Reads the rows from one screen above the cursor to two screens below it. */
+/**
+ * Reads the keys and prefixes of the key browser's tree from one screen above the cursor to two screens below
+ * it.
+ */
 export async function readSlice(source: TreeSource, tree: Tree, screenRows: number): Promise<TreeSlice> {
   const first = Math.max(0, tree.cursor - screenRows);
   const from = first === 0 && tree.hasStart ? source.root : tree.rows[first]!.path;
@@ -66,8 +69,9 @@ async function readRows(
 }
 
 /**
- * Replaces all rows at or after `slice.from` with the slice, and keeps the cursor on its row. Returns undefined if
- * the cursor moved past the end of the slice while the slice was read.
+ * Replaces the rows of the key browser's tree from `slice.from` onwards with the newly read rows in `slice`.
+ * The cursor stays on its key or prefix. Returns undefined if the user moved the cursor past the new rows
+ * while they were being read.
  */
 export function mergeSlice(tree: Tree, slice: TreeSlice, nowMs: number): Tree | undefined {
   const selected = tree.rows[tree.cursor];
@@ -99,7 +103,10 @@ export function mergeSlice(tree: Tree, slice: TreeSlice, nowMs: number): Tree | 
   };
 }
 
-/** Expands or collapses the selected prefix. The rows of an expanded prefix arrive with the next slice. */
+/**
+ * Expands or collapses the selected prefix in the key browser. The keys of an expanded prefix appear after
+ * the next read of the tree.
+ */
 export function setExpanded(tree: Tree, isExpanded: boolean): Tree {
   const { path } = tree.rows[tree.cursor]!;
   const expanded = new Set(tree.expanded);
@@ -116,7 +123,10 @@ export function selectParent(tree: Tree): Tree {
   return cursor < 0 ? tree : { ...tree, cursor };
 }
 
-/** Moves the cursor to the first row. If that row was dropped, the tree is read again. */
+/**
+ * Moves the key browser's cursor to the top of the tree. If the top rows were dropped to limit memory, the
+ * tree is emptied so that it is read again from the start.
+ */
 export function selectFirst(tree: Tree): Tree {
   if (tree.hasStart) return { ...tree, cursor: 0 };
   return { ...tree, rows: [], cursor: 0, hasStart: true, hasMore: true, revision: 0 };

@@ -20,12 +20,17 @@ export interface ValuePane {
   /** One line about the key, such as its revision and size. */
   readonly summary: string;
   readonly body: Document;
-  /** The formats that the user can choose from, starting with the default. */
+  /**
+   * The formats, such as JSON or hex, in which the key browser can show this value. The default comes first.
+   */
   readonly formats: readonly Format[];
   readonly format: Format | undefined;
 }
 
-/** Remembers the last pane, because formatting a large value is too slow to repeat for each frame. */
+/**
+ * Caches the content of the key browser's value pane, because formatting a large value is too slow to repeat
+ * on every redraw.
+ */
 export class ValuePaneCache {
   #inputs: readonly unknown[] = [];
   #pane: ValuePane | undefined;
