@@ -19,8 +19,8 @@ export interface Alarm {
   /** The id of the member that the alarm is about. */
   readonly memberId: bigint;
   /**
-   * `"noSpace"` if the storage quota is exhausted, `"corrupt"` if a member's data is inconsistent, and
-   * `"unknown"` for a type that this client does not know.
+   * `"noSpace"` if the storage quota is exhausted, `"corrupt"` if a member's data is inconsistent, `"none"`
+   * if the server reports no type, and `"unknown"` for a type that this client does not know.
    */
   readonly type: "none" | "noSpace" | "corrupt" | "unknown";
 }

@@ -72,7 +72,7 @@ export function decodeConfChange(bytes: Uint8Array): ConfChange {
 /**
  * Encodes a V2 change as transition (1 byte), number of changes (4 bytes, big-endian), the changes, and
  * context. Each change is a type (1 byte) and a node id (8 bytes, big-endian). A change that only leaves the
- * joint configuration and has no context is encoded as zero bytes.
+ * joint configuration and has no context is encoded as an empty array.
  */
 export function encodeConfChangeV2(change: ConfChangeV2): Uint8Array {
   const { transition, changes, context } = change;
