@@ -39,7 +39,10 @@ export class Member implements TestMember {
   #incarnation: Incarnation | undefined;
   /** Settles when this member's previous server has stopped, so that a new one can use the data directory. */
   #stopped: Promise<void> = Promise.resolve();
-  /** Number of calls of `kill`. A restart is abandoned if the member is killed again before it begins. */
+  /**
+   * Number of times that a test has killed this member. A restart is abandoned if the member is killed again
+   * before the restart begins.
+   */
   #kills = 0;
   #isIsolated = false;
 

@@ -49,7 +49,10 @@ export function checkName(call: string, name: string): void {
   checkKey(call, name, "the name");
 }
 
-/** Validates the options, and returns an entry that is the first in the queue and whose signal is not aborted. */
+/**
+ * Waits for a lock or for the leadership of an election, after validating the options. Returns the caller's
+ * entry in the queue of waiting clients once that entry is first and its signal is not aborted.
+ */
 export function acquire(queue: Queue, value: Bytes, options: LockOptions): Promise<QueueEntry> {
   const { scope, name, operation: call } = queue;
   checkOptions(call, options, lockOptionKinds);
@@ -70,12 +73,17 @@ class Waiter {
   readonly #queue: Queue;
   readonly #value: Bytes;
   readonly #options: LockOptions;
-  /** Aborted by the caller's signal and by closing the client. */
+  /**
+   * Cancels a `lock()` or `campaign()` call. It is aborted by the caller's signal and by closing the client.
+   */
   readonly #cancel: AbortSignal;
-  /** Aborted when `waitMs` has passed. */
+  /** Aborted when a `lock()` or `campaign()` call has waited for as long as its `waitMs` option allows. */
   readonly #timeout = new AbortController();
   #timer: NodeJS.Timeout | undefined;
-  /** True once the caller has joined the queue. From then on, an unreachable cluster does not end the wait. */
+  /**
+   * True once the caller has joined the queue of clients that wait for the lock or the leadership. From then
+   * on, an unreachable cluster does not end the wait.
+   */
   #hasJoined = false;
 
   constructor(queue: Queue, value: Bytes, options: LockOptions, cancel: AbortSignal) {
@@ -116,8 +124,8 @@ class Waiter {
   }
 
   /**
-   * Joins the queue and waits to be first. Returns undefined if the entry was lost meanwhile and the caller
-   * can join again, at the end of the queue.
+   * Joins the queue of a lock or an election, and waits to be first. Returns undefined if the caller lost its
+   * place meanwhile and can join again, at the end of the queue.
    */
   async #queueUp(stop: AbortSignal): Promise<QueueEntry | undefined> {
     const { scope, name, operation } = this.#queue;
@@ -156,7 +164,10 @@ class Waiter {
   }
 }
 
-/** Removes an entry from the queue, without keeping the caller waiting for an unreachable cluster. */
+/**
+ * Deletes the key with which a client waits for a lock or a leadership. Resolves after a limited time even if
+ * the deletion has not finished, so that an unreachable cluster does not keep the caller waiting.
+ */
 function leaveSoon(entry: QueueEntry): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, removalWaitMsMax);

@@ -53,7 +53,10 @@ export class Transaction {
   readonly #reads = new Map<ByteString, Promise<KeyValue | undefined>>();
   readonly #conditions: Compare[] = [];
   readonly #writes = new Map<ByteString, RequestOp>();
-  /** The revision of the snapshot. The first read determines it, and concurrent reads wait for it. */
+  /**
+   * The revision at which this run of an `atomic()` transaction reads all keys. The first read determines it,
+   * and concurrent reads wait for it.
+   */
   #revision: Promise<number> | undefined;
   #isSnapshotLost = false;
   #isEnded = false;
@@ -142,7 +145,10 @@ export class Transaction {
     this.#writes.set(this.#checkUse("delete", key), op.delete(key));
   }
 
-  /** @internal Runs `body` and commits its writes. Returns undefined if the attempt has to be repeated. */
+  /**
+   * @internal Runs the function passed to `atomic()` once, and commits its writes. Returns undefined if the
+   * function has to run again.
+   */
   async attempt<T>(body: (tx: Transaction) => T | Promise<T>): Promise<{ readonly result: T } | undefined> {
     let result: T;
     try {
@@ -188,7 +194,10 @@ export class Transaction {
     }
   }
 
-  /** Returns the key as a byte string. Throws a TypeError if it is invalid or the attempt has ended. */
+  /**
+   * Returns the key as a byte string. Throws a TypeError if the key is invalid, or if the function that
+   * `atomic()` gave this transaction to has already ended.
+   */
   #checkUse(method: string, key: Bytes): ByteString {
     if (this.#isEnded)
       throw new TypeError(

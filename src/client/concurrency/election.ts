@@ -109,8 +109,9 @@ export class Election {
   }
 
   /**
-   * Returns the current state as soon as its leader differs from the `previous` one. It reads before it watches,
-   * because the store may have been restored while the application was handling the previous state.
+   * Waits until the leader of the election differs from the one in `previous`, and returns the new state. It
+   * reads before it watches, because the store may have been restored from a backup while the application was
+   * handling the previous state.
    */
   async #readChanged(previous: ElectionState | undefined, signal: AbortSignal): Promise<ElectionState> {
     const { scope, name } = this.#queue;

@@ -6,7 +6,7 @@ import { MetaStoreError } from "../errors.ts";
 /** Why a lease or a lock is no longer held. */
 export interface Loss {
   readonly message: string;
-  /** The failure of the renewal or the watch, if there was one. */
+  /** The error, if any, from renewing the lease or from watching the lock's key. */
   readonly cause?: unknown;
 }
 

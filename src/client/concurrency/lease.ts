@@ -215,7 +215,9 @@ export class Lease implements AsyncDisposable {
     this.abandon(why, cause);
   }
 
-  /** Sends the revocation. The transport is asynchronous, so nothing is sent before the caller has returned. */
+  /**
+   * Asks the server to revoke the lease. The request is sent asynchronously, after the caller has returned.
+   */
   async #sendRevoke(wasLost: boolean): Promise<void> {
     const { leases, closing } = this.#scope;
     try {

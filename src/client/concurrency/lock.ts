@@ -26,7 +26,7 @@ export async function acquireLock(scope: Scope, name: string, options: LockOptio
  * the server applies them only if the lock is still held. Pass {@link Lock.revision | revision} to other systems.
  */
 export class Lock implements AsyncDisposable {
-  /** The key that represents the holder in the queue, such as `nightly/694d7c3f1a2b0c04`. */
+  /** The key that this client created to acquire the lock, such as `nightly/694d7c3f1a2b0c04`. */
   readonly key: string;
   /**
    * The fencing token: the create revision of the key. Every later holder has a higher one, unless a restore
@@ -45,7 +45,7 @@ export class Lock implements AsyncDisposable {
    */
   readonly signal: AbortSignal;
   readonly #entry: QueueEntry;
-  /** The name of this object in error messages. */
+  /** The word with which error messages refer to this object: "lock" or "leadership". */
   readonly #kind: "lock" | "leadership";
 
   /** @internal */
@@ -58,9 +58,9 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * The time until the server could expire the lease and pass the lock on, in milliseconds. The safety margin
-   * is not subtracted, so after the signal was aborted, this is the time that is left to stop. It is 0 once
-   * the key is known to have been deleted.
+   * The time until the server could expire the lock's lease and pass the lock on, in milliseconds. If
+   * renewals fail, the lock's signal is aborted `marginMs` earlier, and this is then the time that is left to
+   * stop the protected work. It is 0 once the lock's key is known to have been deleted.
    */
   get remainingMs(): number {
     return this.#entry.isDeleted ? 0 : this.#entry.lease.remainingMs;
@@ -130,7 +130,9 @@ export class Lock implements AsyncDisposable {
     return this.release();
   }
 
-  /** Runs one operation in a transaction whose condition is that the holder's key still exists. */
+  /**
+   * Runs one operation in a transaction that applies it only if this client's key for the lock still exists.
+   */
   async #fenced<Result>(
     call: string,
     target: KeyTarget,

@@ -23,37 +23,54 @@ import { cancelledError, LockLostError, type Loss } from "./errors.ts";
 import type { Lease } from "./lease.ts";
 import { duringElection, retry, whileTemporary, withAnySignal } from "./retry.ts";
 
-/** The queue of one lock or election. */
+/** Identifies the queue in which clients wait for one lock, or for the leadership of one election. */
 export interface Queue {
   readonly scope: Scope;
   readonly name: string;
-  /** The method that joins the queue, for error messages. */
+  /** The name of the client method that waits for the lock or the leadership. Error messages include it. */
   readonly operation: "lock" | "campaign";
-  /** What the first contender holds, for error messages. */
+  /** The words with which error messages refer to what the client is waiting for. */
   readonly title: "the lock" | "the leadership";
 }
 
-/** The options of a read that returns the first key of a queue. */
+/**
+ * Range options that select the oldest key under the prefix of a lock or an election. That key belongs to the
+ * lock's holder or the election's leader.
+ */
 export const firstInQueue: RangeOptions = { sort: { by: "create", order: "ascend" }, limit: 1 };
 
-/** A contender's key, from before its creation until after its deletion. */
+/**
+ * Manages the key with which one client waits for, and then holds, a lock or the leadership of an election.
+ */
 export class QueueEntry {
   readonly queue: Queue;
   readonly lease: Lease;
-  /** Aborted with a LockLostError when the entry leaves the queue or can no longer be assumed to be in it. */
+  /**
+   * Aborted with a LockLostError when this client gives up its place in the queue of a lock or an election,
+   * or can no longer assume that it has that place.
+   */
   readonly signal: AbortSignal;
   readonly key: string;
-  /** The create revision of the key, or 0 until its creation has been confirmed. */
+  /**
+   * The create revision of this client's key for the lock or election, or 0 until the server has confirmed
+   * the key's creation.
+   */
   revision = 0;
-  /** True if the key is known to have been deleted. */
+  /** True if this client's key for the lock or election is known to have been deleted. */
   isDeleted = false;
   /** Why the signal was aborted. Undefined until then. */
   loss: Loss | undefined;
-  /** True if the lease was granted for this entry alone, so that revoking it removes the key for good. */
+  /**
+   * True if the lease was granted only for this client's key for the lock or election, so that revoking the
+   * lease removes that key for good.
+   */
   readonly #ownsLease: boolean;
   readonly #abort = new AbortController();
   readonly #removeListeners: (() => void)[];
-  /** The number of requests to create the key that had an unknown outcome and may still be applied. */
+  /**
+   * Number of requests to create this client's key for the lock or election that had an unknown outcome. The
+   * server may still apply them.
+   */
   #creationsInDoubt = 0;
   #departure: Deferred<void> | undefined;
 
@@ -69,14 +86,18 @@ export class QueueEntry {
     ];
   }
 
-  /** A condition that holds while the key exists. The first key of a queue stays first until it is deleted. */
+  /**
+   * A transaction condition that is true while this client's key for the lock or election exists. For the
+   * holder, that proves that it still holds the lock, because the oldest key holds it until that key is
+   * deleted.
+   */
   get isQueued(): Compare {
     return compare.createRevision(this.key).equals(this.revision);
   }
 
   /**
-   * Creates the key, and returns true if it is the first in the queue. After a failure with an unknown
-   * outcome, this method can be called again.
+   * Creates this client's key in the queue of a lock or an election, and returns true if no other key is
+   * ahead of it. After a failure with an unknown outcome, this method can be called again.
    */
   async join(value: Bytes, signal: AbortSignal): Promise<boolean> {
     const result = await this.#create(value, signal);
@@ -93,7 +114,10 @@ export class QueueEntry {
     return firstOf(result, 1)?.createRevision === this.revision;
   }
 
-  /** Resolves when the key is the first in the queue. Rejects if the entry is lost or `cancel` is aborted. */
+  /**
+   * Resolves when no other client is ahead of this one in the queue of the lock or election. Rejects if this
+   * client loses its place or `cancel` is aborted.
+   */
   untilFirst(cancel: AbortSignal): Promise<void> {
     const { scope, name } = this.queue;
     const readPredecessor = op.range(prefix(`${name}/`), {
@@ -121,15 +145,18 @@ export class QueueEntry {
     });
   }
 
-  /** Records that the key no longer exists, and aborts the signal. */
+  /**
+   * Records that this client's key for the lock or election was deleted, and aborts the signal that reports
+   * the loss.
+   */
   markDeleted(): void {
     this.isDeleted = true;
     this.#lose(`its key ${JSON.stringify(this.key)} was deleted, or its lease has ended`);
   }
 
   /**
-   * Aborts the signal and then removes the key. Only the first call can reject, and only if the entry was not
-   * lost and the client is not closing.
+   * Leaves the queue of a lock or an election: aborts this entry's signal and then deletes its key. Only the
+   * first call can reject, and only if the entry was not already lost and the client is not closing.
    */
   async leave(): Promise<void> {
     if (this.#departure !== undefined) return this.#departure.promise;
@@ -150,7 +177,10 @@ export class QueueEntry {
     }
   }
 
-  /** Aborts the signal. The key is not removed, so that the holder has the rest of the TTL to stop. */
+  /**
+   * Aborts the signal that tells the application that it has lost the lock or the leadership. The key is not
+   * deleted, so that the application has the rest of the lease's TTL to stop its work.
+   */
   #lose(why: string, cause?: unknown): void {
     if (this.signal.aborted) return;
     this.#end(why, cause);
@@ -181,8 +211,9 @@ export class QueueEntry {
   }
 
   /**
-   * Deletes the key of an entry whose lease is shared. Such a key would block the queue for as long as the
-   * lease lives, so a failed deletion continues in the background.
+   * Deletes this client's key for a lock or an election when the application supplied the lease. The key
+   * would block other clients for as long as that lease lives, so a failed deletion is retried in the
+   * background.
    */
   async #remove(wasLost: boolean): Promise<void> {
     const { scope } = this.queue;
@@ -199,8 +230,8 @@ export class QueueEntry {
   }
 
   /**
-   * Repeats a failed deletion, and deletes the key again whenever a delayed request creates it.
-   *
+   * Makes sure that the key of a client that has left a lock or an election stays deleted. Retries a failed
+   * deletion, and deletes the key again whenever a delayed request creates it.
    * @param deletedAt - The store's revision after the deletion, or undefined if the deletion has failed.
    */
   async #finishRemoval(deletedAt: number | undefined, signal: AbortSignal): Promise<void> {

@@ -10,23 +10,34 @@
 import { secretBytes } from "../../lib/secure-random.ts";
 import type { Scope } from "../scope.ts";
 
-/** The queue keys of one shared lease. */
+/**
+ * Names and tracks the keys that `lock()` and `campaign()` create with one lease that the application
+ * supplied.
+ */
 export class QueueKeys {
   readonly #scope: Scope;
   readonly #leaseId: bigint;
-  /** The text that the last segment of each key starts with. Undefined until the first key is reserved. */
+  /**
+   * The start of the generated part of each lock or election key: `LEASE_ID-TOKEN-`, where the token is
+   * random. Undefined until the first key name is generated.
+   */
   #stem: string | undefined;
-  /** The last segments of the keys that are reserved and not yet released. */
+  /**
+   * The lock and election keys that are still in use on this lease. Only the part after the last "/" is
+   * stored.
+   */
   readonly #inUse = new Set<string>();
   #count = 0;
 
-  /** @param scope - A scope without a prefix, because the lease can be used in any namespace. */
+  /**
+   * @param scope - Access to the store without a key prefix, because the lease can be used in any namespace.
+   */
   constructor(scope: Scope, leaseId: bigint) {
     this.#scope = scope;
     this.#leaseId = leaseId;
   }
 
-  /** Returns the last segment of a new key. */
+  /** Generates the part after the last "/" of a new lock or election key, and records that key as in use. */
   reserve(): string {
     this.#stem ??= `${this.#leaseId.toString(16)}-${secretBytes(4).toString("hex")}-`;
     this.#count += 1;
@@ -35,12 +46,18 @@ export class QueueKeys {
     return segment;
   }
 
-  /** Records that a key must no longer exist. */
+  /**
+   * Records that a lock or election key is no longer in use, so that it is deleted if a restore brings it
+   * back.
+   */
   release(key: string): void {
     this.#inUse.delete(lastSegment(key));
   }
 
-  /** Deletes the released keys that are attached to the lease. */
+  /**
+   * Deletes the lock and election keys that this client has released but that are still attached to the
+   * lease, for example after a restore from a backup.
+   */
   async deleteReleased(signal: AbortSignal): Promise<void> {
     if (this.#stem === undefined) return;
     const status = await this.#scope.leases.timeToLive(this.#leaseId, { keys: true, signal });

@@ -8,19 +8,25 @@ import { MetaStoreError } from "../errors.ts";
 import { onAbort } from "../transport/abort.ts";
 import { backoffMs } from "../transport/backoff.ts";
 
-/** Decides whether a step is repeated after it has failed with `error`. */
+/**
+ * Decides whether a request for a lease, a lock or an election is retried after it has failed with `error`.
+ */
 export type RetryPolicy = (error: MetaStoreError) => boolean;
 
-/** Time for which `duringElection` repeats a step, in milliseconds. It covers several leader elections. */
+/**
+ * Time for which a failed request for a lease or a lock is retried while the cluster may be electing a Raft
+ * leader, in milliseconds. It covers several elections.
+ */
 const electionRetryMs = 10_000;
 
-/** Repeats a step for as long as its failures are temporary. */
+/** A retry policy that retries a request for as long as its failures are temporary. */
 export const whileTemporary: RetryPolicy = ({ code, retryable }) =>
   retryable || code === "UNAVAILABLE" || code === "DEADLINE_EXCEEDED";
 
 /**
- * Returns a policy that outlasts a leader election. It does not repeat a step that reached no server, because
- * the transport has already tried to connect for the whole timeout of the call.
+ * Returns a retry policy that keeps retrying long enough for the cluster to elect a Raft leader. It does not
+ * retry a request that reached no server, because the client has already tried to connect for that request's
+ * whole timeout.
  */
 export function duringElection(): RetryPolicy {
   const endMs = performance.now() + electionRetryMs;
@@ -46,7 +52,7 @@ export async function retry<T>(policy: RetryPolicy, signal: AbortSignal, step: (
   }
 }
 
-/** Waits for the backoff delay of a round, or until `signal` is aborted. */
+/** Waits for the backoff delay after failed attempt number `round`, or until `signal` is aborted. */
 export async function pause(round: number, signal: AbortSignal): Promise<void> {
   await sleep(backoffMs(round), undefined, { signal }).catch(() => undefined);
 }

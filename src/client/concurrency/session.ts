@@ -29,7 +29,7 @@ export interface SessionEvents {
   lost: [error: LeaseLostError];
   /** All registered keys exist again, attached to a new lease. */
   restored: [];
-  /** An attempt to restore the keys has failed. The session keeps trying until it is closed. */
+  /** The session has failed to write its registered keys again. It keeps trying until it is closed. */
   restoreFailed: [error: MetaStoreError];
 }
 
@@ -55,9 +55,12 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   /** The ids of lost leases that may still exist on the server. */
   readonly #formerLeases = new Set<bigint>();
   #lease: Lease | undefined;
-  /** True between the events `lost` and `restored`. */
+  /** True from the loss of the session's lease until its keys have been written again with a new lease. */
   #isLost = false;
-  /** Settles when the latest task has ended. Tasks run one at a time, so that an old value never replaces a new one. */
+  /**
+   * Settles when the session's most recently queued operation has ended. Operations run one at a time, so
+   * that an old value of a key never replaces a new one.
+   */
   #tasks: Promise<unknown> = Promise.resolve();
   #closure: Promise<void> | undefined;
 
@@ -140,7 +143,10 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     return result;
   }
 
-  /** Runs a write of the application with a valid lease. If the lease turns out to be lost, it tries once more. */
+  /**
+   * Runs a write that the application has requested from the session, and gives it a valid lease. If the
+   * lease turns out to be lost, the session tries once more with a new one.
+   */
   #call(operation: string, key: Bytes, write: (lease: Lease) => Promise<void>): Promise<void> {
     const attempt = async (signal: AbortSignal): Promise<void> =>
       write(await retry(duringElection(), signal, () => this.#validLease(signal)));
@@ -156,7 +162,10 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     );
   }
 
-  /** Returns the lease, after granting it and restoring the keys if necessary. Call this only from a task. */
+  /**
+   * Returns the session's lease. If there is no valid one, first grants a lease and writes the registered
+   * keys with it. Call this only from an operation that was queued with `#enqueue`.
+   */
   async #validLease(signal: AbortSignal): Promise<Lease> {
     if (this.#closed.signal.aborted) throw cancelledError("the session is closed");
     if (this.#lease === undefined || this.#lease.signal.aborted) {
@@ -179,12 +188,15 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
     return lease;
   }
 
-  /** Writes each registered key that is not attached to `lease`. */
+  /** Writes each key that is registered with the session and is not yet attached to `lease`. */
   #attachKeys(lease: Lease, signal: AbortSignal): Promise<void> {
     return this.#writeKeys(lease, signal, (key) => compare.lease(key).notEquals(lease.id));
   }
 
-  /** Repeats the registrations and deletions that the store does not reflect. Later writes of other clients stay. */
+  /**
+   * Repeats the session's puts and deletes that the store does not reflect, as after a restore from a backup.
+   * Later writes of other clients are kept.
+   */
   async #repeatUndoneChanges(lease: Lease): Promise<void> {
     const { signal } = lease;
     await this.#writeKeys(lease, signal, (key, revision) => compare.modRevision(key).lessThan(revision));
@@ -195,7 +207,10 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
       if (attached.has(this.#scope.prefix.bytes + name)) await this.#deleteKey(lease, name);
   }
 
-  /** Writes each registered key for which `condition` holds. The condition is given the key's last written revision. */
+  /**
+   * Writes each key that is registered with the session, if `condition` holds for it. `condition` receives
+   * the key and the revision at which the session last wrote it.
+   */
   async #writeKeys(
     lease: Lease,
     signal: AbortSignal,

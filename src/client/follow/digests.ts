@@ -1,4 +1,4 @@
-/** Remembers which key-value pairs a follower has reported, without keeping their values. */
+/** Remembers which key-value pairs `follow()` or `mirror()` has delivered, as hashes instead of values. */
 
 import { createHash } from "node:crypto";
 import { type ByteString, EMPTY } from "../../lib/bytes.ts";

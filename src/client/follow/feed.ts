@@ -28,12 +28,12 @@ export interface FeedChange {
 }
 
 /**
- * One step of a feed.
+ * A batch of changes that `follow()` or `mirror()` receives for its key range.
  *
- * - `listed`: part of the difference that a listing has found. The state is incomplete until `synced`.
- * - `synced`: the changes so far add up to the range at `revision`. The listing began at `startedAtMs`, a
- *   `performance.now()` value.
- * - `watched`: all changes of `revision`.
+ * - `listed`: some of the differences found by reading the whole range. More may follow until `synced`.
+ * - `synced`: the changes so far add up to the range at `revision`. The read of the range began at
+ *   `startedAtMs`, a `performance.now()` value.
+ * - `watched`: all changes of `revision`, as a watch reported them.
  */
 export type FeedBatch =
   | {
@@ -43,7 +43,10 @@ export type FeedBatch =
     }
   | { readonly type: "synced"; readonly revision: number; readonly startedAtMs: number };
 
-/** The changes of one range. The feed reads ahead by at most one page and one watch buffer. */
+/**
+ * Supplies `follow()` and `mirror()` with the changes of one key range. It reads ahead of its consumer by at
+ * most one page of keys and one watch buffer.
+ */
 export class Feed {
   readonly #scope: Scope;
   readonly #operation: string;
@@ -51,15 +54,21 @@ export class Feed {
   readonly #signal: AbortSignal;
   readonly #freshness: Freshness | undefined;
   readonly #digests = new Digests();
-  /** The revision that the digests describe. Undefined while the range has to be listed. */
+  /**
+   * The revision up to which the changes of the key range have been delivered. Undefined while the whole
+   * range has to be read.
+   */
   #revision: number | undefined;
-  /** Number of watches that have ended since the feed last listed or verified the range. It sets the backoff. */
+  /**
+   * Number of watches that have ended since the whole key range was last read. It determines the delay before
+   * the next watch.
+   */
   #failures = 0;
 
   /**
    * @param operation - The name of the public method, for error messages.
-   * @param signal - Ends the feed without an error.
-   * @param freshness - Monitors each watch, if the consumer needs to know the age of its data.
+   * @param signal - Ends the stream of changes without an error.
+   * @param freshness - Tracks how old the delivered data may be, if the consumer needs to know that.
    */
   constructor(
     scope: Scope,
@@ -76,7 +85,7 @@ export class Feed {
   }
 
   /**
-   * Yields batches until the signal is aborted.
+   * Yields the current keys of the range and then their changes, in batches, until the signal is aborted.
    *
    * @throws {@link MetaStoreError} if a failure is permanent, such as a denied permission.
    */
@@ -120,7 +129,7 @@ export class Feed {
     }
   }
 
-  /** Lists the range and yields how it differs from what was reported. */
+  /** Reads the whole key range, and yields how it differs from the keys and values delivered so far. */
   async *#list(signal: AbortSignal): AsyncGenerator<FeedBatch, void, undefined> {
     const startedAtMs = performance.now();
     const missing = new Set(this.#digests.keys());
@@ -143,7 +152,7 @@ export class Feed {
     yield { type: "synced", revision, startedAtMs };
   }
 
-  /** Returns true if the range at `revision` equals what was reported. */
+  /** Returns true if the key range at `revision` has exactly the keys and values delivered so far. */
   async #isUnchangedAt(revision: number, signal: AbortSignal): Promise<boolean> {
     let count = 0;
     for await (const { kvs } of readPages(this.#scope, this.#operation, this.#target, { revision, signal })) {
@@ -172,7 +181,10 @@ export class Feed {
   }
 }
 
-/** Returns true if the error means that the store no longer has the revision that the feed needs. */
+/**
+ * Returns true if the error means that the store no longer has the revision from which `follow()` or
+ * `mirror()` would continue.
+ */
 function isHistoryLost({ etcdCode, code }: MetaStoreError): boolean {
   return etcdCode === "compacted" || etcdCode === "futureRevision" || code === "DATA_LOSS";
 }

@@ -72,7 +72,10 @@ export interface ValueDelete {
   readonly type: "delete";
   /** The key, without the prefix of the view or mirror. */
   readonly key: string;
-  /** The revision of the deletion, or of the listing that has found the key missing. */
+  /**
+   * The revision of the deletion. If the client only noticed the missing key when it read the whole range
+   * again, this is the revision of that read.
+   */
   readonly revision: number;
 }
 

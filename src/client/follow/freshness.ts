@@ -10,7 +10,10 @@ import { MetaStoreError } from "../errors.ts";
 import { pause } from "../transport/abort.ts";
 import type { Watcher } from "../watch/watcher.ts";
 
-/** The store's revision, and the `performance.now()` value from before the read that returned it. */
+/**
+ * The result of a linearizable read that checks whether a mirror (a local copy of a key range) is current:
+ * the store's revision, and the `performance.now()` value from before the read.
+ */
 interface Probe {
   readonly revision: number;
   readonly sentAtMs: number;
@@ -22,7 +25,7 @@ export class Freshness {
   readonly #readRevision: (signal: AbortSignal) => Promise<number>;
   readonly #intervalMs: number;
   #currentAtMs = 0;
-  /** The probe whose revision the mirror has not reached yet. */
+  /** The result of a linearizable read whose revision the local copy of the keys has not reached yet. */
   #pending: Probe | undefined;
 
   /** @param readRevision - Returns the store's revision from a linearizable read. */
@@ -35,7 +38,10 @@ export class Freshness {
     return performance.now() - this.#currentAtMs;
   }
 
-  /** Records a complete listing. After a restore, its revision may be lower than the previous one. */
+  /**
+   * Records that the local copy of the keys was loaded in full at `revision`. After a restore from a backup,
+   * that revision may be lower than the previous one.
+   */
   listed(revision: number, startedAtMs: number): void {
     this.revision = revision;
     this.#currentAtMs = startedAtMs;
@@ -50,9 +56,11 @@ export class Freshness {
   }
 
   /**
-   * Probes the store periodically until `signal` is aborted.
+   * Reads the store's revision periodically until `signal` is aborted, to establish how old the local copy of
+   * the keys may be.
    *
-   * @param onRollback - Called if the store's revision has decreased, which means that the store was replaced.
+   * @param onRollback - Called if the store's revision has decreased, which means that the store was
+   * replaced.
    */
   monitor(watcher: Watcher, signal: AbortSignal, onRollback: () => void): void {
     // A probe from before a reconnection may belong to another history.

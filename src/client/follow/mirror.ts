@@ -1,4 +1,7 @@
-/** A local copy of a prefix that a feed keeps current, with synchronous reads. */
+/**
+ * Implements `mirror()`: a local copy of the keys under a prefix that stays current and is read
+ * synchronously.
+ */
 
 import { createDeferred } from "../../lib/async/deferred.ts";
 import { type ByteString, toUtf8 } from "../../lib/bytes.ts";
@@ -103,9 +106,15 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   readonly #ended = new AbortController();
   readonly #loaded = createDeferred<void>();
   readonly #entries = new Map<ByteString, Stored<T>>();
-  /** The changes of an incomplete listing or revision, which readers must not see yet. */
+  /**
+   * Changes that the mirror has received but readers must not see yet, because the rest of their revision, or
+   * of the read of the whole range, is still missing.
+   */
   readonly #staged = new Map<ByteString, { readonly change: ValueChange<T>; readonly bytes: number }>();
-  /** The keys whose latest value is invalid. They use memory because the feed remembers every key. */
+  /**
+   * The keys whose latest value the mirror's codec has rejected. They still use memory, because the client
+   * keeps a hash for every key in the range.
+   */
   readonly #invalidKeys = new Set<ByteString>();
   #invalidBytes = 0;
   #bytes = 0;
@@ -248,7 +257,9 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     else process.emitWarning(error);
   }
 
-  /** Makes the staged changes visible in one synchronous step, and then emits them. */
+  /**
+   * Applies the buffered changes to the mirror's data in one synchronous step, and then emits them as events.
+   */
   #commit(batch: FeedBatch): void {
     let total = this.#bytes + this.#stagedBytes;
     for (const key of this.#staged.keys()) total -= this.#entries.get(key)?.bytes ?? 0;

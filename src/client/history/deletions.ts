@@ -13,11 +13,14 @@ import type { WatchEvent } from "../watch/watch-event.ts";
 /** Interval between progress requests. etcd ignores a request while the watch is still catching up. */
 const progressIntervalMs = 25;
 
-/** The revisions to replay. `timeoutMs` limits the wait for the next deletion or for the end. */
+/**
+ * The range of revisions to search for deletions. `timeoutMs` limits the wait for the next deletion or for
+ * the end of the range.
+ */
 export interface ReplayOptions extends CallOptions {
-  /** The first revision, which must be at least 1. */
+  /** The first revision to search for deletions. It must be at least 1. */
   readonly from: number;
-  /** The last revision, which must exist. */
+  /** The last revision to search for deletions. It must exist. */
   readonly to: number;
   /** Whether each event includes the deleted key-value pair. */
   readonly previous?: boolean;

@@ -10,10 +10,10 @@ import { checkArgument, checkOptions, type Kind, kinds, type OptionKinds } from 
 
 /** Options of {@link Namespace.diff}. `timeoutMs` applies to each page. */
 export interface DiffOptions extends CallOptions {
-  /** The revision (at least 1) or the time of the first state. etcd does not support times. */
+  /** The revision (at least 1) or the time that `diff()` compares from. etcd does not support times. */
   readonly from: number | Date;
   /**
-   * The revision or the time of the second state. It may be earlier than `from`.
+   * The revision or the time that `diff()` compares to. It may be earlier than `from`.
    *
    * @defaultValue The store's revision when the iteration starts
    */
@@ -28,13 +28,22 @@ export interface DiffOptions extends CallOptions {
 
 /** A key whose value, lease or existence differs between two states. */
 export interface Difference {
-  /** `"added"` if the key exists only in the second state, and `"removed"` if it exists only in the first. */
+  /**
+   * How the key differs between the revisions or times `from` and `to` of `diff()`. It is `"added"` if the
+   * key exists only at `to`, `"removed"` if it exists only at `from`, and otherwise `"changed"`.
+   */
   readonly type: "added" | "changed" | "removed";
   /** The key as bytes. */
   readonly key: Buffer;
-  /** The key-value pair in the first state, or undefined if the key was added. */
+  /**
+   * The key-value pair at the revision or time that `diff()` compares from, or undefined if the key was
+   * added.
+   */
   readonly before: KeyValue | undefined;
-  /** The key-value pair in the second state, or undefined if the key was removed. */
+  /**
+   * The key-value pair at the revision or time that `diff()` compares to, or undefined if the key was
+   * removed.
+   */
   readonly after: KeyValue | undefined;
 }
 
@@ -50,7 +59,10 @@ const diffOptionKinds: OptionKinds<DiffOptions> = {
   onProgress: kinds.callback,
 };
 
-/** Validates the arguments and returns the differences. Nothing is read until they are iterated. */
+/**
+ * Implements `diff()`: validates the arguments and returns the keys that differ between two revisions or
+ * times. Nothing is read until the result is iterated.
+ */
 export function diffKeys(scope: Scope, target: KeyTarget, options: DiffOptions): AsyncIterable<Difference> {
   checkTarget("diff", target);
   checkOptions("diff", options, diffOptionKinds);

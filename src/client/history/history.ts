@@ -45,10 +45,16 @@ export interface HistoryCompacted {
 
 const historyOptionKinds: OptionKinds<HistoryOptions> = { ...callOptionKinds, revision: kinds.whole };
 
-/** A replay keeps at least this many of the newest deletions, and at most twice as many. Older ones need another replay. */
+/**
+ * `history()` finds a key's deletions with a watch on past revisions. It remembers at least this many of the
+ * newest deletions, and at most twice as many. Older ones need another watch.
+ */
 const deletionsKept = 50_000;
 
-/** Validates the arguments and returns the history. Nothing is read until it is iterated. */
+/**
+ * Implements `history()`: validates the arguments and returns the changes of one key. Nothing is read until
+ * the result is iterated.
+ */
 export function keyHistory(
   scope: Scope,
   key: Bytes,
@@ -64,11 +70,20 @@ class HistoryReader {
   readonly #scope: Scope;
   readonly #key: Bytes;
   readonly #options: CallOptions;
-  /** Revisions of the deletions that the last replay found and that have not been reported, in ascending order. */
+  /**
+   * Revisions at which the key was deleted and that `history()` has found but not yet yielded, in ascending
+   * order.
+   */
   #deletions: number[] = [];
-  /** True if `#deletions` reaches back to `#oldestRevision`. */
+  /**
+   * True if the search for the key's past deletions has kept all that it found, back to the oldest readable
+   * revision.
+   */
   #hasAllDeletions = false;
-  /** The oldest readable revision, as far as the replays have revealed it. */
+  /**
+   * The oldest revision that is not known to be compacted. A watch for past deletions may reveal a higher
+   * one.
+   */
   #oldestRevision = 1;
   #hasTimes = true;
 

@@ -14,7 +14,7 @@ import { checkArgument, checkOptions, kinds } from "../validate.ts";
 export interface OldestRevision {
   /** The oldest revision that can be read. It is 1 if the store was never compacted. */
   readonly revision: number;
-  /** The time at which that revision was committed, or undefined if it is unknown. */
+  /** The commit time of the oldest readable revision, or undefined if it is unknown. */
   readonly time: Date | undefined;
 }
 

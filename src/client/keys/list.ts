@@ -43,7 +43,7 @@ export interface ListOptions extends CallOptions {
 export interface Page {
   /** The key-value pairs, in ascending key order. */
   readonly kvs: readonly KeyValue[];
-  /** The revision at which all pages of the listing are read. */
+  /** The revision at which `list()` reads all pages of the range. */
   readonly revision: number;
   /** The number of keys in all pages together. */
   readonly count: number;
@@ -71,7 +71,10 @@ export const listOptionKinds: OptionKinds<ListOptions> = {
 const pageTargetBytes = 4 * 1024 * 1024;
 /** Maximum number of keys in the first page, which is requested before the size of any value is known. */
 const firstPageSize = 32;
-/** Each page has at most this many times as many keys as the previous one, in case larger values follow. */
+/**
+ * When a range is read in pages, each page has at most this many times as many keys as the previous one, in
+ * case larger values follow.
+ */
 const pageGrowthMax = 8;
 
 /** Validates the options and returns a listing. Nothing is read until the listing is iterated. */

@@ -215,7 +215,10 @@ export class View<T> {
 /** Minimum time before the deadline that `update` needs in order to try again after a conflict, in milliseconds. */
 const lastAttemptMs = 250;
 
-/** Runs the function of an update, and stops waiting for it when the timeout expires or the signal is aborted. */
+/**
+ * Runs the callback that the application passed to `view.update()`. Stops waiting for it when the timeout
+ * expires or the signal is aborted.
+ */
 function withinLimits<T>(
   change: () => Promise<T>,
   { timeoutMs, signal }: CallOptions & { readonly timeoutMs: number },

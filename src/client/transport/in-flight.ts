@@ -32,14 +32,20 @@ export class InFlightCalls {
     this.#checkIdle();
   }
 
-  /** Aborts the `closing` signal, and calls `onIdle`, if given, once no call is in flight. */
+  /**
+   * Begins a graceful close of the client: aborts the `closing` signal, and calls `onIdle`, if given, once no
+   * call is in flight.
+   */
   drain(onIdle?: () => void): void {
     this.#closing.abort(closedError());
     this.#onIdle = onIdle;
     this.#checkIdle();
   }
 
-  /** Waits for one event-loop iteration before it reports idleness, because one call often leads to another. */
+  /**
+   * Calls `#onIdle` if the client has no call in flight, now and one event-loop iteration later. The second
+   * check is needed because one call often leads to another.
+   */
   #checkIdle(): void {
     if (this.#count > 0 || this.#onIdle === undefined) return;
     setImmediate(() => {

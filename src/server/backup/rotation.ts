@@ -7,7 +7,10 @@ import { BackupFile } from "./backup-file.ts";
 import { BackupReader, type BackupReport } from "./reader.ts";
 import { cannotCreate, saveBackup } from "./save.ts";
 
-/** Matches a generated name. The group is the sequence number, which alone determines the order of backups. */
+/**
+ * Matches the file names that `snapshot save --dir` generates. The capture group is the sequence number,
+ * which alone determines the order of backups.
+ */
 const BACKUP_NAME = /^metastore-(\d{6,})-\d{8}T\d{6}Z\.snap$/;
 /** Matches the suffix of the temporary file that `saveBackup` leaves behind if its process is killed. */
 const TEMPORARY_SUFFIX = /\.[0-9a-f]{8}\.part$/;
@@ -27,7 +30,10 @@ export interface RotationResult {
   readonly report: BackupReport;
   /** Paths of the backups that were removed, oldest first. */
   readonly removed: readonly string[];
-  /** Paths of the backups that `keep` does not apply to, because they may be from another history. Oldest first. */
+  /**
+   * Paths of old backups that are exempt from the `keep` limit, because they may belong to another cluster or
+   * precede a restore. Oldest first.
+   */
   readonly protectedFiles: readonly string[];
 }
 
@@ -90,7 +96,10 @@ async function countBeforeBreak(fs: Fs, paths: readonly string[], newest: Positi
   return 0;
 }
 
-/** Reads the position from a backup's metadata, without verifying the rest of the file. */
+/**
+ * Reads the cluster id, revision, Raft term and Raft index from a backup's metadata, without verifying the
+ * rest of the file.
+ */
 async function positionOf(fs: Fs, path: string): Promise<Position> {
   const file = await BackupFile.open(fs, path);
   try {
@@ -106,7 +115,10 @@ function isTemporary(name: string): boolean {
   return TEMPORARY_SUFFIX.test(name) && BACKUP_NAME.test(name.replace(TEMPORARY_SUFFIX, ""));
 }
 
-/** Returns the files among `names` that have a generated name, oldest first. */
+/**
+ * Returns the backups among `names`, oldest first. Only the file names that `snapshot save --dir` generates
+ * count.
+ */
 async function backupsAmong(
   fs: Fs,
   directory: string,

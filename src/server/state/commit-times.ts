@@ -1,24 +1,40 @@
 /**
- * The replicated table of the times at which revisions were committed. The leader feeds it through the log
- * (`node/leader/commit-time-proposer.ts`). See `docs/internals/adr/0012-commit-times.md`.
+ * The replicated table that maps revisions to the times at which they were committed. The leader adds times
+ * through the Raft log (`node/leader/commit-time-proposer.ts`). See
+ * `docs/internals/adr/0012-commit-times.md`.
  */
 
 import { limits } from "../../lib/limits.ts";
 
-/** Size of an encoded row: the revision and the time, each as a little-endian 64-bit float. */
+/**
+ * Size of one encoded pair of a revision and its commit time, in bytes. Each is a little-endian 64-bit float.
+ */
 export const commitTimeRowBytes = 16;
-/** Number of rows that the disk engine stores under one name, and that a full table drops at once. */
+/**
+ * Number of (revision, commit time) pairs that the disk storage engine stores as one record. When the list of
+ * pairs exceeds its limit, this many of the oldest are dropped at once.
+ */
 const BLOCK_ROWS = 256;
 
-/** Consecutive rows of the table, as the disk engine stores them. */
+/**
+ * Part of a member's list of (revision, commit time) pairs. The disk storage engine saves that list in blocks
+ * of consecutive pairs, one record per block.
+ */
 export interface CommitTimeBlock {
-  /** The position of the block's first row. Positions number the rows consecutively and are local to a member. */
+  /**
+   * The number of the first (revision, commit time) pair in this block. Each member numbers its pairs
+   * consecutively, and the numbers can differ between members.
+   */
   readonly position: number;
-  /** The encoded rows, or undefined if the block no longer exists. */
+  /**
+   * The block's encoded (revision, commit time) pairs, or undefined if the block must be deleted from disk.
+   */
   readonly rows: Buffer | undefined;
 }
 
-/** The queries of the table. Times are in milliseconds since the Unix epoch. */
+/**
+ * The methods that convert between revisions and their commit times, in milliseconds since the Unix epoch.
+ */
 export type CommitTimeReader = Pick<CommitTimes, "earliestTimeMs" | "timeOf" | "revisionAt">;
 
 /**
@@ -33,23 +49,29 @@ export class CommitTimes {
   readonly #store: { readonly currentRevision: number; readonly compactRevision: number };
   #revisions: number[] = [];
   #reportedMs: number[] = [];
-  /** The running maximum of `#reportedMs`. */
+  /**
+   * The commit times that queries use. Each is the maximum of the times that leaders have reported up to that
+   * revision, so they never decrease.
+   */
   #timesMs: number[] = [];
-  /** The position of the first row. */
+  /** The number of the oldest (revision, commit time) pair that is kept. Pairs are numbered consecutively. */
   #start = 0;
-  /** The range of positions that is already saved, and the first position that has changed since. */
+  /**
+   * Which of the consecutively numbered (revision, commit time) pairs are saved on disk, and the first one
+   * that has changed since.
+   */
   #saved = { start: 0, end: 0, changedFrom: 0 };
 
   constructor(store: { readonly currentRevision: number; readonly compactRevision: number }) {
     this.#store = store;
   }
 
-  /** Number of rows. */
+  /** Number of (revision, commit time) pairs that are kept. */
   get size(): number {
     return this.#revisions.length;
   }
 
-  /** The earliest time for which `revisionAt` has a result, or undefined if the table is empty. */
+  /** The earliest time that can be converted to a revision, or undefined if no commit time is recorded. */
   get earliestTimeMs(): number | undefined {
     return this.#timesMs[0];
   }
@@ -61,14 +83,17 @@ export class CommitTimes {
     return this.#timesMs[countUpTo(this.#revisions, revision) - 1];
   }
 
-  /** Returns the latest revision committed at or before a time, or undefined if the table starts later. */
+  /**
+   * Returns the latest revision committed at or before a time, or undefined if no recorded commit time is
+   * that early.
+   */
   revisionAt(timeMs: number): number | undefined {
     const count = countUpTo(this.#timesMs, timeMs);
     if (count === 0) return undefined;
     return count === this.size ? this.#store.currentRevision : this.#revisions[count]! - 1;
   }
 
-  /** Records the time of the revisions that follow the current one. */
+  /** Records `timeMs` as the commit time of the revisions that follow the store's current revision. */
   record(timeMs: number): void {
     const revision = this.#store.currentRevision + 1;
     // A row that applies to no revision is replaced. The first row stays, because it marks the earliest time.
@@ -80,12 +105,12 @@ export class CommitTimes {
     if (this.size > limits.commitTimeRowsMax) this.#drop(BLOCK_ROWS);
   }
 
-  /** Removes the rows that apply only to compacted revisions. Call this after each compaction. */
+  /** Forgets the commit times that apply only to compacted revisions. Call this after each compaction. */
   compact(): void {
     this.#drop(countUpTo(this.#revisions, this.#store.compactRevision) - 1);
   }
 
-  /** Encodes the rows from index `from` up to, but not including, index `to`. */
+  /** Encodes the (revision, commit time) pairs from index `from` up to, but not including, index `to`. */
   encode(from = 0, to = this.size): Buffer {
     const bytes = Buffer.alloc((to - from) * commitTimeRowBytes);
     for (let i = from, at = 0; i < to; i++, at += commitTimeRowBytes) {
@@ -95,19 +120,24 @@ export class CommitTimes {
     return bytes;
   }
 
-  /** Replaces the table with the result of `encode`. */
+  /** Replaces all recorded commit times with those in `rows`, which `encode` has produced. */
   restore(rows: Buffer): void {
     this.#load(rows, this.#end);
   }
 
-  /** Loads the table at startup from the blocks that `takeChanges` has returned. */
+  /**
+   * Loads the commit times of revisions at startup, from the blocks that the disk storage engine has saved.
+   */
   recover(blocks: readonly { readonly position: number; readonly rows: Buffer }[]): void {
     const sorted = blocks.toSorted((left, right) => left.position - right.position);
     this.#load(Buffer.concat(sorted.map(({ rows }) => rows)), sorted[0]?.position ?? 0);
     this.#markSaved();
   }
 
-  /** Returns the blocks that were removed, changed or added since the last call. */
+  /**
+   * Returns the blocks of (revision, commit time) pairs that were removed, changed or added since the last
+   * call, so that the disk storage engine can save them.
+   */
   takeChanges(): CommitTimeBlock[] {
     const { start, end, changedFrom } = this.#saved;
     const changes: CommitTimeBlock[] = [];
@@ -124,7 +154,7 @@ export class CommitTimes {
     return changes;
   }
 
-  /** The position after the last row. */
+  /** The number that the next (revision, commit time) pair will get. Pairs are numbered consecutively. */
   get #end(): number {
     return this.#start + this.size;
   }
@@ -153,7 +183,10 @@ export class CommitTimes {
     this.#timesMs.push(Math.max(reportedMs, this.#timesMs.at(-1) ?? 0));
   }
 
-  /** Removes the first `count` rows, and recomputes the times that depended on them. */
+  /**
+   * Removes the oldest `count` (revision, commit time) pairs, and recomputes the later times that depended on
+   * them.
+   */
   #drop(count: number): void {
     if (count <= 0) return;
     this.#start += count;
@@ -167,7 +200,10 @@ export class CommitTimes {
   }
 }
 
-/** Returns the position at which the block after the one that contains `position` starts. */
+/**
+ * Commit times are numbered consecutively and saved in blocks of a fixed size. Returns the number at which
+ * the next block after `position` starts.
+ */
 function nextBlock(position: number): number {
   return position - (position % BLOCK_ROWS) + BLOCK_ROWS;
 }

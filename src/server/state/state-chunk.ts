@@ -49,7 +49,10 @@ export interface StateMeta {
    * The users, roles and authentication settings, encoded as protobuf. Empty if they have never been changed.
    */
   readonly auth: ByteString;
-  /** The encoded table of commit times. Only a snapshot's metadata has it, and only if the table has rows. */
+  /**
+   * The encoded list of revisions and their commit times. Only a snapshot's metadata has this field, and only
+   * if the list is not empty.
+   */
   readonly commitTimes?: ByteString;
 }
 

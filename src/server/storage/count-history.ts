@@ -6,9 +6,14 @@
 import type { ByteString } from "../../lib/bytes.ts";
 import { isBeforeEnd, type KeyInterval } from "./engine.ts";
 
-/** Approximate memory limit of a history, in bytes. With 50-byte keys, that is about 50,000 changes. */
+/**
+ * Approximate memory limit of the list of recent key creations and deletions, which is used to count keys at
+ * past revisions, in bytes. With 50-byte keys, that is about 50,000 changes.
+ */
 const SIZE_BYTES_MAX = 4 * 1_048_576;
-/** Approximate memory that one change takes in addition to its key, in bytes. */
+/**
+ * Approximate memory needed to remember one creation or deletion of a key, in addition to the key, in bytes.
+ */
 const CHANGE_OVERHEAD_BYTES = 32;
 
 /** The most recent creations and deletions of keys, oldest first. Updates of existing keys are not listed. */
@@ -18,10 +23,13 @@ export class CountHistory {
   readonly #revisions: number[] = [];
   readonly #changes: (1 | -1)[] = [];
   #sizeBytes = 0;
-  /** The history lists every change after this revision. */
+  /** Every creation and deletion of a key after this revision is remembered. */
   #baseRevision: number;
 
-  /** Starts an empty history for an engine whose newest record has the revision `baseRevision`. */
+  /**
+   * Starts an empty list of key creations and deletions, for a storage engine whose newest record has the
+   * revision `baseRevision`.
+   */
   constructor(baseRevision: number, sizeBytesMax = SIZE_BYTES_MAX) {
     this.#baseRevision = baseRevision;
     this.#sizeBytesMax = sizeBytesMax;
@@ -56,7 +64,10 @@ export class CountHistory {
     return growth;
   }
 
-  /** Frees a quarter of the memory limit, so that the cost of shifting the arrays is spread over many calls. */
+  /**
+   * Forgets the oldest key creations and deletions until a quarter of the memory limit is free, so that the
+   * cost of shifting the arrays is spread over many writes.
+   */
   #dropOldest(): void {
     let count = 0;
     while (this.#sizeBytes > 0.75 * this.#sizeBytesMax)

@@ -16,7 +16,10 @@ import type { MemberPaths } from "./member-paths.ts";
 import { recoveryHint } from "./recovery-hint.ts";
 import { isAuxiliaryFile, parseSegmentName } from "./wal/index.ts";
 
-/** The contents of `wal-location` in the member's directory, and of `owner` in the WAL directory. */
+/**
+ * Ties a member's data directory to its separate WAL directory. It is stored in the file `wal-location` in
+ * the member's directory, and in the file `owner` in the WAL directory.
+ */
 interface Pairing {
   readonly id: string;
   readonly generation: number;
@@ -24,9 +27,16 @@ interface Pairing {
   readonly walDir: string;
 }
 
-/** Generation of the data directory while its own log is being copied. That log is still the valid one. */
+/**
+ * The value of the data directory's generation counter while the log is being copied from there to --wal-dir.
+ * The counter detects a stale WAL directory. With this value, the log in the data directory is still the
+ * valid one.
+ */
 const COPYING = 0;
-/** Generation of a WAL directory that has received nothing but the copy. */
+/**
+ * The value of the generation counter of a WAL directory that holds only the log copied from the data
+ * directory. The counter detects a stale WAL directory.
+ */
 const COPIED = 1;
 const OWNER = "owner";
 const LOCK = "lock";
@@ -123,8 +133,9 @@ export class WalDir {
   }
 
   /**
-   * Increases the generation, which makes all existing copies of the WAL directory stale. Call this before the
-   * first append to the log. Throws StorageFailure.
+   * Increases the generation counter in the WAL directory and the data directory, so that older copies of the
+   * WAL directory are recognized as stale. Call this before the first append to the log. Throws
+   * StorageFailure.
    */
   async beginWriting(): Promise<void> {
     await this.#advance();
@@ -166,7 +177,10 @@ export class WalDir {
     });
   }
 
-  /** Increases the generation again and releases the lock. The log must be closed first. */
+  /**
+   * Releases the lock on the WAL directory. If the log was opened for writing, first increases the counter by
+   * which older copies of the directory are recognized as stale. The log must already be closed.
+   */
   async close(): Promise<void> {
     // The log is complete without a new generation, so a failure does not fail the shutdown.
     if (this.#isWriting) {
@@ -182,7 +196,10 @@ function isSeparate(paths: MemberPaths, given: string | undefined): given is str
   return given !== undefined && resolve(given) !== resolve(paths.wal);
 }
 
-/** Copies the log from the data directory to `walDir`. The last write makes the copy the valid log. */
+/**
+ * Copies the write-ahead log from the data directory to `walDir`. The original stays the valid log until this
+ * function's last write.
+ */
 async function copyLog(
   fs: Fs,
   paths: MemberPaths,
@@ -211,7 +228,10 @@ async function removeSegments(fs: Fs, directory: string): Promise<void> {
   await fs.syncDirectory(directory);
 }
 
-/** Throws UsageError unless `walDir` is missing, empty, or holds only the interrupted copy `begun`. */
+/**
+ * Throws UsageError unless `walDir` is missing, empty, or left over from an interrupted attempt to copy this
+ * member's log there. `begun` identifies that attempt.
+ */
 async function assertUnused(fs: Fs, walDir: string, begun: Pairing | undefined): Promise<void> {
   if ((await fs.stat(walDir)) === undefined) return;
   const owner = await readPairing(fs, join(walDir, OWNER));

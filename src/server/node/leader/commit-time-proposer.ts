@@ -34,7 +34,7 @@ export interface CommitTimeProposerOptions {
 interface PeerClock {
   /** The peer's wall-clock time minus this member's monotonic time, or undefined before the first reading. */
   offsetMs: number | undefined;
-  /** The monotonic time at which the next reading is due. */
+  /** The monotonic time at which this member next asks the peer for its wall-clock time. */
   dueMs: number;
 }
 
@@ -50,9 +50,12 @@ export class CommitTimeProposer {
   readonly #peers = new Map<bigint, PeerClock>();
   /** This member's wall-clock time minus its monotonic time, as of the last tick. */
   #ownOffsetMs = 0;
-  /** What was added to this member's wall-clock time when a time was last chosen. */
+  /**
+   * The correction that this member added to its own wall-clock time when it last chose a commit time, in
+   * milliseconds. It compensates for a clock that is far from those of the other voters.
+   */
   #correctionMs = 0;
-  /** The term and the second of the last command that this member appended. */
+  /** The Raft term and the wall-clock second in which this member last appended a commit time to the log. */
   #term = 0;
   #second = 0;
 
@@ -76,12 +79,18 @@ export class CommitTimeProposer {
     wake();
   }
 
-  /** Proposes a commit time if none is recorded yet, so that reads by time work before the next write. */
+  /**
+   * On the leader, appends the current time to the Raft log if no commit time is recorded yet, so that reads
+   * by time work before the next write.
+   */
   afterApply(): void {
     if (this.#options.state.commitTimes.size === 0) this.beforeWrite();
   }
 
-  /** Reads the clocks of the other voters when due. Does not read them with fewer than three voters. */
+  /**
+   * Asks the other voters for their wall-clock times when that is due, so that this member can detect a skew
+   * of its own clock. Does not ask if there are fewer than three voters.
+   */
   tick(): void {
     const { memberId, clock, raw, state } = this.#options;
     const { voters } = raw.confState;
@@ -120,7 +129,11 @@ export class CommitTimeProposer {
     return Math.floor(timeMs / 1_000) === this.#second && this.#options.raw.term === this.#term;
   }
 
-  /** Returns `wallMs`, unless most of the known clocks are far ahead of it or far behind it. Then returns the median. */
+  /**
+   * Chooses the commit time to record. Returns this member's wall-clock time `wallMs`, unless most of the
+   * voters' known clocks are far ahead of it or far behind it. In that case, returns the median of the
+   * clocks.
+   */
   #agreedTimeMs(wallMs: number): number {
     const nowMs = this.#options.clock.nowMs();
     const timesMs = [wallMs];

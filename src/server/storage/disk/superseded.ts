@@ -9,8 +9,9 @@ import { decodeGarbage, decodeRecord, garbageKind, type RecordPosition } from ".
 import type { ReadPoint } from "./scan.ts";
 
 /**
- * Returns the requested records that can be found through the `nextSub` hint of their request. The caller must
- * look up the others by key, including those whose successor is not in the database yet or has been compacted.
+ * Reads previous versions of keys from RocksDB, for the requests that give the revision and sub-revision
+ * (`nextSub`) of the write that replaced the version. The caller must look up the other requests by key,
+ * including those whose replacing write is not in the database yet or has been compacted.
  */
 export async function readSuperseded(
   { database, layout }: ReadPoint,

@@ -11,7 +11,10 @@ import { markResultKnown } from "../io/in-flight-responses.ts";
  * memory, so a queued request waits one interval for every few stalled clients ahead of it.
  */
 const CHECK_INTERVAL_MS = 2_000;
-/** Fraction of the message's size that a client must read between two checks while memory is short. */
+/**
+ * Fraction of a large HTTP response that a client must read between two periodic checks of its speed. A
+ * slower client may be disconnected while other responses wait for memory.
+ */
 const READ_FRACTION_MIN = 0.02;
 
 export interface LargeResponse {
@@ -65,11 +68,19 @@ class PacedWriter {
   readonly #res: ServerResponse;
   readonly #response: LargeResponse;
   #timer: Timer;
-  /** Bytes that the connection has accepted since the last check. */
+  /**
+   * Bytes of the response that the connection has accepted since the client's reading speed was last checked.
+   */
   #sentBytes = 0;
-  /** Time spent in completed waits for the client since the last check, in milliseconds. */
+  /**
+   * Time that the server has waited for the client to read the response since the client's speed was last
+   * checked, in milliseconds. A wait that is still in progress is not included.
+   */
   #waitedMs = 0;
-  /** Start of the current wait for the client, or undefined if the writer is not waiting. */
+  /**
+   * The time at which the server began to wait for the client to read more of the response, or undefined if
+   * it is not waiting.
+   */
   #waitStartMs: number | undefined;
 
   constructor(res: ServerResponse, response: LargeResponse) {

@@ -53,7 +53,7 @@ class WebSocketBody extends Duplex {
   readonly #clock: Clock;
   /** Received bytes that are not yet part of a complete message. */
   #partialBytes = 0;
-  /** Number of chunks received since the last complete message, ping or pong. */
+  /** Number of chunks read from the WebSocket's connection since the last complete message, ping or pong. */
   #chunkCount = 0;
   #lastChunkBytes = 0;
   /** Size of the complete messages that the reader has not finished with, in bytes. */

@@ -6,7 +6,9 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 
-/** The requests whose connections Node's HTTP server has handed over. */
+/**
+ * The WebSocket handshake requests whose sockets Node's HTTP server has handed over with its "upgrade" event.
+ */
 const handshakes = new WeakSet<IncomingMessage>();
 
 /**
