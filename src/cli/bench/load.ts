@@ -5,15 +5,24 @@ import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:tim
 
 /** Maximum number of distinct error messages. Errors with further messages are counted together. */
 const MESSAGES_MAX = 20;
-/** A client that waits for its scheduled time checks this often whether the run was stopped. */
+/**
+ * While a `bench` client waits to send its next rate-limited request, it checks this often whether the
+ * benchmark was stopped.
+ */
 const STOP_CHECK_INTERVAL_MS = 100;
 
-/** Performs request number `index` as client number `client`. Both count from 0. */
+/**
+ * Sends one benchmark request. `client` identifies the concurrent client that sends it, and `index` is the
+ * request's number among all requests. Both count from 0.
+ */
 export type Request = (client: number, index: number) => Promise<unknown>;
 
 export interface Load {
   readonly clients: number;
-  /** The run ends after this many requests or this time. Either may be infinite. */
+  /**
+   * The benchmark ends after `total` requests or after `durationMs`, whichever comes first. Either may be
+   * Infinity.
+   */
   readonly total: number;
   readonly durationMs: number;
   /** Requests per second of all clients together. If undefined, each client sends as fast as it can. */
@@ -29,14 +38,17 @@ export interface Result {
   /** The number of failed requests for each error message. */
   readonly errors: ReadonlyMap<string, number>;
   readonly failed: number;
-  /** Number of requests that were scheduled within the duration, but that no client was free to send. */
+  /**
+   * Number of requests that the benchmark's fixed rate called for, but that were never sent because all
+   * clients were busy until the time ran out.
+   */
   readonly unsent: number;
 }
 
 /**
- * Runs the load until it is complete or `signal` is aborted, and waits for the requests in flight. With a rate,
- * latency is measured from the time for which a request was scheduled, so that a stall counts against every request
- * that it delays.
+ * Sends a benchmark's requests until their number or duration is reached or `signal` is aborted, and waits
+ * for those in flight. With a fixed rate, latency is measured from the time at which a request should have
+ * been sent, so that a stall counts against every request that it delays.
  */
 export async function runLoad(
   { clients, total, durationMs, rate }: Load,

@@ -6,7 +6,9 @@ import type { Result } from "./load.ts";
 /** Width of the longest bar of the histogram, in characters. */
 const BAR_WIDTH = 40;
 
-/** Returns the result as a record. `latencyMs` is null if no request succeeded. */
+/**
+ * Returns the result of `bench` as the object for JSON output. `latencyMs` is null if no request succeeded.
+ */
 export function reportRecord({ elapsedMs, latencies, buckets, errors, failed, unsent }: Result) {
   const at = (percentile: number): number => latencies.percentile(percentile) / 1_000;
   const first = buckets.findIndex((count) => count !== undefined);
@@ -34,7 +36,7 @@ export function reportRecord({ elapsedMs, latencies, buckets, errors, failed, un
   };
 }
 
-/** Returns the result as lines of text, with a bar for each bucket of the histogram. */
+/** Returns the result of `bench` as lines of text, with a bar for each bucket of the latency histogram. */
 export function reportLines(result: Result): string[] {
   const { succeeded, failed, unsent, elapsedMs, perSecond, latencyMs, histogram, errors } =
     reportRecord(result);

@@ -1,4 +1,7 @@
-/** The requests that `bench` measures. Every key that they write is attached to the benchmark's lease. */
+/**
+ * The requests that `bench` measures. Every key that they write is attached to one lease, so that the keys
+ * are deleted when it ends.
+ */
 
 import { once } from "node:events";
 import type { Namespace } from "../../client/index.ts";
@@ -8,7 +11,7 @@ import type { Request } from "./load.ts";
 export const workloads = ["put", "get", "watch"] as const;
 
 export interface Setup {
-  /** The benchmark's own prefix. */
+  /** A view of the store that is limited to the key prefix under which `bench` writes its keys. */
   readonly store: Namespace;
   readonly lease: bigint;
   readonly clients: number;
@@ -17,8 +20,8 @@ export interface Setup {
 }
 
 /**
- * Writes one key for each client, and returns the request to measure. Invalid settings, such as a value that is
- * too large, therefore fail here and not once per request.
+ * Sets up a benchmark: writes one key for each client, and returns a function that sends one measured
+ * request. Invalid settings, such as a value that is too large, therefore fail here and not once per request.
  */
 export async function prepare(workload: (typeof workloads)[number], setup: Setup): Promise<Request> {
   const { store, lease, clients, timeoutMs } = setup;

@@ -15,9 +15,12 @@ import { CommandError, type ExitCode, exitCode, exitSignals } from "../errors/ex
 import { ExplainedError } from "../errors/explained-error.ts";
 
 export interface EditOptions {
-  /** A shell command, to which the file name is appended. */
+  /** The shell command that starts the user's editor. `edit` appends the name of the file to open. */
   readonly editor: string;
-  /** Keeps a final newline that the original value did not have. */
+  /**
+   * Many editors add a final newline when they save. If the original value had none, `edit` removes one final
+   * newline from the saved text, unless this option is true.
+   */
   readonly keepsNewline: boolean;
 }
 
@@ -63,7 +66,10 @@ export async function editKey(
   }
 }
 
-/** Reads the edited file. Unless `keepsNewline` is set, removes one final newline, from the file too. */
+/**
+ * Reads the file that the user's editor saved. Unless `keepsNewline` is set, removes one final newline, which
+ * editors often add, from both the result and the file.
+ */
 async function readEdited(file: string, keepsNewline: boolean): Promise<Buffer> {
   const text = await readFile(file);
   if (keepsNewline || text.at(-1) !== 0x0a) return text;
@@ -116,14 +122,21 @@ function keptText(file: string): string {
   return `your text is in ${file}`;
 }
 
-/** Returns the command that stores the file if the key is still as in `expected`. */
+/**
+ * Returns a `metastore put` command line with which the user can store the edited file after `edit` has
+ * failed. That put succeeds only if the key still has the revision of `expected`, or is absent if that is
+ * undefined.
+ */
 function storeCommand(key: string, file: string, expected: KeyValue | undefined): string {
   const condition =
     expected === undefined ? "--if-absent" : `--if-rev ${expected.modRevision} --ignore-lease`;
   return `metastore put ${shellWord(key)} --file ${shellWord(file)} ${condition}`;
 }
 
-/** Runs the editor and handles signals, so that an interrupted command can still report where the text is. */
+/**
+ * Runs the user's editor for `edit` and handles process signals, so that an interrupted `edit` can still tell
+ * the user which temporary file holds their text.
+ */
 class EditSignals {
   readonly stop = new AbortController();
   /** The exit code for the signal that stopped the edit, if any. */

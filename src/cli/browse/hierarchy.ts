@@ -6,15 +6,22 @@ import type { Connected } from "../base-command.ts";
 import { toJsonField } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 
-/** Number of keys in the first request, and in a request that follows a large sub-prefix. */
+/**
+ * Smallest number of keys that `ls` and `tree` request per page. It applies to the first page, and after a
+ * page whose keys were all shown as one directory-like prefix.
+ */
 const PAGE_KEYS_MIN = 32;
 const PAGE_KEYS_MAX = 1_000;
 
-/** A key, or a sub-prefix that stands for all keys that start with it. */
+/**
+ * One item of a directory-like listing: a key, or a prefix such as `app/` that stands for all keys under it.
+ */
 export interface HierarchyEntry {
   readonly type: "key" | "prefix";
   readonly path: ByteString;
-  /** The revision of the last change. Only a key has one. */
+  /**
+   * The revision at which the key was last modified. Undefined if this entry is a prefix rather than a key.
+   */
   readonly modRevision?: number;
 }
 
@@ -22,11 +29,17 @@ export interface HierarchyEntry {
 export interface Levels {
   readonly prefix: ByteString;
   readonly separator: string;
-  /** Number of levels below the prefix, or Infinity. */
+  /**
+   * How many levels to show below the prefix, or Infinity for all. Each separator in a key starts a new
+   * level.
+   */
   readonly depth: number;
 }
 
-/** Returns the sub-prefixes that contain `key`, from the shortest to the longest, and at most `depth`. */
+/**
+ * Returns the prefixes of `key` that extend the listed prefix and end with the separator, such as `a/` and
+ * `a/b/` for `a/b/c`. Returns at most `depth` of them, shortest first.
+ */
 export function subPrefixesOf(key: ByteString, { prefix, separator, depth }: Levels): ByteString[] {
   const paths: ByteString[] = [];
   let end = key.indexOf(separator, prefix.length);
@@ -36,7 +49,10 @@ export function subPrefixesOf(key: ByteString, { prefix, separator, depth }: Lev
   return paths;
 }
 
-/** Lists the keys under a prefix at one revision, with the keys below the depth limit folded into sub-prefixes. */
+/**
+ * Lists the keys under a prefix at one revision, like a directory listing. Keys that are nested deeper than
+ * the depth limit are represented by their common prefix, such as `app/`.
+ */
 export class Hierarchy {
   readonly #kv: MetaStoreClient["kv"];
   readonly #library: Connected["library"];
@@ -52,8 +68,8 @@ export class Hierarchy {
   }
 
   /**
-   * Yields the entries in key order. A request that ends inside a sub-prefix is followed by one that starts
-   * after that sub-prefix, so at most one page of each sub-prefix is read.
+   * Yields the keys and directory-like prefixes of the listing in key order. If a page of keys ends under a
+   * prefix that is shown as one entry, the next request skips the remaining keys under that prefix.
    *
    * @param from - Keys that sort before this one are left out.
    */

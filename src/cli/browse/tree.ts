@@ -5,8 +5,8 @@ import { toLine } from "../output/escape.ts";
 import { type HierarchyEntry, type Levels, subPrefixesOf } from "./hierarchy.ts";
 
 /**
- * Returns the lines of the tree below the prefix, for entries in key order. A key that equals its parent
- * sub-prefix has an empty name, which is drawn as `""`.
+ * Returns the lines that `tree` prints below its root. `entries` must be in key order. A key that ends with
+ * the separator, such as `a/`, has an empty name inside `a/`, which is drawn as `""`.
  */
 export function treeLines(entries: readonly HierarchyEntry[], levels: Levels): string[] {
   const nodes: { level: number; name: string }[] = [];

@@ -1,10 +1,10 @@
-/** Adds up the number and size of keys by sub-prefix. */
+/** Adds up the number and size of the keys under each directory-like prefix, for `du`. */
 
 import type { Page } from "../../client/index.ts";
 import type { ByteString } from "../../lib/bytes.ts";
 import { type Levels, subPrefixesOf } from "./hierarchy.ts";
 
-/** The keys that start with `prefix`. */
+/** The number and total size of the keys that start with `prefix`, as `du` reports them. */
 export interface Usage {
   readonly prefix: ByteString;
   keys: number;
@@ -13,8 +13,9 @@ export interface Usage {
 }
 
 /**
- * Yields the usage of each sub-prefix after that of the sub-prefixes inside it, and last that of the whole
- * prefix. The keys arrive in order, so only the sub-prefixes of the current key are held in memory.
+ * Yields the number and size of the keys under each directory-like prefix, in the order of Unix `du`: `a/b/`
+ * before `a/`, and the requested prefix last. The keys arrive sorted, so only the totals for the prefixes of
+ * the current key are held in memory.
  */
 export async function* usageOf(pages: AsyncIterable<Page>, levels: Levels): AsyncGenerator<Usage> {
   const open: Usage[] = [{ prefix: levels.prefix, keys: 0, bytes: 0 }];

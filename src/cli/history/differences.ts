@@ -1,11 +1,14 @@
-/** Formats the difference between two states of a key, for `diff` and for the plan of `rollback`. */
+/** Formats the difference between two states of a key, for the output of `diff` and `rollback --dry-run`. */
 
 import type { Difference, KeyValue } from "../../client/index.ts";
 import { escapeControls, toJsonField, toLine } from "../output/escape.ts";
 import { type JsonRecord, toHexId, toPutRecord } from "../output/json-records.ts";
 import { unifiedDiff } from "../terminal/unified-diff.ts";
 
-/** Returns the JSON record of a difference. `before` and `after` are null if the key does not exist there. */
+/**
+ * Returns the JSON output that describes how a key differs between two revisions. `before` or `after` is null
+ * if the key does not exist at that revision.
+ */
 export function differenceRecord({ type, key, before, after }: Difference, isKeysOnly = false): JsonRecord {
   const side = (kv: KeyValue | undefined) => (kv ? toPutRecord(kv) : null);
   return {

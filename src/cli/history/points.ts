@@ -69,7 +69,10 @@ export function revisionSince(store: Namespace, target: KeyTarget, time: Date): 
   });
 }
 
-/** Throws `error`. For a compacted state, adds the oldest readable revision and its time, if they are known. */
+/**
+ * Rethrows the error of a failed read of past data. If that data was compacted, the error is extended with
+ * the oldest readable revision and its commit time, if they are known.
+ */
 export async function explainCompacted(store: Namespace, error: MetaStoreError): Promise<never> {
   if (error.etcdCode !== "compacted") throw error;
   if (error.name === "TimeCompactedError") {

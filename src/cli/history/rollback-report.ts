@@ -1,4 +1,7 @@
-/** Takes the user through a rollback: shows the plan, asks, applies it, and reports exactly what happened. */
+/**
+ * Runs the `rollback` command: shows the planned changes, asks for confirmation, applies them, and reports
+ * what was written.
+ */
 
 import type { MetaStoreError } from "../../client/index.ts";
 import { callReport, isTooLarge } from "../errors/error-report.ts";
@@ -24,13 +27,19 @@ type Counts = Record<Action, number>;
 interface Plan {
   readonly counts: Counts;
   readonly transactions: number;
-  /** The first steps, as lines for the user. */
+  /**
+   * One line of text for each of the first keys that a rollback would write or skip, shown above the
+   * confirmation prompt.
+   */
   readonly lines: readonly string[];
 }
 
 const noCounts = (): Counts => ({ put: 0, delete: 0, leaseGone: 0, conflict: 0 });
 
-/** Prints the plan as a diff from the present to the target, and writes nothing to the store. */
+/**
+ * Implements `rollback --dry-run`: prints the changes that the rollback would make as a diff, and writes
+ * nothing to the store.
+ */
 export async function previewRollback(rollback: Rollback, out: Output): Promise<void> {
   const printer = new ListPrinter(out, "changes");
   const style = { from: rollback.base, to: rollback.to, isColored: out.isColored };
@@ -48,7 +57,8 @@ export async function previewRollback(rollback: Rollback, out: Output): Promise<
 }
 
 /**
- * Shows the plan, calls `ask` unless there is nothing to write, and applies the plan.
+ * Works out the changes of a rollback, calls `ask` to have the user confirm them unless there is nothing to
+ * write, and applies them.
  * @throws CommandError (exit code 6) if a concurrent change prevented the rollback or a part of it.
  */
 export async function runRollback(
@@ -116,7 +126,10 @@ async function readPlan(
   return { counts, transactions, lines };
 }
 
-/** Reads the plan again and applies it. A step is yielded only after its outcome is certain. */
+/**
+ * Computes the changes of a rollback again, since they are not kept in memory, and applies them. Yields a key
+ * only when it is certain that the key was written or skipped.
+ */
 async function* applyPlan(rollback: Rollback, plan: Plan): AsyncGenerator<Step, void, undefined> {
   for await (const group of rollback.groups()) {
     if (!isWrite(group[0]!)) yield* group;
@@ -132,8 +145,8 @@ async function* applyPlan(rollback: Rollback, plan: Plan): AsyncGenerator<Step, 
 }
 
 /**
- * Returns the error for a failed request. If keys may have been written or the request was too large, the error
- * says how much was written and how to continue.
+ * Returns the error to report when a request of `rollback` fails. If keys may have been written or the
+ * request was too large, the error says how much was written and how to continue.
  */
 function failure(error: MetaStoreError, rollback: Rollback, plan: Plan, counts: Counts): Error {
   const written = counts.put + counts.delete;

@@ -1,10 +1,12 @@
 /**
- * Plans and applies a rollback. The plan is the difference from a *base* revision, the present when the rollback
- * began, to the target revision. Both are fixed, so the plan can be read again instead of being held in memory.
+ * Restores a range of keys to an earlier revision, for `rollback`. The changes to make, called the plan, are
+ * the difference from the *base* revision (the store's revision when the rollback began) to the revision to
+ * restore. Both are fixed, so the plan can be computed again instead of being held in memory.
  *
- * Each write requires that its key is still as it was at the base revision. A resumed rollback uses the same two
- * revisions, and therefore skips the keys that another client has changed since the first attempt began. One change
- * is not detected: a key that another client creates and deletes again during the current attempt.
+ * Each write requires that its key is still as it was at the base revision. `rollback --resume` uses the same
+ * two revisions, and therefore skips the keys that another client has changed since the original command
+ * began. One change is not detected: a key that another client creates and deletes again while the current
+ * command runs.
  */
 
 import {
@@ -22,13 +24,22 @@ import { UsageError } from "../../lib/errors.ts";
 import { limits } from "../../lib/limits.ts";
 import { currentRevision } from "./points.ts";
 
-/** Default maximum number of keys in a transaction. An atomic rollback needs one more comparison for its range. */
+/**
+ * Default maximum number of keys that `rollback` writes in one transaction. It is one below the server's
+ * default limit, because a single-transaction rollback adds a comparison that checks the whole key range.
+ */
 export const stepsPerTxnDefault = limits.txnOpsMax - 1;
-/** Upper bound of the encoded size of one step besides its key and value, in bytes. */
+/**
+ * Upper bound of the bytes that each key adds to a rollback transaction, besides the key and value
+ * themselves.
+ */
 const stepOverheadBytes = 64;
-/** Bytes of a request that are reserved for its header and for the comparison of the range. */
+/**
+ * Bytes that `rollback` leaves free in each transaction, for the request header and for the comparison that
+ * checks the whole key range for concurrent writes.
+ */
 const txnReservedBytes = 16 * 1024;
-/** Maximum number of leases whose existence is remembered. */
+/** Maximum number of leases for which `rollback` caches whether they still exist. */
 const leasesCachedMax = 10_000;
 
 /**
@@ -40,7 +51,10 @@ const leasesCachedMax = 10_000;
  */
 export type Action = "put" | "delete" | "leaseGone" | "conflict";
 
-/** One key of the plan. `before` is its state at the base revision, and `after` its state at the target. */
+/**
+ * What `rollback` does with one key. `before` is the key's state when the rollback first began, and `after`
+ * is its state at the revision to restore.
+ */
 export interface Step extends Difference {
   readonly action: Action;
 }
@@ -49,7 +63,7 @@ export interface RollbackOptions {
   readonly target: KeyTarget;
   /** The revision to restore. */
   readonly to: number;
-  /** The base revision of an earlier attempt that this one resumes. */
+  /** Set by `rollback --resume`: the store's revision when the interrupted rollback first began. */
   readonly base?: number | undefined;
   readonly stepsPerTxn?: number | undefined;
 }
@@ -62,9 +76,15 @@ export class Rollback {
   readonly #client: MetaStoreClient;
   readonly #target: KeyTarget;
   readonly #stepsPerTxn: number;
-  /** The store's revision when this attempt began. It is later than `base` only if the rollback is resumed. */
+  /**
+   * The store's revision when this `rollback` command started. It is later than `base` only if the command
+   * resumes an interrupted rollback.
+   */
   readonly #start: number;
-  /** Keys that were created and then deleted between `base` and `#start`, in Latin-1. */
+  /**
+   * Keys, as Latin-1 text, that were created and then deleted between the start of an interrupted rollback
+   * and the start of the command that resumes it. They are skipped as conflicts.
+   */
   readonly #shortLivedKeys = new Set<string>();
   readonly #leaseExists = new Map<bigint, boolean>();
 
@@ -78,8 +98,8 @@ export class Rollback {
   }
 
   /**
-   * Determines the revisions of a rollback. Nothing is written.
-   * @throws UsageError if a revision does not exist yet.
+   * Prepares a rollback, and reads the store's current revision as its starting point. Nothing is written.
+   * @throws UsageError if a revision in `options` does not exist yet.
    */
   static async open(client: MetaStoreClient, options: RollbackOptions): Promise<Rollback> {
     const start = await currentRevision(client, options.target);
@@ -99,7 +119,10 @@ export class Rollback {
     return rollback;
   }
 
-  /** Reads the plan in key order. Keys that an earlier attempt has already rolled back are left out. */
+  /**
+   * Yields, in key order, each key that the rollback has to restore, delete or skip. When an interrupted
+   * rollback is resumed, keys that are already in the desired state are left out.
+   */
   async *steps(onProgress: (keys: number) => void = () => undefined): AsyncGenerator<Step, void, undefined> {
     const readAtStart = this.#start === this.base ? undefined : this.#readerAt(this.#start);
     for await (const difference of this.#client.diff(this.#target, {
@@ -118,7 +141,10 @@ export class Rollback {
     }
   }
 
-  /** Groups the writes of the plan into transactions. Each skipped key is a group of its own. */
+  /**
+   * Yields the keys that the rollback has to write, in groups that each form one transaction. A key that the
+   * rollback skips is yielded as a group of its own.
+   */
   async *groups(onProgress?: (keys: number) => void): AsyncGenerator<readonly Step[], void, undefined> {
     let group: Step[] = [];
     let groupBytes = 0;
@@ -142,8 +168,9 @@ export class Rollback {
   }
 
   /**
-   * Applies the only transaction of a plan. Returns false, having written nothing, if a key that exists in the
-   * range was written since this attempt began, if a key of the plan was deleted, or if a lease of the plan has ended.
+   * Applies a whole rollback in one transaction. Returns false, having written nothing, if a key that now
+   * exists in the rollback's key range was written since this command started, if a key to be overwritten or
+   * deleted no longer exists, or if the lease of a key to be restored has ended.
    */
   async applyAtomically(steps: readonly Step[]): Promise<boolean> {
     const isRangeUnchanged = compare.modRevision(this.#target).lessThan(this.#start + 1);
@@ -151,8 +178,9 @@ export class Rollback {
   }
 
   /**
-   * Applies one of several transactions, and yields each step with the action that was taken. After a conflict, the
-   * steps are retried one by one, and a key that already has its target state is not yielded.
+   * Applies one transaction of a rollback that needs several, and yields each key with the action taken. If a
+   * concurrent change or an ended lease makes it fail, the keys are retried one by one. A key that turns out
+   * to be in the desired state already is not yielded.
    */
   async *apply(steps: readonly Step[]): AsyncGenerator<Step, void, undefined> {
     const result = await this.#commit(steps);

@@ -8,7 +8,10 @@ import { secretBytes } from "../../lib/secure-random.ts";
 /** What to do with a key that has a lease at the source: leave the key out, or copy it without the lease. */
 export const leaseModes = ["skip", "ignore"] as const;
 
-/** TTL of the lease with which {@link assertDistinct} marks the destination. */
+/**
+ * TTL of the temporary lease that `mirror` grants at the destination and then looks for at the source, to
+ * detect that both are the same cluster.
+ */
 const MARKER_TTL_SECONDS = 10;
 
 export interface Clusters {
@@ -26,7 +29,10 @@ export interface Difference {
   readonly found: KeyValue | undefined;
 }
 
-/** Returns the pair that the destination should have for a pair of the source, or undefined if it is left out. */
+/**
+ * Returns `kv` if `mirror` copies this source key to the destination. Returns undefined if the key has a
+ * lease and the mirror is set to skip such keys.
+ */
 export function mirrored({ leases }: Clusters, kv: KeyValue): KeyValue | undefined {
   return leases === "skip" && kv.lease !== 0n ? undefined : kv;
 }
@@ -65,25 +71,37 @@ interface Observer {
   noteChange(kv: KeyValue): void;
 }
 
-/** Compares the clusters by merging two listings, each at one revision. It holds one page of each in memory. */
+/**
+ * Compares the keys of a mirror's source and destination clusters. It lists each cluster at a fixed revision,
+ * and holds only one page of keys per cluster in memory.
+ */
 export class Comparison {
   /** The revision at which the source was read. */
   revision = 0;
-  /** Number of keys at the source, and how many of them have a lease. Both are final after the iteration. */
+  /**
+   * Number of keys in the mirrored range of the source cluster, and how many of them have a lease. Both are
+   * final once `differences()` has been read to its end.
+   */
   keys = 0;
   leased = 0;
   readonly #clusters: Clusters;
   readonly #onProgress: (done: number, total: number) => void;
   readonly #observer: Observer | undefined;
 
-  /** @param observer - Receives each pair of the source, including those that are left out. */
+  /**
+   * @param observer - Receives each key-value pair that is read from the mirror's source cluster, including
+   *   the leased keys that the mirror skips.
+   */
   constructor(clusters: Clusters, onProgress: (done: number, total: number) => void, observer?: Observer) {
     this.#observer = observer;
     this.#clusters = clusters;
     this.#onProgress = onProgress;
   }
 
-  /** Yields the differences in key order. A key that has a lease at the destination always differs. */
+  /**
+   * Yields the keys that differ between a mirror's source and destination, in key order. A key that has a
+   * lease at the destination always counts as different, because the mirror never attaches leases.
+   */
   async *differences(): AsyncGenerator<Difference> {
     const sourceKeys = this.#sourceKeys();
     const destinationKeys = this.#clusters.destination.list(this.#clusters.range)[Symbol.asyncIterator]();

@@ -13,7 +13,11 @@ const PUTS_MAX = 8;
 
 type Side = "source" | "destination";
 
-/** Remembers what the mirror has seen of both clusters, and checks that they still agree with it. */
+/**
+ * Detects that a mirror's source or destination cluster was replaced or restored from a backup. It remembers
+ * the cluster IDs, the highest revisions and the source's latest changes, and checks the clusters against
+ * them.
+ */
 export class Continuity {
   readonly #clusters: Clusters;
   readonly #clusterIds: Partial<Record<Side, bigint>> = {};
@@ -31,7 +35,10 @@ export class Continuity {
     this.#revisions[side] = Math.max(this.#revisions[side], revision);
   }
 
-  /** Records a pair from a listing or an event of the source. The pair of a deletion has version 0. */
+  /**
+   * Remembers a change that the mirror has read from its source cluster, to check later that the source's
+   * history still has it. For a deletion, `kv.version` is 0.
+   */
   noteChange(kv: KeyValue): void {
     const { modRevision } = kv;
     this.noteRevision("source", modRevision);
@@ -61,7 +68,8 @@ export class Continuity {
   }
 
   /**
-   * Checks both clusters. Returns false if a compaction prevents checking that the source still has its recorded puts.
+   * Checks that neither cluster of the mirror was replaced or restored. Returns false if this is uncertain,
+   * because a compaction prevents finding the source's most recently seen puts in its history.
    * @throws CommandError if the check shows that a cluster was replaced or restored.
    */
   async check(): Promise<boolean> {
@@ -71,7 +79,10 @@ export class Continuity {
     return found.length === 0 || found.includes(true);
   }
 
-  /** Returns true if the source has made this change, and false if that is unknown. Throws if it has not. */
+  /**
+   * Looks for a change that the mirror saw earlier in the history of the source cluster. Returns true if it
+   * is there, and false if a compaction makes that impossible to tell. Throws if the history contradicts it.
+   */
   async #findInHistory(change: KeyValue): Promise<boolean> {
     const { key, modRevision, createRevision, version } = change;
     const read = async (revision: number) => (await this.#clusters.source.kv.range(key, { revision })).kvs[0];

@@ -1,4 +1,7 @@
-/** Applies the changes from a watch on the source to the destination, and measures how far it lags behind. */
+/**
+ * Keeps a mirror current: applies the events of a watch on the source cluster to the destination cluster, and
+ * measures how far the destination lags behind.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Watcher } from "../../client/index.ts";
@@ -14,7 +17,10 @@ const POLL_INTERVAL_MS = 10;
 
 export type LiveEvent =
   | {
-      /** The destination has all changes up to `revision`, and all that are older than `lagMs`. */
+      /**
+       * The mirror's destination has all changes of the source up to `revision`, and every change that was
+       * made more than `lagMs` milliseconds ago.
+       */
       readonly type: "lag";
       readonly revision: number;
       readonly lagRevisions: number;
@@ -27,14 +33,17 @@ export type LiveEvent =
       readonly keys: number;
     };
 
-/** A reason to compare the clusters again, other than the failure of a request. */
+/**
+ * An error after which `mirror` compares both clusters again and continues (except with `--once`), such as a
+ * disconnected watch. Failed requests use other error classes.
+ */
 export class Interruption extends CommandError {
   constructor(message: string) {
     super("UNAVAILABLE", exitCode.unavailable, message, "run the mirror again to complete the copy");
   }
 }
 
-/** The parts of a mirror that outlast an interruption. */
+/** The objects that a running `mirror` command keeps when it starts over after a temporary failure. */
 export interface Mirror {
   readonly clusters: Clusters;
   readonly continuity: Continuity;
@@ -42,10 +51,16 @@ export interface Mirror {
 }
 
 interface Context extends Mirror {
-  /** The watch on the source, which ends when `attempt` is aborted. */
+  /**
+   * The watch on the mirror's source cluster. It ends when `attempt` is aborted, which happens when the
+   * mirror stops or has to start over.
+   */
   readonly watcher: Watcher;
   readonly attempt: AbortController;
-  /** The `performance.now()` value from before the listing that the destination was made equal to. */
+  /**
+   * The `performance.now()` time just before the mirror listed the source's keys for its latest full
+   * comparison. The destination has every change made before then.
+   */
   readonly listedAtMs: number;
   readonly onEvent: (event: LiveEvent) => void;
 }
@@ -56,8 +71,9 @@ interface Revision {
 }
 
 /**
- * Applies the changes after revision `after` until the attempt is aborted or fails. Then waits for the pending
- * write request to settle, and rejects with the reason.
+ * Copies the source cluster's changes after revision `after` to the mirror's destination, until an error
+ * occurs or `context.attempt` is aborted. Then waits for the write in flight to settle, and rejects with the
+ * error or the abort reason.
  */
 export async function applyChanges(context: Context, after: number): Promise<never> {
   const { clusters, continuity, watcher, attempt } = context;
@@ -86,11 +102,17 @@ export async function applyChanges(context: Context, after: number): Promise<nev
   throw attempt.signal.reason;
 }
 
-/** Collects the revisions that arrive while a transaction is in flight, and writes them together. */
+/**
+ * Queues the source revisions that a mirror receives while a write to its destination is in flight, and then
+ * writes them together.
+ */
 class RevisionQueue {
   /** The revision of the source up to which the destination has all changes. */
   applied: number;
-  /** Resolves when the queue is empty or a write has failed. */
+  /**
+   * Resolves when the mirror has written all queued revisions to its destination, or a write has failed.
+   * Undefined while nothing is being written.
+   */
   writing: Promise<void> | undefined;
   readonly #context: Context;
   readonly #revisions: Revision[] = [];
@@ -133,8 +155,9 @@ class RevisionQueue {
 }
 
 /**
- * Reports the lag periodically. A linearizable read returns a revision that includes every earlier write, so once
- * that revision is applied, the destination is at least as recent as the start of the read.
+ * Periodically reports how far the mirror's destination lags behind its source. A linearizable read of the
+ * source returns a revision that includes every earlier write. Once the mirror has copied that revision, the
+ * destination is at least as recent as the start of that read.
  */
 async function reportLag(context: Context, queue: RevisionQueue): Promise<void> {
   const { continuity, watcher, attempt, listedAtMs, onEvent } = context;

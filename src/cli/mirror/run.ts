@@ -17,13 +17,18 @@ import { applyChanges, Interruption, type LiveEvent, type Mirror } from "./live.
 import { sizeBytesOf, type Write, Writer } from "./writer.ts";
 
 const RETRY_DELAY_MS = 1_000;
-/** Maximum number of keys in {@link Overwrites.examples}. */
+/**
+ * Maximum number of keys that `mirror` lists as examples when it asks before overwriting or deleting keys.
+ */
 const EXAMPLES_MAX = 20;
 
 export type MirrorEvent =
   | LiveEvent
   | {
-      /** The destination now equals the source at `revision`, except for leases and skipped keys. */
+      /**
+       * The mirror's destination now equals its source at `revision`, except that leases are not copied and
+       * leased keys may have been skipped.
+       */
       readonly type: "synced";
       readonly revision: number;
       readonly created: number;
@@ -42,11 +47,14 @@ export interface Overwrites {
 }
 
 export interface MirrorOptions {
-  /** Returns after the first complete copy. */
+  /** If true, the mirror ends after its first complete copy instead of following later changes. */
   readonly once: boolean;
   /** Stops the mirror without an error. */
   readonly signal: AbortSignal;
-  /** If given, it is called before the first write if the destination would lose data. It rejects to cancel. */
+  /**
+   * If given, the mirror calls it before its first write if it would overwrite or delete keys at the
+   * destination. A rejection cancels the mirror.
+   */
   readonly confirm: ((overwrites: Overwrites) => Promise<void>) | undefined;
   readonly onProgress: (done: number, total: number) => void;
   readonly onEvent: (event: MirrorEvent) => void;
@@ -125,7 +133,10 @@ async function rejectOverwrites({ changed, extra }: Overwrites): Promise<void> {
   );
 }
 
-/** Copies the differences and then, unless `once` is set, applies changes until it throws the reason to stop. */
+/**
+ * Copies the keys that differ from the mirror's source to its destination. Then, unless `once` is set, keeps
+ * copying new changes until it fails or `attempt` is aborted, and throws the reason.
+ */
 async function mirrorUntilInterrupted(
   mirror: Mirror,
   attempt: AbortController,

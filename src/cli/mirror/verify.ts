@@ -1,9 +1,9 @@
 /**
- * Checks that the destination of a mirror equals the source, while the source may be written.
+ * Checks that the destination of a mirror equals the source, even while clients write to the source.
  *
- * Two listings differ in the keys that the mirror is about to write, and a key that changes often may never be
- * equal in both clusters at one instant. A key that differs is therefore read again until the destination has a
- * state that the source had at the revision of its listing or later, or until `waitMs` has passed.
+ * A running mirror lags behind, so a key that changes often may never be equal in both clusters at one
+ * instant. A key that differs is therefore read again from the destination, for up to `waitMs`. It counts as
+ * equal once the destination has a state that the source had when its keys were listed, or at any later time.
  */
 
 import { createHash } from "node:crypto";
@@ -14,25 +14,40 @@ import { inBatches } from "../transfer/batches.ts";
 import { type Clusters, Comparison, type Difference, mirrored } from "./clusters.ts";
 
 const POLL_INTERVAL_MS = 100;
-/** Memory for the keys that are read again. Further differences are reported without waiting for the mirror. */
+/**
+ * Memory limit for the differing keys that mirror verification keeps in order to check them again. Beyond it,
+ * differences are reported at once, without waiting for the mirror to catch up.
+ */
 const SUSPECTS_BYTES_MAX = 64 * 1024 * 1024;
-/** Estimated memory of a suspect, without its key. */
+/**
+ * Estimated memory that mirror verification needs to track one differing key, excluding the key's own bytes.
+ */
 const SUSPECT_BYTES = 400;
 
 export interface VerifyOptions {
-  /** How long the destination may take to catch up. With 0, every difference between the listings is reported. */
+  /**
+   * How long verification waits for the mirror's destination to catch up on keys that differ. With 0, every
+   * difference is reported at once.
+   */
   readonly waitMs: number;
   readonly onProgress: (done: number, total: number) => void;
   readonly onDifference: (type: Difference["type"], key: Buffer) => Promise<void>;
 }
 
-/** A key that differed in the listings, with the digests of its states at the source since then. */
+/**
+ * A key that differed between a mirror's source and destination, possibly only because the mirror lags.
+ * `digests` has a hash of each state that the key has had at the source since the comparison.
+ */
 interface Suspect {
   readonly type: Difference["type"];
   readonly digests: Set<string>;
 }
 
-/** Reports each difference, and returns the totals. `keys` and `leased` count the keys at the source. */
+/**
+ * Compares a mirror's source and destination, calls `onDifference` for each key that still differs after
+ * waiting up to `waitMs`, and returns the totals. `keys` counts the source's keys, and `leased` those with a
+ * lease.
+ */
 export async function verify(clusters: Clusters, { waitMs, onProgress, onDifference }: VerifyOptions) {
   const comparison = new Comparison(clusters, onProgress);
   const suspects = new Map<ByteString, Suspect>();
@@ -53,7 +68,10 @@ export async function verify(clusters: Clusters, { waitMs, onProgress, onDiffere
   return { revision, keys, leased, differences: differences + suspects.size };
 }
 
-/** Removes each suspect for which the destination reaches, within `waitMs`, a state from `revision` or later. */
+/**
+ * Waits up to `waitMs` for the mirror to catch up on the differing keys in `suspects`. Removes a key from
+ * that map once the destination has a state that the source had at `revision` or later.
+ */
 async function removeCaughtUp(
   clusters: Clusters,
   suspects: Map<ByteString, Suspect>,

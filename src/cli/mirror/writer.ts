@@ -12,13 +12,18 @@ import { quoted } from "../transfer/formats/entry.ts";
 import type { Clusters } from "./clusters.ts";
 import type { Continuity } from "./continuity.ts";
 
-/** A put of `wanted`, or a deletion if `wanted` is undefined. */
+/**
+ * A change that a mirror makes at its destination: a put of `wanted`, or a deletion if `wanted` is undefined.
+ */
 export interface Write {
   readonly key: Buffer;
   readonly wanted: KeyValue | undefined;
 }
 
-/** Maximum number of transactions with an unknown outcome that are remembered. */
+/**
+ * Maximum number of transactions with an unknown outcome that a mirror remembers, so that it does not mistake
+ * them for another client's writes if they are applied late.
+ */
 const UNCERTAIN_MAX = 16;
 
 /** Returns the size of the key and the value of a write. */
@@ -26,11 +31,17 @@ export function sizeBytesOf({ key, wanted }: Write): number {
   return key.length + (wanted?.message.value.length ?? 0);
 }
 
-/** Sends one transaction at a time. The caller must wait for each call before it makes the next. */
+/**
+ * Writes to a mirror's destination cluster, one transaction at a time, and detects writes by other clients
+ * there. The caller must wait for each write to finish before it starts the next.
+ */
 export class Writer {
   readonly #clusters: Clusters;
   readonly #continuity: Continuity;
-  /** Revisions of this writer's transactions that the watch has not reported yet. */
+  /**
+   * Revisions that the mirror's own transactions created at the destination, and that its watch on the
+   * destination has not reported yet.
+   */
   readonly #ownRevisions = new Set<number>();
   /** The transactions whose outcome is unknown. The destination may still apply them. */
   #uncertain: (readonly Write[])[] = [];
@@ -81,8 +92,9 @@ export class Writer {
   }
 
   /**
-   * Checks a pair that a comparison has read from the destination, in case the watch has not reported it yet.
-   * @throws CommandError if another client has written the pair since the mirror's last write.
+   * Checks that a key read from the mirror's destination was not just written by another client. The watch
+   * that normally detects such writes may not have reported it yet.
+   * @throws CommandError if another client has written the key since the mirror's last write.
    */
   assertOwn(kv: KeyValue): void {
     if (kv.modRevision > this.#knownRevision && !this.#uncertain.some((writes) => includes(writes, kv)))
@@ -90,7 +102,8 @@ export class Writer {
   }
 
   /**
-   * Checks each change at the destination until the watch ends.
+   * Reads a watch on the mirror's destination until it ends, and checks that the mirror itself made each
+   * change.
    *
    * @param onLateWrite - Called if a transaction with an unknown outcome was applied, possibly out of order.
    * @throws CommandError if another client has changed a key.
@@ -138,7 +151,10 @@ function nameOf({ key }: Write): string {
   return key.toString("latin1");
 }
 
-/** Returns true if one of `writes` produces `kv`. The pair of a deletion has version 0. */
+/**
+ * Returns true if one of the mirror's `writes` has the same key and value as `kv`. A `kv` with version 0
+ * stands for a deletion, and matches a write that deletes its key.
+ */
 function includes(writes: readonly Write[], kv: KeyValue): boolean {
   const value = kv.version === 0 ? undefined : kv.message.value;
   return writes.some((write) => nameOf(write) === kv.message.key && write.wanted?.message.value === value);

@@ -2,7 +2,10 @@
 
 import type { Output } from "../output/output.ts";
 
-/** Minimum time between two updates of the line. An operation that is shorter than this shows nothing. */
+/**
+ * Minimum time between two redraws of the progress line on the terminal. An operation that is shorter than
+ * this shows no progress.
+ */
 const REDRAW_INTERVAL_MS = 200;
 
 /** Counts completed work and shows it, as in "importing: 1,200 of 5,000 keys (24%), 950/s". */
@@ -14,7 +17,10 @@ export class Progress {
   #drawnMs = this.#startedMs;
   #isVisible = false;
   #done = 0;
-  /** The amount of work in all, if it is known. */
+  /**
+   * The total number of keys or other units that the operation will process, if known. It is used to show a
+   * percentage.
+   */
   total: number | undefined;
 
   constructor(out: Output, label: string, options: { readonly total?: number; readonly unit?: string } = {}) {
@@ -24,7 +30,10 @@ export class Progress {
     this.total = options.total;
   }
 
-  /** Adds to the completed work. This is cheap enough to call for every key. */
+  /**
+   * Adds `count` to the completed work that the progress line shows. This is cheap enough to call for every
+   * key.
+   */
   advance(count = 1): void {
     this.#done += count;
     const nowMs = performance.now();
@@ -38,14 +47,20 @@ export class Progress {
     this.#out.progress(`${this.#label}: ${amount}, ${grouped(perSecond)}/s`);
   }
 
-  /** Erases the line. Call this before printing anything else, and when the operation ends or fails. */
+  /**
+   * Erases the progress line from the terminal. Call this before printing anything else, and when the
+   * operation ends or fails.
+   */
   clear(): void {
     if (this.#isVisible) this.#out.progress(undefined);
     this.#isVisible = false;
   }
 }
 
-/** Runs `work` with a {@link Progress}, and erases the line when `work` succeeds or fails. */
+/**
+ * Runs `work` with a {@link Progress} line on the terminal, and erases that line when `work` succeeds or
+ * fails.
+ */
 export async function withProgress<T>(
   out: Output,
   label: string,

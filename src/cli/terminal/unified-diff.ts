@@ -11,14 +11,17 @@ import { escapeControls, toLine } from "../output/escape.ts";
  */
 const EDIT_LINES_MAX = 2_000;
 
-/** Two values of a key. A value is undefined if the key does not exist on that side. */
+/**
+ * The old and the new value of a key, to be shown as a diff. `before` is undefined if the key is created, and
+ * `after` if it is deleted.
+ */
 export interface ValueChange {
   readonly key: Buffer;
   readonly before: Buffer | undefined;
   readonly after: Buffer | undefined;
-  /** Text that follows the key in the `---` line, such as "revision 5". */
+  /** Text that follows the key in the `---` header line of a unified diff, such as "revision 5". */
   readonly beforeLabel?: string;
-  /** Text that follows the key in the `+++` line. */
+  /** Text that follows the key in the `+++` header line of a unified diff, such as "revision 9". */
   readonly afterLabel?: string;
 }
 
@@ -69,7 +72,10 @@ function replacement(from: string, to: string) {
   return { oldStart: 1, oldLines: removed.length, newStart: 1, newLines: added.length, lines };
 }
 
-/** Formats a range of lines. By the convention of diff, an empty range names the line before it. */
+/**
+ * Formats a range of lines for the `@@` header of a unified diff. By convention, an empty range has the
+ * number of the line before it.
+ */
 function lineRange(start: number, count: number): string {
   return count === 1 ? String(start) : `${count === 0 ? start - 1 : start},${count}`;
 }

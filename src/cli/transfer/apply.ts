@@ -1,4 +1,7 @@
-/** Writes the changes of an import plan, each only if its key is still as the plan found it. */
+/**
+ * Writes the changes that `import` has planned. A key is written only if it has not changed since `import`
+ * compared it with the input.
+ */
 
 import type { MetaStoreError, TxnResult } from "../../client/index.ts";
 import { toBytes } from "../../lib/bytes.ts";
@@ -17,8 +20,9 @@ const SMALL_CHANGE_BYTES = 1_024;
 const resumeHint = "run the import again to write the remaining changes";
 
 /**
- * Applies the puts and then the deletes, in key order and one transaction at a time, so that the changes that were
- * written are always the start of the plan. Returns the revision of the last write, if there was one.
+ * Writes the changes that `import` has planned: first the puts and then the deletes, each in key order, one
+ * transaction at a time. A failure therefore leaves no gaps among the written changes. Returns the revision
+ * of the last write, if there was one.
  *
  * @throws UsageError, before the first write, if an entry is too large for the server. The error for a
  *   conflict or a failed request states what was written.
@@ -53,7 +57,10 @@ function* changesOf(plan: Plan): Generator<Change> {
   yield* plan.deletes;
 }
 
-/** Returns the size of a change in a transaction, which names the key in the comparison and in both branches. */
+/**
+ * Estimates the bytes that one imported change adds to a transaction. The key counts three times, because it
+ * appears in the comparison, the success branch and the failure branch.
+ */
 function sizeBytesOf({ key, after }: Change): number {
   return 3 * key.length + (after?.[1] ?? 0);
 }
@@ -73,7 +80,10 @@ function commit({ client, library }: Store, { spool }: Plan, batch: readonly Cha
   return txn.commit();
 }
 
-/** Sends the largest put with a condition that cannot hold, so that the server checks its size and writes nothing. */
+/**
+ * Checks, before `import` writes anything, that the server accepts the size of its largest put. The put is
+ * sent in a transaction whose condition is never true, so nothing is written.
+ */
 async function assertLargestFits(store: Store, plan: Plan): Promise<void> {
   let largest: Change | undefined;
   for (const change of plan.puts) {
@@ -91,7 +101,10 @@ async function assertLargestFits(store: Store, plan: Plan): Promise<void> {
   );
 }
 
-/** The changes that the server has confirmed. */
+/**
+ * Counts the changes of an import that the server has confirmed, so that an error can say how far the import
+ * got.
+ */
 class Written {
   revision: number | undefined;
   readonly #plan: Plan;

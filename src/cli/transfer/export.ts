@@ -59,7 +59,10 @@ export async function exportToFile(path: string, source: Export): Promise<void> 
   }
 }
 
-/** Yields the text of the export. Each entry is held back until it is known whether it is the last. */
+/**
+ * Yields the text of an export in chunks. Each key is formatted only after the next one has been read,
+ * because a format may write the last key differently.
+ */
 async function* chunksOf({ kvs, prefix, format: name }: Export): AsyncGenerator<string> {
   const format = await loadFormat(name);
   let chunk = format.opening;

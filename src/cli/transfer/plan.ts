@@ -11,18 +11,27 @@ import { inputError, type Origin } from "./formats/entry.ts";
 import type { InputKey, SortedInput } from "./sorted-input.ts";
 import { type Extent, type Spool, SpooledList } from "./spool.ts";
 
-/** What to do with a key that has a lease in the input. */
+/**
+ * The values of `import --leases`, which decides what happens to a key that has a lease in the imported data:
+ * ignore the lease, skip the key, or keep the lease.
+ */
 export const leaseModes = ["ignore", "skip", "keep"] as const;
 
 export type Store = Pick<Connected, "client" | "library">;
 
 export interface PlanOptions {
-  /** Deletes the keys under the input's prefix that the input does not have. */
+  /** If true, `import` deletes the stored keys under `--prefix` that are missing from the imported data. */
   readonly prunes: boolean;
-  /** Accepts an input that is marked as incomplete, unless `prunes` is set. */
+  /**
+   * If true, `import` accepts data that is marked as incomplete, such as a truncated export, unless `prunes`
+   * is set.
+   */
   readonly acceptsPartial?: boolean;
   readonly leases: (typeof leaseModes)[number];
-  /** Records the current value of each changed key, for a diff. */
+  /**
+   * If true, `import` saves the stored value of each key that it would update or delete, so that it can print
+   * a diff.
+   */
   readonly recordsBefore: boolean;
   /** Called with the number of keys that were compared since the last call. */
   readonly onProgress: (count: number) => void;
@@ -31,7 +40,7 @@ export interface PlanOptions {
 export interface Change {
   readonly action: "create" | "update" | "delete";
   readonly key: ByteString;
-  /** The key's modification revision when the plan was made, or 0 if it did not exist. */
+  /** The key's modification revision when `import` compared it with the input, or 0 if it did not exist. */
   readonly revision: number;
   readonly before?: Extent | undefined;
   readonly after?: Extent;
@@ -51,9 +60,10 @@ export interface Plan {
 }
 
 /**
- * Makes the plan. This only reads from the store.
- * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, is incomplete
- *   (see `acceptsPartial`), or is empty while `prunes` is set.
+ * Compares the input of `import` with the store, and returns the puts and deletes to make. Nothing is written
+ * to the store.
+ * @throws UsageError if the input has conflicting duplicates, names a missing lease that is to be kept, is
+ *   incomplete (see `acceptsPartial`), or is empty while `prunes` is set.
  */
 export async function makePlan(store: Store, input: SortedInput, options: PlanOptions): Promise<Plan> {
   if (input.isPartial && (options.prunes || !options.acceptsPartial)) {

@@ -4,11 +4,17 @@ import { type ByteString, compare, fromBytes, toBytes } from "../../lib/bytes.ts
 import { type Entry, type EntrySink, inputError, type Origin, originText, quoted } from "./formats/entry.ts";
 import { type Extent, type Spool, SpooledList } from "./spool.ts";
 
-/** Approximate memory for the keys that are sorted together, and the overhead of each key, in bytes. */
+/**
+ * `import` sorts its keys in batches that take about `RUN_BYTES` of memory. Each key counts as its length
+ * plus `KEY_OVERHEAD_BYTES`.
+ */
 const RUN_BYTES = 8 * 1024 * 1024;
 const KEY_OVERHEAD_BYTES = 200;
 
-/** An {@link Entry} whose value is in the spool. */
+/**
+ * A key that `import` has read. Its value is kept in a temporary file, and `value` is the position in that
+ * file.
+ */
 export interface InputKey {
   readonly key: ByteString;
   readonly value: Extent;
@@ -20,7 +26,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   readonly prefix: Buffer;
   readonly spool: Spool;
   isPartial = false;
-  /** Number of entries, including duplicates. */
+  /** Number of keys that `import` has read from its input, including duplicates. */
   count = 0;
   readonly #onEntry: () => void;
   readonly #runs: SpooledList<InputKey>[] = [];
@@ -33,7 +39,10 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
     this.#onEntry = onEntry;
   }
 
-  /** @throws UsageError if the key is empty or does not start with the prefix. */
+  /**
+   * Stores a key and value that `import` has read.
+   * @throws UsageError if the key is empty or does not start with `--prefix`.
+   */
   add({ key, value, lease, origin }: Entry): void {
     if (key.length === 0) throw inputError(origin, "the key is empty");
     if (!key.subarray(0, this.prefix.length).equals(this.prefix)) {
@@ -79,7 +88,10 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
   }
 }
 
-/** Merges sorted runs. Equal keys keep the order of the input. */
+/**
+ * Merges lists that are each sorted by key into one sorted sequence. Among equal keys, those of earlier lists
+ * come first.
+ */
 function* merged(runs: readonly Iterable<InputKey>[]): Generator<InputKey> {
   if (runs.length <= 1) return yield* runs[0] ?? [];
   const left = merged(runs.slice(0, runs.length >> 1));

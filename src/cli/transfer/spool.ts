@@ -6,10 +6,13 @@ import { join } from "node:path";
 import { secretBytes } from "../../lib/secure-random.ts";
 import { CommandError, exitCode } from "../errors/exit-codes.ts";
 
-/** Size of the write buffer, and approximate size of a block of a {@link SpooledList}. */
+/**
+ * Bytes that `import` buffers before it writes to its temporary file. A {@link SpooledList} stores its items
+ * in that file in blocks of about the same size.
+ */
 const BLOCK_BYTES = 32_768;
 
-/** The position of some bytes in a {@link Spool}. */
+/** The offset and length of some bytes in the temporary file of an import ({@link Spool}). */
 export type Extent = readonly [offset: number, length: number];
 
 /** An append-only temporary file. It is unlinked as soon as it is open, so that a crash leaves no data behind. */
@@ -70,11 +73,17 @@ function explained<T>(action: () => T): T {
   }
 }
 
-/** A list of JSON values that is stored in a {@link Spool} in blocks. */
+/**
+ * An append-only list that keeps its items as blocks of JSON in a temporary file ({@link Spool}), to save
+ * memory.
+ */
 export class SpooledList<T> implements Iterable<T> {
   readonly #spool: Spool;
   readonly #blocks: Extent[] = [];
-  /** The items that are not yet in a block, each followed by a comma. */
+  /**
+   * The JSON text of the newest list items, which are not in the temporary file yet. A comma follows each
+   * item.
+   */
   #tail = "";
 
   constructor(spool: Spool) {

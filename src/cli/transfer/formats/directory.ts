@@ -13,7 +13,10 @@ import { UsageError } from "../../../lib/errors.ts";
 import { shellWord } from "../../cluster/join-instructions.ts";
 import { assertEntrySize, type EntrySink, inputError, quoted, unrepresentable } from "./entry.ts";
 
-/** Names that no escaped level can have, because a literal % is always escaped. */
+/**
+ * File names with a special meaning in a directory written by `export --dir`. They cannot clash with a name
+ * made from a key, because a % in a key is always escaped.
+ */
 const EMPTY_LEVEL = "%empty";
 const OWN_VALUE = "%value";
 const INCOMPLETE = "%incomplete";
@@ -64,7 +67,10 @@ export async function writeDirectory(
   fs.unlinkSync(marker);
 }
 
-/** Rejects a prefix such as `cfg`, which would turn the file `a` into the key `cfga` and also match `cfg2/`. */
+/**
+ * Rejects a non-empty `--prefix` without a final slash when `--dir` is used. With the prefix `cfg`, the file
+ * `a` would become the key `cfga`, and the keys under `cfg2/` would match too.
+ */
 function assertWholeLevels(prefix: Buffer): void {
   if (prefix.length === 0 || prefix.toString().endsWith("/")) return;
   throw new UsageError(
@@ -73,7 +79,10 @@ function assertWholeLevels(prefix: Buffer): void {
   );
 }
 
-/** Creates a directory. If a key with the same name was already written, its file moves into the directory. */
+/**
+ * Creates a directory for `export --dir`. If the key `a` was already exported as a file and the key `a/b` now
+ * needs a directory `a`, that file is moved to `a/%value`.
+ */
 function makeDirectory(path: string, root: string): void {
   const isFile = fs.lstatSync(path, { throwIfNoEntry: false })?.isFile() === true;
   // On a file system that ignores case, the file may belong to a different key. Then mkdir fails.
@@ -84,7 +93,10 @@ function makeDirectory(path: string, root: string): void {
   if (isOwnValue) fs.renameSync(parked, join(path, OWN_VALUE));
 }
 
-/** Escapes one level of a key, given as Latin-1 text. */
+/**
+ * Turns one slash-separated part of a key into a safe file name by escaping it. `level` has one character per
+ * byte.
+ */
 function toFileName(level: string): string {
   if (level === "") return EMPTY_LEVEL;
   const hex = (byte: string): string => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0")}`;

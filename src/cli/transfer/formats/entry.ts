@@ -6,27 +6,39 @@ import { UsageError } from "../../../lib/errors.ts";
 import { CommandError, exitCode } from "../../errors/exit-codes.ts";
 import { toLine } from "../../output/escape.ts";
 
-/** Maximum size of one entry in the input, in bytes. It bounds the memory that malformed input can take. */
+/**
+ * Maximum size of one key and its value in the input of `import`, in bytes. It bounds the memory that
+ * malformed input can take.
+ */
 const ENTRY_BYTES_MAX = 32 * 1024 * 1024;
 
 /** A key and its value in the input of an import. */
 export interface Entry {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** The lease id in hexadecimal, or "0" for no lease. Undefined if the input does not say. */
+  /**
+   * The key's lease id in hexadecimal, or "0" for no lease. Undefined if the imported data has no lease
+   * field.
+   */
   readonly lease?: string | undefined;
-  /** The line number, or the path of the file, for error messages. */
+  /** Where `import` read this key, for error messages: a line number, or the path of a file. */
   readonly origin: Origin;
 }
 
 export type Origin = number | string;
 
-/** Receives the entries of an input. */
+/** Receives the keys and values that a parser reads from the input of `import`. */
 export interface EntrySink {
-  /** The prefix that formats with relative names put in front of each name. */
+  /**
+   * The `--prefix` of `import`. The env and directory formats put it in front of each variable or file name
+   * to form the key.
+   */
   readonly prefix: Buffer;
   add(entry: Entry): void;
-  /** True if the input read so far is marked as incomplete, by `"more": true` or by a missing closing comment. */
+  /**
+   * True if the data that `import` has read so far is marked as incomplete: its JSON says `"more": true`, or
+   * it has the opening comment of an export without the closing "End of export" comment.
+   */
   isPartial: boolean;
 }
 
@@ -35,19 +47,31 @@ export interface Format {
   readonly opening: string;
   readonly separator: string;
   readonly closing: string;
-  /** The whole export of a range without keys. */
+  /** The complete text that `export` writes in this format if there are no keys to export. */
   readonly empty: string;
-  /** @throws CommandError if the format cannot represent the key or its value. */
+  /**
+   * Returns the text that `export` writes for one key and its value.
+   * @throws CommandError if the format cannot represent the key or its value.
+   */
   write(kv: KeyValue, prefix: Buffer, isLast: boolean): string;
-  /** @throws UsageError if the input is invalid. */
+  /**
+   * Parses the input of `import`, and adds each key and its value to `sink`.
+   * @throws UsageError if the input is invalid.
+   */
   read(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promise<void>;
 }
 
-/** The comments that enclose an export in YAML or env, in which a truncated file would otherwise be valid. */
+/**
+ * The comments that `export` writes at the start and the end of a YAML or env file. They let `import` detect
+ * a truncated file, which could otherwise still be valid.
+ */
 export const OPENING_COMMENT = '# MetaStore export. It is incomplete without the line "End of export".';
 export const CLOSING_COMMENT = "# End of export";
 
-/** Updates `sink.isPartial` if the line is one of the comments that enclose an export. */
+/**
+ * Lets `import` detect a truncated YAML or env file: sets `sink.isPartial` at the comment that opens an
+ * export, and clears it at the comment that closes one. Other lines are ignored.
+ */
 export function noteComment(line: string, sink: EntrySink): void {
   const text = line.trimEnd();
   if (text === OPENING_COMMENT) sink.isPartial = true;
@@ -71,7 +95,9 @@ export function unrepresentable(key: Buffer, reason: string): CommandError {
   return new CommandError("FORMAT", exitCode.runtime, `cannot export key ${quoted(key)}: ${reason}`, hint);
 }
 
-/** Returns the key as text, for the formats in which it is the name of a field. */
+/**
+ * Returns a key as text, for use as a field name in a JSON or YAML export. Throws if it is not valid UTF-8.
+ */
 export function keyText(key: Buffer): string {
   if (!isUtf8(key)) throw unrepresentable(key, "the key is not valid UTF-8");
   return key.toString();
@@ -83,7 +109,10 @@ export function decodeText(bytes: Buffer, line: number): string {
   return bytes.toString();
 }
 
-/** Returns the bytes of a string in the input. `name` says what the string is, for errors. */
+/**
+ * Returns the UTF-8 bytes of a string that `import` has parsed. `name`, such as "the key", identifies it in
+ * the error if it is not a valid string.
+ */
 export function textBytes(text: unknown, name: string, line: number): Buffer {
   if (typeof text !== "string")
     throw inputError(line, `${name} is ${text === undefined ? "missing" : "not a string"}`);

@@ -56,12 +56,15 @@ export const envFile: Format = {
   },
 };
 
-/** A value made of quoted parts, which may span lines. Variables and commands in it are not expanded. */
+/**
+ * Parses a quoted value in an env file, such as `'it'\''s'`. The value may span lines. Shell variables and
+ * commands in it are not expanded.
+ */
 class QuotedValue {
   text = "";
   #quote: string | undefined;
 
-  /** Adds the next line of the value, and returns whether the value is complete. */
+  /** Parses the next line of a quoted value in an env file. Returns false if a quote is still open. */
   addLine(source: string, line: number): boolean {
     for (let index = 0; index < source.length; index++) {
       const character = source[index]!;

@@ -5,15 +5,29 @@
 
 import { assertEntrySize, decodeText, inputError } from "./entry.ts";
 
-/** Receives the text of each piece, and the line on which the piece starts. */
+/**
+ * Callbacks for the pieces into which a large JSON object is split. Each receives the JSON text of a piece
+ * and the number of the input line on which it starts.
+ */
 export interface JsonPieces {
-  /** Receives `"name": value` for each field of the object, except for an array named `kvs`. */
+  /**
+   * Receives the text `"name": value` of each top-level field of the JSON input, except for an array named
+   * `kvs`.
+   */
   onField(text: string, line: number): void;
-  /** Receives each element of the array `kvs`. */
+  /**
+   * Receives the JSON text of each element of the top-level `kvs` array, which holds the keys of a range
+   * response.
+   */
   onElement(text: string, line: number): void;
 }
 
-/** @throws UsageError if the input is not exactly one object, or if a piece is too long or not UTF-8. */
+/**
+ * Streams a JSON object, and passes the text of each top-level field or `kvs` element to the callbacks in
+ * `pieces`.
+ * @throws UsageError if the input is not exactly one object, or if a field or element is too long or not
+ *   UTF-8.
+ */
 export async function splitJsonObject(chunks: AsyncIterable<Buffer>, pieces: JsonPieces): Promise<void> {
   const splitter = new Splitter(pieces);
   for await (const chunk of chunks) splitter.write(chunk.toString("latin1"));
@@ -23,11 +37,11 @@ export async function splitJsonObject(chunks: AsyncIterable<Buffer>, pieces: Jso
 class Splitter {
   readonly #pieces: JsonPieces;
   #place: "before" | "object" | "array" | "afterArray" | "after" = "before";
-  /** The bytes of the current piece, as Latin-1 text. */
+  /** The bytes read so far of the current top-level JSON field or `kvs` element, as Latin-1 text. */
   #piece = "";
   #pieceLine = 1;
   #line = 1;
-  /** Number of open brackets in the current piece. */
+  /** Number of unclosed brackets and braces in the JSON field or array element that is being read. */
   #depth = 0;
   #isInString = false;
   #isEscaped = false;
@@ -56,7 +70,7 @@ class Splitter {
     throw inputError(this.#line, "the input ends before the JSON object is complete", hint);
   }
 
-  /** Handles a token outside of strings. */
+  /** Handles a token of the JSON input that is not inside a string literal. */
   #take(token: string): void {
     const place = this.#place;
     if (place === "before" && token === "{") this.#place = "object";

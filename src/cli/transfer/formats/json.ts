@@ -16,7 +16,10 @@ import {
 } from "./entry.ts";
 import { splitJsonObject } from "./json-splitter.ts";
 
-/** One record per line, as `get -o jsonl` prints them. Every record but the last has `"more": true`. */
+/**
+ * The JSON Lines format of `export` and `import`: one key per line, as `get -o jsonl` prints it. Every line
+ * but the last has `"more": true`, so that `import` can detect a truncated file.
+ */
 export const jsonLines: Format = {
   ...{ opening: "", separator: "\n", closing: "\n", empty: "" },
   write: (kv, _prefix, isLast) => toJson(toPutRecord(kv, { hasMore: !isLast })),
@@ -29,19 +32,27 @@ export const jsonLines: Format = {
     }),
 };
 
-/** One object that maps each key to its value. Reading also accepts a range response with a `kvs` array. */
+/**
+ * The JSON format of `export` and `import`: one object that maps each key to its value. `import` also accepts
+ * a range response with a `kvs` array.
+ */
 export const jsonObject: Format = {
   ...{ opening: "{\n", separator: ",\n", closing: "\n}\n", empty: "{}\n" },
   write: ({ key, value }) => `  ${toJson(keyText(key))}: ${toJson(toMappedValue(value))}`,
   read: readObject,
 };
 
-/** Returns a value as the JSON and YAML mappings hold it: as text, or as `{valueB64}` if it is not UTF-8. */
+/**
+ * Encodes a value for a JSON or YAML export: as a string, or as base64 in `{valueB64}` if it is not UTF-8.
+ */
 export function toMappedValue(value: Buffer): string | JsonRecord {
   return isUtf8(value) ? value.toString() : { valueB64: value.toString("base64") };
 }
 
-/** The inverse of {@link toMappedValue}, for the field `name` of a mapping. */
+/**
+ * Converts one field of an imported JSON or YAML object to a key and its value. The field's value is a
+ * string, or base64 in `{valueB64}`, as {@link toMappedValue} writes it.
+ */
 export function fromMapping(name: unknown, value: unknown, line: number): Entry {
   const key = textBytes(name, "the key", line);
   const what = `the value of ${JSON.stringify(name)}`;

@@ -15,7 +15,10 @@ import {
 } from "./entry.ts";
 import { fromMapping, toMappedValue } from "./json.ts";
 
-/** The input is parsed in sections of about this many characters, because the parser holds all of its input. */
+/**
+ * `import` parses YAML in sections of about this many characters, because the YAML library holds the whole
+ * text that it is given in memory.
+ */
 const SECTION_LENGTH = 65_536;
 
 /** Matches a line that starts a new key of the top-level mapping. */
