@@ -269,7 +269,7 @@ export class Namespace {
     return diffKeys(this.#scope, target, options);
   }
 
-  /** @internal Calls `onDeletion` for each deletion in a range of revisions. The CLI needs this to resume a rollback. */
+  /** @internal Calls `onDeletion` for each key that was deleted in a range of revisions. */
   deletions(
     target: KeyTarget,
     options: ReplayOptions,

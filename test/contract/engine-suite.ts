@@ -92,7 +92,7 @@ export function engineSuite(name: string, createEngine: CreateEngine, numRuns = 
       assert.equal(engine.latest(bytes("d"))?.value, "d@4.0");
     });
 
-    it("can read a key that was preloaded into memory at every revision written since then (guarantee E2)", async () => {
+    it("keeps prefetched keys and ranges readable without another prefetch after further writes (guarantee E2)", async () => {
       const subject = await create();
       const { engine } = subject;
       await subject.append([put("a", 2, 0)]);

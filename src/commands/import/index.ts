@@ -55,7 +55,7 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     }),
     prefix: Flags.string({
       description:
-        "Prefix of all keys. It is put in front of the names in env files and --dir; in the other formats, a key without it is an error.",
+        "Prefix of all imported keys. It is added to the variable names of an env file and to the file names under --dir. In the other formats, every key must already start with it.",
       helpValue: "<prefix>",
     }),
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),

@@ -111,9 +111,9 @@ function fromFileName(name: string): string {
 }
 
 /**
- * Adds every file under `root` to `sink`, except for `.git`.
- * @throws UsageError for a symbolic link, a special or oversized file, the result of a failed export, or a non-empty
- *   prefix that does not end with a slash.
+ * Reads the directory of `import --dir`, and adds each file to `sink` as one key. `.git` is skipped.
+ * @throws UsageError for a symbolic link, a special or oversized file, or the marker file that an unfinished
+ *   `export --dir` leaves behind. It is also thrown if `--prefix` is not empty and does not end with a slash.
  */
 export async function readDirectory(root: string, sink: EntrySink): Promise<void> {
   assertWholeLevels(sink.prefix);

@@ -65,8 +65,8 @@ export class ResponseBudget {
 
   /**
    * Registers a one-time callback for when memory is available for responses. It runs the next time that the
-   * memory used by unread responses changes and is then below the limit. The callback is not counted as a
-   * waiting response.
+   * memory used by unread responses changes and is then below the limit. Registering a callback does not cause
+   * slow clients to be disconnected.
    */
   onCapacity(listener: () => void): void {
     this.#listeners.push(listener);

@@ -1,6 +1,6 @@
 /**
- * Bounds the memory that a very large transaction needs when the keys are stored on disk and must be loaded
- * before they are used.
+ * This module runs very large transactions on the disk engine. It loads their keys from disk a few at a time,
+ * so that their memory use stays bounded.
  */
 
 import type {

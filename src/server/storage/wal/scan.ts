@@ -171,7 +171,7 @@ function tornBody(
   const first = at - (at % sectorBytes) + sectorBytes;
   for (let sector = first; sector + sectorBytes <= end - frameTrailerBytes; sector += sectorBytes) {
     if (isZero(bytes, sector, sector + sectorBytes)) {
-      return `the sector at byte ${sector} of a frame of ${end - at} bytes was not written`;
+      return `the sector at file offset ${sector}, within a frame of ${end - at} bytes, was not written`;
     }
   }
   throw corruptSegment(path, `${what}; the damage does not look like an interrupted write`);

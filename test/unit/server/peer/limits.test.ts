@@ -8,7 +8,7 @@ describe("The default limits and timeouts for peer connections", () => {
     assert.ok(peerLimits.bulkQueueBytesMax > peerLimits.frameBytesTarget);
   });
 
-  it("give a restarted member enough time to reconnect before it mistakes itself for a duplicate process", () => {
+  it("let a restarted member reconnect before it would report that another process is using its member id", () => {
     const { processSilenceMs, redialMsMax, duplicateReportMsMin, linkHeartbeatMs } = peerLimits;
     assert.ok(processSilenceMs > linkHeartbeatMs, "an idle connection must not count as silent");
     assert.ok(processSilenceMs + 2 * redialMsMax < duplicateReportMsMin);

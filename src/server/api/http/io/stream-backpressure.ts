@@ -9,9 +9,9 @@ import type { Clock, Timer } from "../../../../lib/clock.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
 
 /**
- * Interval between checks of how fast a client reads a streaming HTTP response. A client that reads less than
- * a tenth of its pending data in an interval is disconnected if the memory limit for unread responses is
- * reached, or if a response had to wait for memory during the interval.
+ * Interval between checks of how fast a client reads a streaming HTTP response. A client is too slow if it
+ * reads less than a tenth of its pending data in one interval. Such a client is disconnected only if the server
+ * has been short of memory for unread responses.
  */
 const CHECK_INTERVAL_MS = 10_000;
 
