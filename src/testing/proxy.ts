@@ -9,7 +9,7 @@ import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 const HOST = "127.0.0.1";
 
 /**
- * A callback that tells a test cluster's TCP proxy what to do with one connection: relay its data
+ * A callback that decides what a test cluster's TCP proxy does with one connection: relay its data
  * ("forward"), keep it open without relaying ("hold") or close it ("reset"). The proxy calls it repeatedly,
  * so a test can inject a fault into an open connection.
  */

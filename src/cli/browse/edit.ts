@@ -134,8 +134,8 @@ function storeCommand(key: string, file: string, expected: KeyValue | undefined)
 }
 
 /**
- * Runs the user's editor for `edit` and handles process signals, so that an interrupted `edit` can still tell
- * the user which temporary file holds their text.
+ * Runs the user's editor for `edit` and handles process signals, so that an interrupted `edit` can still
+ * report which temporary file holds their text.
  */
 class EditSignals {
   readonly stop = new AbortController();

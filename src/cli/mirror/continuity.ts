@@ -81,7 +81,7 @@ export class Continuity {
 
   /**
    * Looks for a change that the mirror saw earlier in the history of the source cluster. Returns true if it
-   * is there, and false if a compaction makes that impossible to tell. Throws if the history contradicts it.
+   * is there, and false if a compaction makes that impossible to check. Throws if the history contradicts it.
    */
   async #findInHistory(change: KeyValue): Promise<boolean> {
     const { key, modRevision, createRevision, version } = change;

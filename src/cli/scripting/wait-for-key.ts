@@ -42,7 +42,7 @@ export async function waitForKey(
   let kv: KeyValue | undefined;
   let isKnown = false;
   let failure: MetaStoreError | undefined;
-  // `follow` retries silently, so a separate read tells the user about a wrong address or a stopped cluster.
+  // `follow` retries silently, so a separate read reports a wrong address or a stopped cluster.
   client.kv.range(key, { keysOnly: true, signal }).catch((error: MetaStoreError) => {
     if (signal.aborted || isKnown || !["UNAVAILABLE", "DEADLINE_EXCEEDED"].includes(error.code)) return;
     failure = error;

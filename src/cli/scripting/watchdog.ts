@@ -71,7 +71,7 @@ export class Watchdog {
   }
 
   /**
-   * Tells the watchdog process when to terminate the user's command. A periodic message is dropped if the
+   * Sends the watchdog process the deadline for terminating the user's command. A periodic message is dropped if the
    * previous message is still being sent.
    */
   report(report: WatchdogReport, { isPeriodic = false } = {}): void {
@@ -83,7 +83,7 @@ export class Watchdog {
   }
 
   /**
-   * Tells the watchdog process to exit, after the user's command has ended. Returns true if it was the
+   * Requests that the watchdog process exit, after the user's command has ended. Returns true if it was the
    * watchdog that terminated the command.
    */
   async dismiss(): Promise<boolean> {
@@ -100,7 +100,7 @@ export class Watchdog {
 /**
  * The main function of the watchdog, a child process of `lock` and `elect`. If the CLI disconnects or lets
  * the deadline that it last sent pass, the watchdog terminates the user's command and returns true. It
- * returns false if the CLI tells it to exit, or disconnects before it has sent any deadline.
+ * returns false if the CLI requests its exit, or disconnects before it has sent any deadline.
  */
 export async function runWatchdog(): Promise<boolean> {
   let latest: WatchdogReport | undefined;

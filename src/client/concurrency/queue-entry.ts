@@ -178,7 +178,7 @@ export class QueueEntry {
   }
 
   /**
-   * Aborts the signal that tells the application that it has lost the lock or the leadership. The key is not
+   * Aborts the signal that reports the loss of the lock or the leadership. The key is not
    * deleted, so that the application has the rest of the lease's TTL to stop its work.
    */
   #lose(why: string, cause?: unknown): void {

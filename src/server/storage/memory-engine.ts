@@ -251,7 +251,7 @@ export class MemoryEngine implements Engine {
       commit: () => {
         assert(
           isPrepared,
-          "the memory storage engine was told to switch to a restored snapshot before it had finished preparing that snapshot",
+          "the memory storage engine cannot switch to a restored snapshot before it has finished preparing that snapshot",
         );
         this.#adopt(next);
       },

@@ -30,7 +30,7 @@ export function markAuthenticated(socket: Socket): void {
 
 /**
  * Wraps an HTTP listener so that each request counts toward the member's limit on open requests until its
- * response is closed. At the limit, the server either closes busier connections to free capacity or answers the
+ * response is closed. At the limit, the server either closes busier connections to free capacity or rejects the
  * new request with status 503.
  */
 export function withinStreamLimit(listener: RequestListener, limit: StreamLimit): RequestListener {

@@ -333,8 +333,7 @@ export class DiskEngine implements Engine {
       },
       prepare: () => next.flush(false),
       commit: () => {
-        if (isCommitted)
-          throw new Error("the storage engine was told twice to replace its contents with the same snapshot");
+        if (isCommitted) throw new Error("the storage engine cannot restore the same snapshot twice");
         isCommitted = true;
         this.#retired = Promise.all([this.#retired, this.#store.retire()]);
         this.#store = next;

@@ -181,7 +181,7 @@ export class KeyCounts {
     const bucket = this.#buckets[index] as Bucket;
     assert(
       bucket.start === start && bucket.changesDuringSplit !== undefined,
-      "the index of key counts per key range was told to finish splitting a range that is not being split",
+      "the index of key counts per key range cannot finish splitting a range that is not being split",
     );
     const parts: Bucket[] = [];
     const step = BUCKET_KEYS_MAX / 2;

@@ -362,7 +362,7 @@ async function mergeHistorical(
     }
     if (best === undefined || best.isTombstone) continue;
     waiting.push({ key, candidate: best });
-    // One key beyond the limit tells the caller that there are more.
+    // One key beyond the limit shows that more keys follow.
     if (++foundCount > limit && limit > 0) break;
     if (waiting.length < PAGE_KEYS) continue;
     if (!(await visitWaiting(point, waiting, isCountOnly, visit))) return;
