@@ -77,12 +77,15 @@ export abstract class BaseCommand extends Command {
     throw error;
   }
 
-  /** Returns the connection flags for the commands that a message suggests, if this command has connected. */
+  /**
+   * Returns the connection flags, such as `--endpoints`, to add to the commands that an error hint suggests.
+   * Undefined if there are none to add.
+   */
   protected flagsForHint(_error: unknown): ConnectionFlagValues | undefined {
     return undefined;
   }
 
-  /** Returns the message with flags that make the commands in it reach the same cluster as this command. */
+  /** Adds this command's connection flags, such as `--endpoints`, to the `metastore` commands that `text` suggests. */
   hintFor(text: string, error?: unknown): string {
     const flags = this.flagsForHint(error);
     return flags === undefined ? text : withConnectionFlags(text, flags, process.env);
@@ -181,7 +184,10 @@ export abstract class ConnectedCommand extends BaseCommand {
 
   #connected: Connected | undefined;
   #flags: ConnectionFlagValues | undefined;
-  /** If true, an error about a compacted revision names the oldest revision that can be read. */
+  /**
+   * Set by commands that read past revisions. If such a read fails because of a compaction, the error then
+   * names the oldest revision that is still available.
+   */
   protected readsPastRevisions = false;
 
   protected override flagsForHint(): ConnectionFlagValues | undefined {

@@ -168,11 +168,12 @@ export async function toConnectOptions(
 }
 
 /**
- * Builds the options for `connect()` from the name of a context or a comma-separated list of endpoints, for
- * commands that connect to two clusters. The TLS and user flags and their variables apply only to a list of
- * endpoints, and a context uses only its own credentials. The current context never applies.
+ * Builds the options for `connect()` for one side of a command that connects to two clusters, such as
+ * `mirror`. `cluster` is either the name of a context (saved connection settings), which supplies the TLS
+ * settings and credentials, or a comma-separated list of endpoints, for which flags and environment variables
+ * supply them.
  *
- * @throws UsageError if `cluster` is a single word that names no context. A host needs a port or a dot.
+ * @throws UsageError if `cluster` is a single word that names no context. A host name needs a port or a dot.
  */
 export async function toConnectOptionsFor(
   cluster: string,
@@ -186,7 +187,10 @@ export async function toConnectOptionsFor(
   return toConnectOptions(own, variables, readInput, unattended);
 }
 
-/** Returns the connection flags that select `cluster`, as {@link toConnectOptionsFor} interprets it. */
+/**
+ * Returns the connection flags for `cluster`, which is the name of a context (saved connection settings) or a
+ * list of endpoints.
+ */
 export async function flagsForCluster(
   cluster: string,
   flags: ConnectionFlagValues,

@@ -75,7 +75,7 @@ export interface AuthStatus {
 export class AuthClient {
   readonly #caller: UnaryCaller;
 
-  /** @internal */
+  /** @internal Creates the client for the Auth service. Applications use `client.auth` instead. */
   constructor(caller: UnaryCaller) {
     this.#caller = caller;
   }

@@ -43,7 +43,7 @@ export class MetaStoreClient extends Namespace {
   readonly #closed = createDeferred<void>();
   #closeTimer: NodeJS.Timeout | undefined;
 
-  /** @internal */
+  /** @internal Creates a client without connecting yet. Applications call `connect()` instead. */
   constructor(options: ConnectOptions) {
     const resolved = resolveOptions(options);
     const pool = new EndpointPool(parseEndpoints(options.endpoints!), resolved);

@@ -62,7 +62,7 @@ export interface MemberAddOptions extends CallOptions {
 export class ClusterClient {
   readonly #caller: UnaryCaller;
 
-  /** @internal */
+  /** @internal Creates the client for the Cluster service. Applications use `client.cluster` instead. */
   constructor(caller: UnaryCaller) {
     this.#caller = caller;
   }

@@ -1,6 +1,6 @@
 /**
- * The event emitter behind the client library's watchers and lease keep-alives. It isolates them from
- * exceptions in the application's listeners.
+ * The base class of the client library's event emitters, such as watchers. It isolates them from exceptions in the
+ * application's listeners.
  */
 
 import { EventEmitter } from "node:events";

@@ -47,7 +47,7 @@ export interface MetaStoreErrorFields {
   readonly grpc: number;
   /** The error text from the server or the transport. */
   readonly message: string;
-  /** The server's address as `host:port`. */
+  /** The server's address, such as `host:port`. It is empty if no server was involved. */
   readonly endpoint: string;
   /**
    * The effect of the call on the store.

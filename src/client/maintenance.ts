@@ -84,7 +84,7 @@ export interface HashKvResponse {
 /** Options of a call that is served by one specific member. */
 export interface MemberCallOptions extends CallOptions {
   /**
-   * The member to call, as an index into {@link MetaStoreClient.endpoints}. An index beyond the end throws an
+   * The member to call, as an index into {@link MetaStoreClient.endpoints}. An index beyond the end causes a
    * `RangeError`.
    *
    * @defaultValue The endpoint that the client currently uses
@@ -143,7 +143,7 @@ export class MaintenanceClient {
   readonly #authenticator: Authenticator;
   readonly #resolved: ResolvedOptions;
 
-  /** @internal */
+  /** @internal Creates the client for etcd's Maintenance service. Applications use `client.maintenance`. */
   constructor(
     caller: UnaryCaller,
     pool: EndpointPool,

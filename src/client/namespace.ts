@@ -1,4 +1,4 @@
-/** The high-level API of the client: everyday calls and coordination, all within one key prefix. */
+/** The main API of the client, such as `get`, `put`, `watch` and `lock`, applied to the keys under one prefix. */
 
 import { toUtf8 } from "../lib/bytes.ts";
 import type { LockOptions } from "./concurrency/acquire.ts";
@@ -54,7 +54,7 @@ export class Namespace {
   readonly kv: KvClient;
   readonly #scope: Scope;
 
-  /** @internal */
+  /** @internal Creates the API for the keys under one prefix. Applications use `client.namespace()`. */
   constructor(scope: Scope) {
     this.#scope = scope;
     this.kv = new KvClient(scope.parts.caller, scope.prefix);
@@ -101,7 +101,7 @@ export class Namespace {
 
   /**
    * Stores a value under a key, creating the key or replacing its value. Resolves once the write is durable on
-   * a majority of the members. Without `ttl` or `lease`, the key does not expire, even if it had a TTL before.
+   * a majority of the voting members. Without `ttl` or `lease`, the key does not expire, even if it had a TTL before.
    *
    * @param key - The key.
    * @param value - The value. The whole request must fit in the server's `--max-request-bytes` (default 1.5
@@ -157,8 +157,8 @@ export class Namespace {
    *
    * etcd's API limits a page by its number of keys, which the client chooses from the sizes seen so far. If large
    * values follow small ones, a page can therefore hold `pageSize` large values: 1 GB for 1,000 values of 1 MB. To
-   * bound a page, lower `pageSize` or set {@link ConnectOptions.responseBytesMax}. The listings of `follow` and
-   * `mirror` are paged in the same way, with up to 1,000 keys.
+   * bound a page, lower `pageSize` or set {@link ConnectOptions.responseBytesMax}. `follow()` and `mirror()`
+   * read their range in the same way, in pages of up to 1,000 keys.
    *
    * @param target - A range such as `prefix("jobs/")`, or a single key.
    * @param options - The revision, the page size, the timeout of each page, and cancellation.
@@ -213,7 +213,7 @@ export class Namespace {
 
   /**
    * Returns the oldest revision that can be read. With etcd, the time is undefined, and the user needs permission
-   * to read the whole namespace.
+   * to read the key `"\0"` in this namespace.
    *
    * @param options - Timeout and cancellation.
    * @returns The revision and its commit time.
@@ -337,9 +337,9 @@ export class Namespace {
   }
 
   /**
-   * Yields a `put` for each key in a range, then `synced`, and then each change. It waits out outages. If a
-   * compaction or a restore prevents it from resuming, it yields the difference from what it has reported, and
-   * `synced` again.
+   * Yields a `put` event for each existing key in a range, then a `synced` event, and then each later change. It
+   * keeps retrying during outages. If it cannot resume, as after a compaction, it rereads the range, yields what
+   * has changed, and yields `synced` again.
    *
    * @param target - A key, or a range such as `prefix("config/")`.
    * @param options - Cancellation.
@@ -417,7 +417,7 @@ export class Namespace {
   /**
    * Grants a lease and keeps it alive until it is revoked or lost.
    *
-   * @param options - The TTL and the safety margin of the lease's signal.
+   * @param options - The TTL, and how long before a possible expiry the lease is reported as lost.
    * @returns The lease.
    *
    * @example
@@ -433,10 +433,10 @@ export class Namespace {
   }
 
   /**
-   * Creates a session, whose keys exist while this process lives and are written again after a lost lease.
-   * Creating the session sends no request.
+   * Creates a session: a set of keys that share an automatically renewed lease. If the lease is lost, the session
+   * writes the keys again with a new one. Creating the session sends no request.
    *
-   * @param options - The TTL and the safety margin of the session's leases.
+   * @param options - The lease's TTL, and how long before a possible expiry the lease is treated as lost.
    * @returns The session.
    *
    * @example

@@ -1,4 +1,7 @@
-/** Gives the high-level features of the client, such as views and locks, access to one namespace. */
+/**
+ * Defines the internal object through which client features, such as locks, make KV, watch and lease calls under a
+ * key prefix.
+ */
 
 import { type ByteString, toUtf8 } from "../lib/bytes.ts";
 import { inContext } from "./errors.ts";
@@ -12,14 +15,21 @@ import type { WatchStream } from "./watch/watch-stream.ts";
 import type { Watcher, WatchOptions } from "./watch/watcher.ts";
 
 /**
- * The objects that all namespaces of one client share.
+ * The internal objects that a client shares among all of its key prefixes, such as its RPC senders and its watch
+ * stream.
  *
- * @internal The published declarations must omit these types, because they refer to grpc-js, which is bundled.
+ * @internal Left out of the published type declarations, because it refers to grpc-js types.
  */
 export interface ClientParts {
-  /** Sends the application's own calls. It rejects new calls once the client has begun to close. */
+  /**
+   * Sends the RPCs that the application makes directly, such as `kv.put()`. It rejects new RPCs once the client
+   * has begun to close.
+   */
   readonly caller: UnaryCaller;
-  /** Sends the calls of high-level operations, which must be able to finish during a graceful close. */
+  /**
+   * Sends the RPCs of operations that take several steps, such as releasing a lock. It still accepts RPCs while
+   * the client is closing, so that those operations can finish.
+   */
   readonly innerCaller: UnaryCaller;
   readonly innerLeases: LeaseClient;
   readonly watchStream: WatchStream;
@@ -29,9 +39,12 @@ export interface ClientParts {
   readonly timeoutMs: number;
 }
 
-/** The KV, watch and lease calls of one namespace. During a graceful close, the KV and lease calls keep working. */
+/**
+ * Makes KV, watch and lease calls under one key prefix, for client features such as locks. Its KV and lease calls
+ * keep working while the client is closing, so that operations in progress can finish.
+ */
 export class Scope {
-  /** @internal */
+  /** @internal The client's shared internals, such as its RPC senders and its watch stream. */
   readonly parts: ClientParts;
   readonly prefix: KeyPrefix;
   readonly kv: KvClient;
@@ -39,7 +52,7 @@ export class Scope {
   /** A signal that is aborted when the client begins to close. Its reason is a MetaStoreError. */
   readonly closing: AbortSignal;
 
-  /** @internal */
+  /** @internal Creates an object that makes KV and watch calls under `prefix`, using the client's connections. */
   constructor(parts: ClientParts, prefix: ByteString) {
     this.parts = parts;
     this.prefix = new KeyPrefix(prefix);
@@ -52,14 +65,14 @@ export class Scope {
     return this.parts.watchStream.watch(target, options, this.prefix);
   }
 
-  /** Returns the scope of a namespace inside this one. */
+  /** Returns an object that makes the same calls under a longer key prefix: the current prefix followed by `prefix`. */
   within(prefix: Bytes): Scope {
     return new Scope(this.parts, (this.prefix.bytes + toByteString(prefix)) as ByteString);
   }
 
   /**
-   * Returns a scope for the same namespace whose watches use a separate gRPC stream. The caller must cancel
-   * those watches when `closing` is aborted.
+   * Returns a copy of this object whose watches use a separate gRPC stream. Closing the client does not end those
+   * watches, so the caller must cancel them.
    */
   withOwnWatchStream(): Scope {
     return new Scope({ ...this.parts, watchStream: this.parts.createWatchStream() }, this.prefix.bytes);

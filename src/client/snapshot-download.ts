@@ -49,7 +49,7 @@ export class SnapshotDownload implements AsyncIterable<Buffer> {
   #endpoint: string;
   #metadata = new Metadata();
 
-  /** @internal */
+  /** @internal Prepares the download of a backup. Nothing is sent until it is iterated. */
   constructor(options: SnapshotDownloadOptions) {
     this.#options = options;
     this.#endpoint = (options.connection ?? options.pool.current()).endpoint.name;

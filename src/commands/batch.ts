@@ -18,7 +18,7 @@ export default class Batch extends BaseCommand {
   static override description =
     `Each line is a command without the leading \`metastore\`, and prints its usual output. Words are separated by spaces and can be quoted. Double quotes support the escapes \\n, \\t, \\" and \\\\. Empty lines and lines that start with # are ignored.
 
-The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going (exit code 2). Set the servers for all commands with --context or METASTORE_ENDPOINTS, and their output format with --output.`;
+The batch stops at the first command that fails and exits with that command's exit code. A line with a usage error, or one that tries to read stdin, stops the batch even with --keep-going. Set the servers for all commands with --context or METASTORE_ENDPOINTS, and their output format with --output.`;
   static override examples = [
     "printf 'put a 1\\nput b 2\\n' | <%= config.bin %> <%= command.id %>",
     "<%= config.bin %> <%= command.id %> --keep-going < commands.txt",
@@ -62,10 +62,7 @@ The batch stops at the first command that fails and exits with that command's ex
     if (firstFailure !== 0) throw new ExitWith(firstFailure);
   }
 
-  /**
-   * Waits for the batch's current command to finish. After a signal, that command stops and cleans up by
-   * itself.
-   */
+  /** Stops the batch, for example on Ctrl-C, and waits for the command that is running to finish. */
   protected override async dispose(): Promise<void> {
     this.#isOver = true;
     await this.#line;

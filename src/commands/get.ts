@@ -22,7 +22,10 @@ import { UsageError } from "../lib/errors.ts";
 const sortKeys = ["key", "version", "create", "mod", "value"] as const;
 type SortKey = (typeof sortKeys)[number];
 
-/** Loads the code for past states on demand, so that an ordinary read starts faster. */
+/**
+ * Imports the helpers for `--at` and for compaction errors on demand, so that an ordinary `metastore get` starts
+ * faster.
+ */
 const loadPoints = () => import("../cli/history/points.ts");
 
 export default class Get extends ConnectedCommand {

@@ -48,8 +48,8 @@ export function clientFlags(peerUrls: readonly string[], others: readonly Member
 }
 
 /**
- * Returns the client URL flags for the member at `index` of several that start together. Members on the same
- * host get different ports.
+ * Returns the `metastore serve` flags that set the client URL of one member (`index`) of a new cluster. Members on the
+ * same host get different ports.
  */
 export function clientFlagsAmong(members: readonly Pick<MemberUrls, "peerUrls">[], index: number): string[] {
   const urls: MemberUrls[] = members.map(({ peerUrls }) => ({ peerUrls, clientUrls: [] }));

@@ -59,8 +59,8 @@ export const limits = {
    */
   leaseRemainingSecondsMin: 5,
   /**
-   * Maximum number of leases that one Raft command can switch between two modes: expiry time replicated to
-   * all members, and expiry time known only to the leader.
+   * Maximum number of leases whose expiry tracking one Raft command may change. The leader replicates a lease's expiry
+   * time when its client stops renewing it, and goes back to tracking the time in its own memory when renewals resume.
    */
   leasesPerCommandMax: 5_000,
   /** Maximum number of expired leases that the leader revokes each time it checks for them. */
@@ -105,9 +105,9 @@ export const limits = {
    */
   proposalBytesInFlightMax: 268_435_456,
   /**
-   * When the Raft log in memory exceeds this many bytes, applied entries are dropped from memory, unless a
-   * follower needs them after receiving a snapshot. After this much log, a snapshot also no longer waits for
-   * a minimum number of entries. The limit is lower on a member with little memory.
+   * Maximum size of the Raft log in memory, in bytes. Beyond it, applied entries are dropped from memory, unless a
+   * follower that is receiving a snapshot will need them. Writing this much log also counts as reaching
+   * --snapshot-count. The limit is lower on a member with little memory.
    */
   appliedLogBytesMax: 134_217_728,
   /**
@@ -143,9 +143,9 @@ export const limits = {
   /** Maximum number of backups that one member streams concurrently. */
   backupsMax: 8,
   /**
-   * Total time that a backup waits for a slow client, in milliseconds, before the rest of it is written to a
-   * temporary file. Compaction cannot free anything while a backup reads the store. If the file cannot be
-   * created, the backup keeps waiting.
+   * How long a backup may wait for a slow client in total, in milliseconds. After that, the server writes the rest of
+   * the backup to a temporary file and streams it from there, because a backup that is still reading the store keeps
+   * compaction from freeing space. If the file cannot be created, the backup keeps waiting.
    */
   backupHoldMsMax: 1_000,
   /**
@@ -199,9 +199,9 @@ export const limits = {
   /** Maximum number of concurrent non-gRPC requests on one HTTP/2 connection. */
   http2PlainRequestsMax: 100,
   /**
-   * How long the server waits for a client to finish sending a non-gRPC HTTP/2 request before it ends the
-   * response, in milliseconds. While it waits, the server can still reset the stream if the request proves
-   * malformed. The wait is limited because some clients finish their request only after the response.
+   * How long the server delays ending a non-gRPC HTTP/2 response while the client is still sending its request, in
+   * milliseconds. The delay lets the server still report a malformed request by resetting the stream. It is limited
+   * because some clients finish their request only after the response has ended.
    */
   http2ResponseHoldMsMax: 250,
   /**
@@ -237,9 +237,8 @@ export const limits = {
    */
   decompressedRequestBytesMax: 33_554_432,
   /**
-   * Memory that clients' reads may reserve for loading data from disk, in bytes. Further reads wait. The
-   * limit applies separately to single-key reads and to all other reads. Very large reads are exempt, but run
-   * one at a time.
+   * Maximum memory for data that client reads are loading from disk, in bytes. Further reads wait. Single-key reads and
+   * range reads each have a budget of this size. Very large reads are not counted; they run one at a time instead.
    */
   loadedResponseBytesMax: 134_217_728,
   /**
@@ -279,8 +278,8 @@ export const limits = {
    */
   clientVersionsMax: 32,
   /**
-   * Encoding overhead of a write through the plain HTTP API, in bytes. The value, the keys and this overhead
-   * together must fit in --max-request-bytes.
+   * Bytes that are added to the size of the keys and the value when a write through the HTTP key API is checked against
+   * --max-request-bytes. They allow for the encoding of the request.
    */
   httpWriteOverheadBytes: 128,
   /**
@@ -327,8 +326,9 @@ export const limits = {
   /** Maximum number of revisions whose commit times one request may ask for. The client splits longer lists. */
   commitTimesPerRequestMax: 10_000,
   /**
-   * Maximum number of rows in the table of commit times, which has one row for each second with a write. Beyond
-   * it, the oldest times are forgotten. A row takes 24 bytes of memory. A change needs a new cluster version.
+   * Maximum number of entries in the index that maps revisions to their commit times. The index has one entry of 24
+   * bytes for each second with a write, and drops the oldest when it is full. All members must use the same limit, so
+   * changing it requires a new cluster version.
    */
   commitTimeRowsMax: 250_000,
 } as const;

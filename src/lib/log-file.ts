@@ -40,7 +40,9 @@ export class LogFile {
   #fd: number | undefined;
   #pending: Buffer[] = [];
   #pendingBytes = 0;
-  /** Progress of a partial write: how many bytes of the oldest buffered log line are already in the file. */
+  /**
+   * How many bytes of the oldest buffered log line are already in the file. It is nonzero only after a partial write.
+   */
   #writtenBytes = 0;
   #retry: Timer | undefined;
 

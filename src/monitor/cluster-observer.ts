@@ -89,8 +89,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Returns the client and the address with which a member of the latest sample was polled, or undefined if the
-   * member has no usable address. The client is closed with the observer.
+   * Returns the client and the address that are used to poll a member, or undefined if the member has no usable
+   * address. The caller need not close the client; `close()` on this object does that.
    */
   connectionTo({ endpoint }: MemberSample): { client: MetaStoreClient; address: Endpoint } | undefined {
     const poller = this.#pollers().find(({ endpoints }) => endpoints[0]?.name === endpoint);
@@ -154,8 +154,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Starts tracking listed members that are not polled yet and have a usable client URL, and stops tracking
-   * removed ones. Returns the objects that will poll the new members for their status.
+   * Brings the set of polled members in line with the cluster's member list. Closes the status pollers of removed
+   * members, creates pollers for new members that have a usable client URL, and returns the new pollers.
    */
   #discover(results: PollResults): MemberPoller[] {
     const fresh: MemberPoller[] = [];
@@ -181,8 +181,8 @@ export class ClusterObserver {
   }
 
   /**
-   * Returns whether the endpoint that `poller` queries for status belongs to `member`. Compares member ids if
-   * the endpoint has ever responded, and addresses otherwise.
+   * Returns whether a polled endpoint is an address of the given cluster member. Compares member ids if the endpoint
+   * has ever responded, and addresses otherwise.
    */
   #belongsTo(poller: MemberPoller, member: Member, results: PollResults): boolean {
     const respondingId = results.get(poller)?.memberId ?? poller.memberId;

@@ -17,8 +17,8 @@ export interface PollResult {
   readonly status: MemberStatus | undefined;
   readonly failure: string | undefined;
   /**
-   * True if the member is considered late rather than unreachable: its status request timed out, but the
-   * grace period for silent members has not ended yet.
+   * True if the member's status request timed out, but the member has not been silent long enough to count as
+   * unreachable.
    */
   readonly isLate: boolean;
   readonly responseMs: number | undefined;
@@ -31,8 +31,8 @@ export interface PollResult {
  */
 const metricsIntervalMsMin = 900;
 /**
- * Time to wait before retrying a failed request for a member's /metrics. The wait is dropped if a status
- * request to that member fails too.
+ * Time to wait before retrying a failed request for a member's /metrics. If the member becomes unreachable and then
+ * responds again, the request is retried without waiting.
  */
 const metricsRetryMs = 10_000;
 /** Interval between requests for the list of leases, which can be long. */
@@ -43,13 +43,13 @@ export interface PollTimeouts {
   /** How long one poll waits for the member's response before it returns without it. */
   readonly sampleWaitMs: number;
   /**
-   * Timeout of a status request to a member. A cached status response also expires after this time. Must be
-   * at least `sampleWaitMs`, the time that one poll waits for a response.
+   * Timeout of a status request to a member. It is also the maximum age of a previous response that is reused while a
+   * request is in flight. It must not be shorter than `sampleWaitMs`.
    */
   readonly timeoutMs: number;
   /**
-   * Grace period for a member whose status requests time out. The member's state is "late" until it has not
-   * responded for this long, and "unreachable" afterwards. Default: 0.
+   * How long a member's status requests may keep timing out before the dashboard shows it as unreachable. Until then,
+   * it is shown as slow to respond. Default: 0.
    */
   readonly graceMs?: number;
 }
@@ -106,8 +106,8 @@ export class MemberPoller {
   }
 
   /**
-   * Returns the member's previous status, for use while a new request is still in flight. Returns a failure
-   * if that status is too old.
+   * Returns the result of the member's last successful status request, for use while a new request is still in flight.
+   * Returns a failure if the last request failed or its response is older than `timeoutMs`.
    */
   #previousResult(timeoutMs: number): PollResult {
     const silentMs = performance.now() - this.#respondedAtMs;
@@ -179,8 +179,8 @@ export class MemberPoller {
   }
 
   /**
-   * Returns the length of the last lease list, and requests a new list in the background if one is due. This is
-   * for etcd, which has no metric for the number of leases.
+   * Returns the number of leases on a server that has no metric for it, such as etcd. The number comes from the most
+   * recent LeaseLeases response, which is refreshed in the background at most every ten seconds.
    */
   #listedLeases(timeoutMs: number): number | undefined {
     if (performance.now() < this.#leasesDueMs) return this.#leases;

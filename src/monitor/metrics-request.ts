@@ -15,7 +15,7 @@ const responseSizeBytesMax = 16 * 1024 * 1024;
 
 interface Page {
   readonly body: string;
-  /** The Date header. */
+  /** The value of the HTTP response's Date header. */
   readonly date: string | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Limits how long the cluster monitor waits for a member's response. A stall of the monitor's own process
- * uses up only part of the timeout, so that healthy members do not look unresponsive.
+ * A timeout for the cluster monitor's requests. If the monitor's own process freezes for a while, most of that time is
+ * not counted, so that healthy members do not look unresponsive.
  */
 
 const steps = 4;

@@ -52,7 +52,10 @@ export interface RunningServer {
    * the process should exit.
    */
   readonly fatal: Promise<Error>;
-  /** Waits briefly for in-flight requests, closes everything and unlocks the data directory. */
+  /**
+   * Shuts down gracefully: transfers leadership if this member is the leader, waits briefly for in-flight
+   * requests, closes everything and unlocks the data directory.
+   */
   close(): Promise<void>;
   /** Closes everything like `close`, but neither transfers leadership nor waits for in-flight requests. */
   kill(): Promise<void>;
@@ -105,7 +108,10 @@ export async function startServer(
   }
 }
 
-/** The components that have been started so far, in startup order. */
+/**
+ * The components of a starting or running member, such as its storage, network and listeners. They are
+ * collected here so that shutdown can close them.
+ */
 interface Components {
   readonly log: ServerLog;
   readonly metrics: ServerMetrics;
@@ -230,7 +236,7 @@ async function closeGracefully(parts: Components): Promise<void> {
   log.close();
 }
 
-/** Closes the client connections and stops the node at the same moment, then closes all components. */
+/** Shuts the member down immediately, without transferring leadership or waiting for in-flight requests. */
 async function closeAbruptly(parts: Components): Promise<void> {
   const { log, node, versions, listeners, backgroundTasks } = parts;
   await Promise.all([listeners?.close(0), node?.stop(), backgroundTasks?.stop(), versions?.stop()]);

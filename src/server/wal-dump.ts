@@ -123,7 +123,9 @@ export async function dumpWal(fs: Fs, path: string, walDir?: string): Promise<Wa
  * entries that created them may no longer be in the WAL.
  */
 class SkipRecorder extends StateMachine {
-  /** Why each skipped command was skipped, by log index. */
+  /**
+   * Maps the log index of each command that the state machine skipped to the reason, such as being a duplicate.
+   */
   readonly skipped = new Map<number, DumpedEntry["skipped"]>();
 
   constructor() {

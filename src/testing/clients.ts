@@ -2,7 +2,7 @@
 
 import { type ConnectOptions, connect, type MetaStoreClient } from "../index.ts";
 
-/** The clients that one cluster or server has created. */
+/** The clients that were created with the `connect` method of one test cluster or embedded server. */
 export class Clients {
   readonly #endpoints: readonly string[];
   /** The clients that are still open. Undefined once `destroy` has been called. */

@@ -28,7 +28,10 @@ const SKIP_MS_MAX = 1e13;
  */
 const defaultFlags = { "heartbeat-interval": 20, "election-timeout": 200, "bcrypt-cost": 4 };
 
-/** The flags that determine a member's identity, addresses and files. */
+/**
+ * The server flags that a test must not pass, because the test cluster controls each member's identity,
+ * addresses and files.
+ */
 const reservedFlags = [
   ...["name", "id", "data-dir", "config-file", "log-outputs", "cluster", "join", "initial-cluster"],
   ...["grpc-addr", "listen-client-urls", "advertise-client-urls"],
@@ -200,7 +203,7 @@ class Cluster implements TestCluster {
     return 2 * missing.length < voters.length;
   }
 
-  /** The nodes of the members that serve clients and can reach the others. */
+  /** The server internals (`node`) of each test member that has started and is not paused or isolated. */
   get #nodes(): Node[] {
     return this.members.flatMap(({ isReachable, server }) => (isReachable && server ? [server.node] : []));
   }

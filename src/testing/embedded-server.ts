@@ -12,7 +12,10 @@ const rules = {
   signal: ["an AbortSignal", (value) => value instanceof AbortSignal],
 } satisfies Record<string, Rule>;
 
-/** The flags that give a member a peer address. Without them, it listens for peers on a free port. */
+/**
+ * The server flags that set a member's peer address. If none is given, an embedded server listens for peers on
+ * a free port.
+ */
 const peerFlags = ["listen-peer-urls", "initial-advertise-peer-urls", "initial-cluster", "cluster"];
 
 /**

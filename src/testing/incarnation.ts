@@ -26,7 +26,7 @@ export class Incarnation {
   readonly clock: MemberClock;
   /** Resolves when the member serves clients. Rejects if the start fails or `stop` cancels it. */
   readonly ready: Promise<RunningServer>;
-  /** Resolves at the first fatal error. The owner must then call `stop`. */
+  /** Resolves with the member's first fatal error. The member does not stop by itself, so call `stop` then. */
   readonly fatal: Promise<Error>;
   readonly #starting = new AbortController();
   #stopping: Promise<void> | undefined;
@@ -86,8 +86,8 @@ function configOf(flags: IncarnationOptions["flags"]): ReturnType<typeof loadCon
 }
 
 /**
- * Converts an error of the server for the caller. The server's bundle has its own copy of `UsageError`, which
- * is replaced by the class that `metastore-kv` exports.
+ * Prepares an error from the in-process server for the application. The server is bundled separately and has
+ * its own `UsageError` class, so such errors are recreated with the exported class to make `instanceof` work.
  */
 function publicError(error: unknown): Error {
   if (!isError(error)) return new Error(String(error));

@@ -14,7 +14,7 @@ import type { TestMember } from "./types.ts";
 const SEGMENT_BYTES = 256 * 1024;
 const SENDER_PATTERN = new RegExp(`^${FROM_HEADER}: ([0-9a-f]+)\r$`, "im");
 
-/** What a member needs from its cluster. */
+/** The data and callbacks that a test cluster provides to each of its members. */
 export interface MemberHost {
   readonly members: readonly Member[];
   readonly log: IncarnationOptions["log"];
@@ -40,8 +40,8 @@ export class Member implements TestMember {
   /** Settles when this member's previous server has stopped, so that a new one can use the data directory. */
   #stopped: Promise<void> = Promise.resolve();
   /**
-   * Number of times that a test has killed this member. A restart is abandoned if the member is killed again
-   * before the restart begins.
+   * Number of calls to kill(), including those made by restart(). A restart compares it to detect that the
+   * member was killed again while its old server was stopping.
    */
   #kills = 0;
   #isIsolated = false;
@@ -51,12 +51,12 @@ export class Member implements TestMember {
     this.#host = host;
   }
 
-  /** Whether the member is running or starting, and can exchange messages with the others. */
+  /** True unless this test member is stopped, paused or isolated from the other members. */
   get isReachable(): boolean {
     return this.isActive && !(this.#isIsolated && this.#host.members.length > 1);
   }
 
-  /** Whether the member is running or starting, and not paused. */
+  /** True unless this test member is stopped or paused. A member that is still starting counts as active. */
   get isActive(): boolean {
     return this.#incarnation !== undefined && !this.#isPaused;
   }
@@ -160,9 +160,9 @@ export class Member implements TestMember {
   }
 
   /**
-   * Returns the callback that decides whether a connection to this member's peer port is relayed, stalled or
-   * closed. `head` is the start of the connection's HTTP request. Isolating a member stalls only requests
-   * that name their sender, as Raft traffic does. The queries of a starting member still pass.
+   * Returns the callback that decides whether a connection to this test member's peer port is relayed, stalled
+   * or closed. `head` holds the first bytes of the HTTP request, whose headers identify the sending member in
+   * Raft traffic. Other peer requests are relayed even while this member is isolated.
    */
   #routeFrom(head: Buffer): Route {
     const senderId = SENDER_PATTERN.exec(head.toString("latin1"))?.[1];

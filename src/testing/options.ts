@@ -2,7 +2,9 @@
 
 import { inspect } from "node:util";
 
-/** The description of a valid value, for error messages, and a predicate that accepts such values. */
+/**
+ * A validation rule for an argument: a phrase for error messages, such as "a function", and the check itself.
+ */
 export type Rule = readonly [description: string, matches: (value: unknown) => boolean];
 
 const isObject = (value: unknown): value is object => typeof value === "object" && value !== null;
@@ -38,7 +40,10 @@ export function checkArgument(
   if (!matches(value)) throw new TypeError(`${call}: ${name} must be ${description}, not ${inspect(value)}`);
 }
 
-/** Throws TypeError if an option is unknown or invalid. `ownRules` adds to the rules for `MemberOptions`. */
+/**
+ * Throws TypeError if `options` has an unknown option or an invalid value. The options `flags`, `log` and
+ * `onFatal` are always allowed, and `ownRules` describes the others.
+ */
 export function checkOptions(call: string, options: object, ownRules: Record<string, Rule>): void {
   checkArgument(call, "the options", options, ["an object", isObject]);
   const rules = new Map(Object.entries({ ...ownRules, ...memberRules }));

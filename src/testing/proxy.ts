@@ -41,7 +41,7 @@ export class TcpProxy {
     this.#routeFor = routeFor;
   }
 
-  /** Opens the port and returns its address as HOST:PORT. */
+  /** Starts the proxy on a free local port and returns its address as HOST:PORT. */
   async listen(): Promise<string> {
     await once(this.#server.listen(0, HOST), "listening");
     // A failure to accept a connection concerns only that connection's client.

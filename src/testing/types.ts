@@ -39,7 +39,10 @@ export interface ServerOptions extends MemberOptions {
    * or with TLS, set the flag `listen-client-urls` instead.
    */
   readonly port?: number | undefined;
-  /** Cancels the start, which otherwise waits for a quorum indefinitely. It has no effect afterwards. */
+  /**
+   * Aborts {@link startServer}, which otherwise waits indefinitely for a quorum. It has no effect once the
+   * server has started.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -131,7 +134,9 @@ export interface TestMember {
    * can still reach the member. The isolation outlasts a restart.
    */
   isolate(): Promise<void>;
-  /** Ends the isolation. The member then catches up in the background. */
+  /**
+   * Reconnects the member to the others after {@link TestMember.isolate}. It then catches up in the background.
+   */
   heal(): Promise<void>;
 }
 

@@ -6,7 +6,7 @@
 
 import type { X509Certificate } from "node:crypto";
 
-/** A DER value. */
+/** One ASN.1 element of a DER-encoded certificate: its tag and its content bytes. */
 interface Element {
   readonly tag: number;
   readonly content: Buffer;
@@ -14,14 +14,20 @@ interface Element {
 
 /** The extensions of a certificate. A field is undefined if the certificate does not have it. */
 export interface Extensions {
-  /** The first eight bits of keyUsage, with digitalSignature as 0x80. */
+  /** The first byte of the certificate's keyUsage bit field. For example, bit 0x80 is digitalSignature. */
   readonly keyUsage: number | undefined;
-  /** The bits of the Netscape certificate type, with the SSL client as 0x80. */
+  /**
+   * The bit field of the certificate's legacy Netscape certificate type extension. Bit 0x80 allows use as a TLS
+   * client, and 0x40 as a TLS server.
+   */
   readonly nsCertType: number | undefined;
-  /** The subjectKeyIdentifier. Key ids and the serial number are in upper-case hexadecimal. */
+  /** The certificate's subjectKeyIdentifier extension, in upper-case hexadecimal. */
   readonly subjectKeyId: string | undefined;
   readonly authorityKeyId: string | undefined;
-  /** The serial number of the CA certificate that authorityKeyIdentifier names. */
+  /**
+   * The serial number of the issuing CA's certificate, as given in this certificate's authorityKeyIdentifier
+   * extension.
+   */
   readonly authoritySerial: string | undefined;
 }
 

@@ -18,12 +18,16 @@ export interface CertificateRequest {
   readonly endWallMs: number;
   /** If true, creates a CA certificate, which can sign other certificates. */
   readonly isCa?: boolean;
-  /** The CA that signs the certificate. If undefined, the certificate is self-signed. */
+  /**
+   * The certificate and private key of the CA that signs the new certificate. If undefined, the new certificate
+   * is self-signed.
+   */
   readonly issuer?: CertifiedKey;
 }
 
 /**
- * Creates an ECDSA P-256 key and its certificate. The certificate is valid for both servers and clients, because a member is both.
+ * Creates an ECDSA P-256 key and its certificate. Unless it is a CA certificate, it is valid for both server
+ * and client authentication, because a member needs both.
  *
  * @throws Error if the CA's key is neither RSA nor ECDSA.
  */

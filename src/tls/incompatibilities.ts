@@ -14,17 +14,23 @@ type Role = "client" | "server";
 /** Maximum number of presented CA certificates to examine. It limits the signature checks for an untrusted client. */
 const INTERMEDIATES_MAX = 3;
 const ANY_USAGE_OID = "2.5.29.37.0";
-/** For each role: its extended key usage, and the bits of keyUsage and nsCertType of which OpenSSL needs one. */
+/**
+ * What OpenSSL requires of a client certificate and of a server certificate. `oid` is the required extended key
+ * usage. `keyUsage` and `nsCertType` are bit masks: if the certificate has such an extension, at least one of
+ * the bits must be set.
+ */
 const requirements = {
   client: { oid: "1.3.6.1.5.5.7.3.2", keyUsage: 0x88, nsCertType: 0x80 },
   server: { oid: "1.3.6.1.5.5.7.3.1", keyUsage: 0xa8, nsCertType: 0x40 },
 };
 
 /**
- * Returns a sentence for each known property of a certificate that etcd accepts and OpenSSL rejects.
+ * Returns a description of each known reason why OpenSSL would reject this certificate although etcd accepts
+ * it.
  *
- * @param cas - Certificates among which to look for the issuer.
- * @param roles - The uses to check. A use that etcd does not allow either is ignored.
+ * @param cas - CA certificates, among which the certificate's issuer is looked up.
+ * @param roles - Whether to check the certificate for use by a client, a server or both. A role for which etcd
+ *   would also reject the certificate is skipped.
  */
 export function incompatibilitiesOf(
   certificate: X509Certificate,

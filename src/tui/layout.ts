@@ -1,6 +1,6 @@
 /** Divides the terminal's rows among the dashboard's panels. */
 
-/** The number of rows for each panel. A panel with no rows is hidden. */
+/** The size of the terminal and the height of each dashboard panel, in rows. A panel of height 0 is hidden. */
 export interface Layout {
   readonly kind: "full" | "compact";
   readonly columns: number;
@@ -8,7 +8,10 @@ export interface Layout {
   readonly memberRows: number;
   readonly chartRows: number;
   readonly spaceRows: number;
-  /** Rows for the per-member charts, which are shown only on tall terminals. */
+  /**
+   * Number of terminal rows for the charts of each member's lag and response time. It is 0 unless the terminal
+   * is tall.
+   */
   readonly memberChartRows: number;
   readonly eventRows: number;
 }

@@ -11,7 +11,7 @@ export interface KeyPress {
   readonly escape: boolean;
   readonly backspace: boolean;
   readonly ctrl: boolean;
-  /** The name of a special key that has no flag. */
+  /** The name of the pressed key if it is a navigation key that has no boolean field of its own. */
   readonly name?: "left" | "right" | "pageUp" | "pageDown" | "home" | "end" | "tab" | undefined;
 }
 
@@ -79,7 +79,8 @@ export function selectedMember(state: ScreenState, model: ClusterModel | undefin
 
 /**
  * Computes the dashboard's next state for a key press. Any action that the key triggers, such as quitting, is
- * returned for the caller to perform. A dialog that does not fit the terminal accepts only Esc.
+ * returned for the caller to perform. A dialog that does not fit the terminal can be cancelled but not
+ * confirmed.
  */
 export function press(
   state: ScreenState,

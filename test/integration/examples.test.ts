@@ -59,7 +59,7 @@ class Program {
   }
 }
 
-describe("the examples", function () {
+describe("The example programs", function () {
   this.timeout(120_000);
   let cluster: TestCluster;
   let client: MetaStoreClient;
@@ -84,14 +84,14 @@ describe("the examples", function () {
     return program;
   }
 
-  it("include a service of at most 15 lines whose test passes", async () => {
+  it("include a service of at most 15 lines, and a test for it that passes", async () => {
     assert.ok(read("service.ts").trimEnd().split("\n").length <= 15);
     const test = start("service.test.ts");
     await test.exits();
     assert.match(test.output, /^. pass 1$/m);
   });
 
-  it("discover instances that start, lose their lease, stop and crash", async () => {
+  it("service-discovery.ts notices instances that start, lose their lease, stop and crash", async () => {
     const startInstance = (name: string) => start("service-discovery.ts", name, `http://${name}`);
     const [a, b, c] = [startInstance("a"), startInstance("b"), startInstance("c")];
     for (const [name, instance] of Object.entries({ a, b, c })) await instance.prints(`${name} is at`);
@@ -110,7 +110,7 @@ describe("the examples", function () {
     await b.prints("c is gone");
   });
 
-  it("pass the job on when the leader loses its lease, and again when the next leader stops", async () => {
+  it("leader-job.ts moves its job to another process when the leader loses its lease or stops", async () => {
     const a = start("leader-job.ts", "a");
     await a.prints("a wrote the report");
     const b = start("leader-job.ts", "b");
@@ -129,7 +129,7 @@ describe("the examples", function () {
     assert.equal(await client.election("reporter").leader(), undefined);
   });
 
-  it("apply valid feature flags and report invalid ones", async () => {
+  it("feature-flags.ts applies valid feature flags and reports invalid ones", async () => {
     const flags = start("feature-flags.ts");
     await flags.prints("on for: no users\n");
     await client.put("flags/dark-mode", '{"percent": 100}');
@@ -143,7 +143,7 @@ describe("the examples", function () {
     await flags.exits("SIGINT");
   });
 
-  it("fence the former holder of a lock, with the output in the README", async () => {
+  it("fenced-lock.ts prints the output shown in the README, in which a former lock holder's write is rejected", async () => {
     const program = start("fenced-lock.ts");
     await program.exits();
     assert.equal(program.output, /^```text\n(.*?)^```/ms.exec(read("README.md"))?.[1]);

@@ -58,7 +58,7 @@ describe("metastore-kv/testing in the built package", function () {
     console.log(client instanceof MetaStoreClient, version.status, locked instanceof UsageError);
     await Promise.all([cluster.close(), server.close()]);`;
 
-  it("shares its classes with the client library when it is imported", async () => {
+  it("exports clients and errors that are instances of the main entry point's classes when it is imported", async () => {
     const imports = `import { MetaStoreClient, UsageError } from "metastore-kv";
       import { startCluster, startServer } from "metastore-kv/testing";`;
     assert.equal(await node(["--input-type=module", "--eval"], imports + use), "true 200 true\n");

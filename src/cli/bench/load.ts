@@ -3,7 +3,7 @@
 import { createHistogram, type Histogram } from "node:perf_hooks";
 import { setImmediate as nextLoopIteration, setTimeout as sleep } from "node:timers/promises";
 
-/** Maximum number of distinct error messages. Errors with further messages are counted together. */
+/** Maximum number of distinct error messages that `bench` counts separately. The rest are counted as "other errors". */
 const MESSAGES_MAX = 20;
 /**
  * While a `bench` client waits to send its next rate-limited request, it checks this often whether the

@@ -139,7 +139,10 @@ function storeCommand(key: string, file: string, expected: KeyValue | undefined)
  */
 class EditSignals {
   readonly stop = new AbortController();
-  /** The exit code for the signal that stopped the edit, if any. */
+  /**
+   * The exit code for the signal that interrupted `metastore edit`, such as 143 for SIGTERM. Undefined if
+   * there was none.
+   */
   exitCode: ExitCode | undefined;
   #editor: ChildProcess | undefined;
 

@@ -7,8 +7,8 @@ import { toJsonField } from "../output/escape.ts";
 import type { JsonRecord } from "../output/json-records.ts";
 
 /**
- * Smallest number of keys that `ls` and `tree` request per page. It applies to the first page, and after a
- * page whose keys were all shown as one directory-like prefix.
+ * Number of keys that `ls` and `tree` request in their first page, and the minimum for later pages. It is
+ * small because a page may consist of nested keys that are not shown.
  */
 const PAGE_KEYS_MIN = 32;
 const PAGE_KEYS_MAX = 1_000;

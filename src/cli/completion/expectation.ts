@@ -28,7 +28,7 @@ export interface Expectation {
   readonly source?: "keys" | "contexts" | "files" | undefined;
   /** The values of the flags that the user has already typed in the command line that is being completed. */
   readonly flags: ConnectionFlagValues & { readonly from?: string };
-  /** True if the CLI would parse a completed argument that starts with a dash as a flag. */
+  /** True if completions that start with a dash must be left out, because the CLI would parse them as flags. */
   readonly isDashAFlag?: boolean;
 }
 
@@ -37,7 +37,7 @@ type Definitions = Pick<Config, "commands" | "topics">;
 
 /** What shell completion has learned from the words before the one that it is completing. */
 interface Scanned {
-  /** The typed words that name a CLI command, or only a group of commands such as `lease`. */
+  /** The words of the command name that the user has typed so far, such as `["lease"]` or `["lease", "grant"]`. */
   path: string[];
   command: Command.Loadable | undefined;
   flags: Record<string, unknown>;

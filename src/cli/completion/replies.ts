@@ -9,8 +9,8 @@ import type { Shell, TypedLine } from "./shell-words.ts";
 
 /**
  * Returns the text that the CLI prints for a shell's completion script.
- * @param replaced - For bash, the end of the typed command line that a completion replaces. Bash breaks words
- *   at ":" and "=".
+ * @param replaced - For bash only: the typed text that the completion will replace. It can be less than the
+ *   whole argument, because bash also splits words at ":" and "=".
  */
 export function formatReply(
   shell: Shell,
@@ -48,7 +48,10 @@ function forBash({ value, isPartial }: Candidate, line: TypedLine, replaced: str
   return start + quoted + (quoted.endsWith(line.quote) ? line.quote : "");
 }
 
-/** Returns false for an unquoted leading tilde, which fish does not escape and would expand to a directory. */
+/**
+ * Returns whether a completion can be offered to the fish shell. An unquoted value that starts with `~`
+ * cannot, because fish would expand it to a home directory.
+ */
 function isSafeInFish(value: string, { quote }: TypedLine): boolean {
   return quote !== "" || !value.startsWith("~");
 }

@@ -106,7 +106,10 @@ function readPrivateFile(path: string): string {
   }
 }
 
-/** Rejects a file that other users can access. Write access would let them run code as a password command. */
+/**
+ * Throws if the CLI's config file is accessible to other users or owned by one. The file can name a shell
+ * command that prints a password, so a user who can edit it could make the CLI run any command.
+ */
 function assertPrivate(path: string, { mode, uid }: fs.Stats): void {
   // Windows has neither user ids nor these mode bits.
   if (process.geteuid === undefined) return;

@@ -1,6 +1,7 @@
 /**
- * Passes a command's choice of cluster on to the commands that it suggests or starts. A password in a flag is
- * never passed on, but a started command can inherit one from the environment.
+ * Passes the connection flags of a CLI command, such as `--endpoints`, on to the commands that it suggests in
+ * hints or starts as child processes. A password in a flag is never passed on, but a child can inherit one
+ * from the environment.
  */
 
 import { resolve } from "node:path";
@@ -10,13 +11,16 @@ import type { ConnectionFlagValues } from "../flags.ts";
 import { withoutClusterVariables } from "./selection.ts";
 
 /**
- * Matches either a quoted shell word, which must stay as it is, or the name of a `metastore` command that
- * connects to a cluster. Only the command name is captured.
+ * Finds the commands in a hint that connect to a cluster, such as `metastore member list`, and captures them.
+ * It also matches quoted text, without capturing it, so that a command inside quotes is skipped.
  */
 const suggestedCommand =
   / '[^']*'|(?<![.\w/-])(metastore (?:(?:alarm|auth|cluster|leader|lease|member|role|user) [a-z-]+|snapshot save|compact|defrag|del|diff|doctor|edit|elect|export|get|history|import|lock|ls|put|rollback|txn|wait|watch))(?![\w,-]| --help)/g;
 
-/** Returns the connection flags as the words of a command line. */
+/**
+ * Returns the connection flags as command-line arguments, such as `["--endpoints", "a:2379"]`. A password is
+ * left out.
+ */
 export function flagWords(flags: ConnectionFlagValues): string[] {
   const { context, config, cacert, cert, key, timeout } = flags;
   const values = {
@@ -34,7 +38,10 @@ export function flagWords(flags: ConnectionFlagValues): string[] {
   ];
 }
 
-/** Adds the connection flags to each command in `text` that `suggestedCommand` recognizes as connecting. */
+/**
+ * Adds the user's connection flags, such as `--endpoints`, to each `metastore` command in `text` that
+ * connects to a cluster.
+ */
 export function withConnectionFlags(
   text: string,
   flags: ConnectionFlagValues,
@@ -49,8 +56,8 @@ export function withConnectionFlags(
 }
 
 /**
- * Returns the environment in which a command without connection flags reaches the cluster that `flags` select.
- * The user, password and timeout flags are not passed on.
+ * Returns the environment variables for a child process, so that `metastore` commands in it connect to the
+ * cluster that `flags` select. The user, password and timeout flags are not passed on.
  */
 export function childEnvironment(flags: ConnectionFlagValues, variables: Environment): Environment {
   const { context, config, endpoints, cacert, cert, key } = flags;

@@ -8,7 +8,10 @@ import { canPrompt } from "../terminal/confirm.ts";
 
 const OUTPUT_BYTES_MAX = 64 * 1024;
 
-/** The passwords by password command, so that `batch` does not repeat a password command that has succeeded. */
+/**
+ * Caches the password that each password command has printed, so that `metastore batch` does not run the same
+ * command again for every line.
+ */
 const passwords = new Map<string, string>();
 
 /**

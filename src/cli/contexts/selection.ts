@@ -1,6 +1,6 @@
 /**
- * Decides which context applies to a command, and which of its settings. The YAML parser is loaded only if
- * the config file exists and is needed.
+ * Decides which context (a named set of connection settings in the config file) a command uses. The YAML
+ * parser is loaded only if the config file has to be read.
  */
 
 import { existsSync } from "node:fs";
@@ -10,9 +10,12 @@ import { type Environment, environmentSetting } from "../../lib/settings.ts";
 import { configPathOf } from "./config-path.ts";
 import { type Context, type Contexts, contextNamed } from "./context.ts";
 
-/** The flags that determine the context. */
+/** The CLI flags that decide which context (saved connection settings) a command uses. */
 export interface SelectionFlags {
-  /** The name of a context. With null, no context applies. */
+  /**
+   * The name of the context (saved connection settings) to use. Undefined selects the default, and null
+   * selects none.
+   */
   readonly context?: string | null | undefined;
   readonly config?: string | undefined;
   readonly endpoints?: readonly string[] | undefined;
@@ -27,7 +30,10 @@ export interface Selection {
    * The environment variables that apply to a command. They override the settings of the selected context.
    */
   readonly environment: Environment;
-  /** The settings of the context that apply, with absolute paths. Empty if no context applies. */
+  /**
+   * The values that the command takes from the selected context (saved connection settings), with absolute
+   * file paths. Empty if no context is selected.
+   */
   readonly context: Partial<Context>;
 }
 
@@ -67,7 +73,10 @@ export async function selectContext(flags: SelectionFlags, environment: Environm
   return { environment: hasVariable ? withoutClusterVariables(environment) : environment, context };
 }
 
-/** Returns the settings of a context that are safe to use with servers that the context does not list. */
+/**
+ * Returns a context (saved connection settings) without its endpoints, credentials and `insecureSkipVerify`,
+ * for use when the user has specified other endpoints.
+ */
 function withoutCredentials({ namespace, readOnly, timeout, tls }: Context): Partial<Context> {
   return { namespace, readOnly, timeout, tls: tls && { ca: tls.ca } };
 }

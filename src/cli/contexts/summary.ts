@@ -9,8 +9,8 @@ import { formatTable } from "../output/table.ts";
 import type { Context } from "./context.ts";
 
 /**
- * Returns the name in METASTORE_CONTEXT, or else the config file's current context. Prints a notice if
- * METASTORE_CONTEXT or an ENDPOINTS variable overrides the current context.
+ * Returns the name of the context (saved connection settings) in use: METASTORE_CONTEXT, or else the config
+ * file's current context. Prints a notice if an environment variable overrides the config file's choice.
  */
 export function contextInUse(
   current: string | undefined,

@@ -1,6 +1,6 @@
 /** Groups the commands by task, for the top-level help. */
 
-/** The heading of each group, and its commands and topics in the order in which they are listed. */
+/** The sections of the top-level help. Maps each heading to the names of the commands listed under it, in order. */
 export const commandGroups: Readonly<Record<string, readonly string[]>> = {
   "READ AND WRITE KEYS": ["get", "put", "del", "edit", "txn", "batch"],
   "BROWSE AND COPY": ["browse", "ls", "tree", "du", "export", "import", "mirror"],

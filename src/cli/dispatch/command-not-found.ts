@@ -29,7 +29,7 @@ const commandHints = new Map([
 ]);
 
 /**
- * Throws a UsageError whose hint suggests a command. It never prompts.
+ * Throws a UsageError for an unknown CLI command, with a hint about what the user may have meant.
  * @param id - The arguments before the first flag, joined by colons.
  */
 export function commandNotFound({ id, config }: { readonly id: string; readonly config: Config }): never {

@@ -1,4 +1,4 @@
-/** Looks up a command in the table of src/program.ts, so that only that command's module is loaded. */
+/** Finds the CLI command that the arguments name, so that only that command's module has to be loaded. */
 
 import type { BaseCommand } from "../base-command.ts";
 import type { PackageConfig } from "./package-config.ts";

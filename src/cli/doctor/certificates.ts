@@ -31,7 +31,10 @@ interface Listener {
 /** A certificate, and where it was found. */
 interface Found {
   readonly certificate: X509Certificate;
-  /** The start of a sentence about the certificate, such as "The client certificate". */
+  /**
+   * The words that name the certificate at the start of a `doctor` message, such as "The server certificate
+   * of member n1 at n1:2379".
+   */
   readonly subject: string;
   readonly listener?: Listener;
 }
@@ -145,9 +148,8 @@ async function renewalSteps({ certificate, listener }: Found, { commands }: Tool
 }
 
 /**
- * Returns whether `cert init` can renew a certificate in `directory`. That needs the key of the CA that signed
- * it, and that CA must not be about to expire. Without the key, the command would create a new CA, which no
- * member trusts.
+ * Returns whether `cert init` can renew a certificate with the CA files in `directory`. The directory must
+ * hold the certificate and key of the CA that signed it, and that CA must not be about to expire.
  */
 async function canRenew(
   certificate: X509Certificate,

@@ -11,7 +11,7 @@ import type { Outcome } from "./finding.ts";
 const skewMsMax = 1_000;
 const dateResolutionMs = 1_000;
 
-/** The range in which a clock's offset from this host's clock must lie. */
+/** Lower and upper bounds for how far a member's clock is ahead of this host's clock, in milliseconds. */
 export interface Offset {
   readonly minMs: number;
   readonly maxMs: number;
@@ -22,12 +22,16 @@ interface Clock extends Offset {
   readonly member?: string;
 }
 
-/** Returns the range of a clock's offset, from a Date header written between `sentMs` and `receivedMs`. */
+/**
+ * Returns lower and upper bounds for how far a server's clock is ahead of this host's. `dateMs` is the Date
+ * header of an HTTP response, and `sentMs` and `receivedMs` are the local times of the request and the
+ * response.
+ */
 export function offsetOf(dateMs: number, sentMs: number, receivedMs: number): Offset {
   return { minMs: dateMs - receivedMs, maxMs: dateMs + dateResolutionMs - sentMs };
 }
 
-/** Returns whether two clocks certainly differ by more than the limit. */
+/** Returns whether two clocks differ by more than one second, even after allowing for the error of the measurements. */
 export function isSkewed(one: Offset, other: Offset): boolean {
   return Math.max(one.minMs - other.maxMs, other.minMs - one.maxMs) > skewMsMax;
 }

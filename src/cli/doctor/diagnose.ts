@@ -84,8 +84,8 @@ export async function diagnose(connected: Connected, commands: CommandLines): Pr
 }
 
 /**
- * Polls the members, up to `pollsMax` times while a response is late. No further poll starts once the remaining
- * time is needed for the checks. Less time is reserved for the checks if no member has responded yet.
+ * Requests the status of all members for `doctor`. If a member is slow to respond, tries again a few times,
+ * as long as enough of the timeout remains for running the checks.
  */
 async function poll(
   observer: ClusterObserver,

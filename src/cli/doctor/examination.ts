@@ -1,4 +1,7 @@
-/** The view of the cluster that all checks of `metastore doctor` share, and the deadline that they keep. */
+/**
+ * Gathers the cluster state that the checks of `metastore doctor` share, such as the members and whether
+ * there is a quorum.
+ */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Endpoint, MetaStoreClient, MetaStoreError, TlsOptions } from "../../client/index.ts";
@@ -10,7 +13,7 @@ import type { Outcome } from "./finding.ts";
 export interface ListedMember extends MemberSample {
   /** The member's name, or its id if the name is empty, ambiguous or unsuitable as a command's argument. */
   readonly label: string;
-  /** The client address that was polled. Undefined if the member has no usable one. */
+  /** The client address at which `doctor` contacts the member. Undefined if the member has no usable client URL. */
   readonly address: Endpoint | undefined;
   readonly client: MetaStoreClient | undefined;
 }
@@ -35,13 +38,16 @@ export interface Tools {
 export interface Examination extends Tools {
   readonly members: readonly ListedMember[];
   readonly live: readonly LiveMember[];
-  /** The result of {@link confirmQuorum}. */
+  /** Resolves to true if a member served a linearizable read, which shows that the cluster has a quorum. */
   readonly hasQuorum: Promise<boolean>;
-  /** The result of waiting for each live member to catch up. */
+  /**
+   * Resolves with the state of each responding member, after a short wait for it to apply the committed Raft
+   * entries.
+   */
   readonly progress: Promise<readonly Progress[]>;
 }
 
-/** The time by which all requests must have finished. */
+/** The time by which `doctor` must have finished all its requests. */
 export class Deadline {
   readonly #atMs: number;
 
@@ -106,7 +112,10 @@ export interface Progress {
   readonly member: LiveMember;
   readonly hasLeader: boolean;
   readonly revision: number;
-  /** The number of entries that were committed when the wait began and that the member has not applied. */
+  /**
+   * How many Raft log entries the member still has to apply, out of those committed when `doctor` began to
+   * wait for it. Zero or negative once it has caught up.
+   */
   readonly missing: number;
   /**
    * How long `doctor` waited for the member to catch up, until it sent the last successful status request.
@@ -115,8 +124,9 @@ export interface Progress {
 }
 
 /**
- * Waits a limited time until each member knows a leader and has applied the highest commit index in `live`.
- * That target is fixed, so that neither new writes nor the round-trip time make a member appear to lag.
+ * Waits briefly for each responding member to know a leader and catch up, and returns how far each got. A
+ * member has caught up once it has applied the entries that were committed before the wait, so new writes do
+ * not make it appear to lag.
  */
 export function awaitProgress(live: readonly LiveMember[], deadline: Deadline): Promise<Progress[]> {
   const target = Math.max(0, ...live.map(({ status }) => status.index));
@@ -151,7 +161,7 @@ export function isInSync({ hasLeader, missing }: Progress): boolean {
   return hasLeader && missing <= 0;
 }
 
-/** Returns a `NotChecked` for each member that has started but does not respond. */
+/** Returns a "not checked" result for the `doctor` report for each member that has started but does not respond. */
 export function silentMembers({ members }: Examination): Outcome[] {
   return members
     .filter(({ status, clientUrls }) => status === undefined && clientUrls.length > 0)

@@ -52,12 +52,15 @@ export interface NotChecked {
   readonly notChecked: string;
 }
 
-/** The reason why a check has nothing to examine in this cluster. */
+/** The reason why a `doctor` check does not apply to this cluster, such as "no address uses TLS". */
 export interface NotApplicable {
   readonly notApplicable: string;
 }
 
-/** One result of a `doctor` check. A check that passes returns no results. */
+/**
+ * One result of a `doctor` check: a problem, or the reason why something was not examined. A check that
+ * passes returns an empty list.
+ */
 export type Outcome = Finding | NotChecked | NotApplicable;
 
 /** Formats a list as "a", "a and b" or "a, b, and c". */

@@ -145,7 +145,10 @@ function noLeader({ label, peerUrls }: ListedMember): Finding {
   };
 }
 
-/** Returns the step that replaces a member with an empty one of the same name and address. */
+/**
+ * Returns the step of a `doctor` fix that suggests `metastore member replace`, to give a member a new, empty
+ * data directory.
+ */
 export function replaceStep(
   text: string,
   { label, name, peerUrls }: ListedMember,

@@ -8,9 +8,12 @@ import { type Finding, listText, type Outcome, severities } from "./finding.ts";
 
 export interface CheckResult {
   readonly name: string;
-  /** "incomplete" means that the check found nothing, but could not examine everything. */
+  /**
+   * The result of one `doctor` check. "incomplete" means that it found no problem, but could not examine
+   * everything.
+   */
   readonly result: "passed" | "failed" | "incomplete" | "not-applicable";
-  /** What the check could not examine, and why. */
+  /** The parts of the cluster that this `doctor` check could not examine, each with the reason. */
   readonly notChecked: readonly string[];
   readonly notApplicable: string | undefined;
 }
@@ -42,7 +45,10 @@ export function toReport(results: readonly (readonly [string, readonly Outcome[]
   return { findings, checks };
 }
 
-/** Returns the exit code that the command's help describes. */
+/**
+ * Returns the exit code of `doctor`: 4 if the cluster is unreachable or has no quorum, 9 for any other
+ * critical problem or warning, and otherwise 0.
+ */
 export function exitCodeOf({ findings }: Report): ExitCode {
   if (findings.some(({ id }) => id === "cluster-unreachable" || id === "no-quorum"))
     return exitCode.unavailable;

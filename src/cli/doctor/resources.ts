@@ -12,11 +12,14 @@ import {
 import { checkMetrics, type Examination, isInSync, type LiveMember } from "./examination.ts";
 import { type Outcome, percentText } from "./finding.ts";
 
-/** Maximum tolerated share of the heap limit. The alert MetaStoreHeapFilling has the same threshold. */
+/**
+ * `doctor` warns if a member uses more than this fraction of its V8 heap limit. The Prometheus alert
+ * MetaStoreHeapFilling has the same threshold.
+ */
 const heapRatioMax = 0.85;
 const heapReadings = 4;
 const heapIntervalMs = 250;
-/** Minimum number of slow fsync calls for a finding, so that a few outliers are not reported. */
+/** `doctor` reports a slow disk only after at least this many slow fsync calls, so that it ignores a few outliers. */
 const slowSyncsMin = 5;
 
 export function checkHeap(examination: Examination): Promise<Outcome[]> {

@@ -7,7 +7,7 @@ import { replaceStep } from "./members.ts";
 
 /** The used share of the quota at which `quota-high` is reported. A member logs a warning at the same share. */
 const quotaRatioMax = 0.8;
-/** A missing compaction is reported only if the history holds at least this many revisions. */
+/** `doctor` warns about missing compaction only if the history holds at least this many revisions. */
 const historyRevisionsMax = 10_000;
 /** The number of revisions that the suggested compaction keeps, so that current watchers can resume. */
 const keptRevisions = 1_000;
@@ -17,8 +17,9 @@ interface Usage {
   readonly member: LiveMember;
   readonly quotaBytes: number;
   /**
-   * The used share of the quota, or 0 if the quota is disabled or unknown. MetaStore reports the used share of
-   * its memory limit for leases instead if that is higher.
+   * The fraction of the member's storage quota that is in use, or 0 if the quota is disabled or unknown. A
+   * MetaStore member also limits the memory that leases take, and reports whichever of the two fractions is
+   * higher.
    */
   readonly ratio: number;
 }
@@ -109,7 +110,10 @@ export function checkQuota(examination: Examination): Outcome[] {
   return [{ id: "quota-high", member: usage.member.label, message, fix }, ...outcomes];
 }
 
-/** Returns the steps that free space, or none if the usage is low. No step has a command that deletes keys. */
+/**
+ * Returns the steps that `doctor` suggests for freeing storage, such as a compaction, or none if the quota is
+ * not nearly full. The suggested commands never delete keys.
+ */
 function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Examination): Step[] {
   if (ratio < quotaRatioMax) return [];
   const { commands, live, endpoints } = examination;

@@ -33,7 +33,7 @@ export const exitCodeMeanings: readonly (readonly [ExitCode, string])[] = [
   [exitCode.forbidden, "authentication failed or permission was denied"],
   [
     exitCode.conditionFailed,
-    "an --if-* condition failed, a lock was not acquired within --wait, mirror found differences or another writer, or the comparisons of a transaction without an else block failed",
+    "a condition failed or a conflict occurred, for example: an --if-* flag did not hold, a lock was not acquired within --wait, another client changed the keys, or a transaction without an else block failed",
   ],
   [exitCode.noSpace, "the storage quota is exceeded or an alarm is active"],
   [exitCode.compacted, "the requested revision has been compacted"],

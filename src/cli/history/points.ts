@@ -57,7 +57,10 @@ export async function currentRevision(store: Namespace, target: KeyTarget): Prom
   return (await store.kv.range(target, { countOnly: true })).header.revision;
 }
 
-/** Returns the revision at `time`, or 1 if the store has its whole history and was first written after that time. */
+/**
+ * Returns the revision that was current at `time`. If `time` is before the store's first write and nothing
+ * has been compacted, returns 1, the revision of the empty store.
+ */
 export function revisionSince(store: Namespace, target: KeyTarget, time: Date): Promise<number> {
   return store.revisionAt(time).catch(async (error: TimeCompactedError) => {
     if (error.name !== "TimeCompactedError" || error.oldestRevision > 1) throw error;

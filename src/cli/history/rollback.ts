@@ -1,12 +1,11 @@
 /**
- * Restores a range of keys to an earlier revision, for `rollback`. The changes to make, called the plan, are
- * the difference from the *base* revision (the store's revision when the rollback began) to the revision to
- * restore. Both are fixed, so the plan can be computed again instead of being held in memory.
+ * Restores a range of keys to an earlier revision, for `rollback`. The changes to make are the difference
+ * between that revision and the *base* revision, which is the store's revision when the rollback began.
+ * `rollback --resume` continues an interrupted rollback with the same two revisions.
  *
- * Each write requires that its key is still as it was at the base revision. `rollback --resume` uses the same
- * two revisions, and therefore skips the keys that another client has changed since the original command
- * began. One change is not detected: a key that another client creates and deletes again while the current
- * command runs.
+ * Each write requires that its key is unchanged since the base revision, so that other clients' changes are
+ * not overwritten. This check misses a key that another client creates and deletes again while the command
+ * runs.
  */
 
 import {
@@ -46,14 +45,15 @@ const leasesCachedMax = 10_000;
  * What a rollback does with a key.
  *
  * - `put`, `delete`: the rollback writes the key.
- * - `leaseGone`: the key had a lease that no longer exists. Without that lease it would never expire, so it is skipped.
- * - `conflict`: another client has changed the key since the base revision, so it is skipped.
+ * - `leaseGone`: the key is skipped, because its lease no longer exists and it would never expire without
+ *   one.
+ * - `conflict`: the key is skipped, because another client has changed it since the rollback began.
  */
 export type Action = "put" | "delete" | "leaseGone" | "conflict";
 
 /**
- * What `rollback` does with one key. `before` is the key's state when the rollback first began, and `after`
- * is its state at the revision to restore.
+ * One key of a rollback and the action for it. `before` is the state to be replaced, and `after` is the older
+ * state to restore.
  */
 export interface Step extends Difference {
   readonly action: Action;
@@ -77,13 +77,14 @@ export class Rollback {
   readonly #target: KeyTarget;
   readonly #stepsPerTxn: number;
   /**
-   * The store's revision when this `rollback` command started. It is later than `base` only if the command
-   * resumes an interrupted rollback.
+   * The store's revision when this run of `rollback` started. With `--resume`, this is the start of the
+   * resuming run, not of the interrupted one.
    */
   readonly #start: number;
   /**
-   * Keys, as Latin-1 text, that were created and then deleted between the start of an interrupted rollback
-   * and the start of the command that resumes it. They are skipped as conflicts.
+   * The keys, as Latin-1 strings, that `rollback --resume` skips because they were created and deleted again
+   * after the interrupted rollback began. Another client may have deleted them on purpose after they were
+   * restored.
    */
   readonly #shortLivedKeys = new Set<string>();
   readonly #leaseExists = new Map<bigint, boolean>();

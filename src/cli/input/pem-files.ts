@@ -4,7 +4,10 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { UsageError } from "../../lib/errors.ts";
 
-/** The names that error messages use for the sources of the three files. */
+/**
+ * How error messages refer to the CA, certificate and key files, for example by their flags `--cacert`,
+ * `--cert` and `--key`.
+ */
 export interface PemFlags {
   readonly ca: string;
   readonly cert: string;

@@ -89,8 +89,9 @@ export class Comparison {
   readonly #observer: Observer | undefined;
 
   /**
-   * @param observer - Receives each key-value pair that is read from the mirror's source cluster, including
-   *   the leased keys that the mirror skips.
+   * Prepares a comparison of a mirror's source and destination clusters.
+   * @param observer - Is notified of every key that is read from the source, even if the mirror does not copy
+   *   it.
    */
   constructor(clusters: Clusters, onProgress: (done: number, total: number) => void, observer?: Observer) {
     this.#observer = observer;

@@ -1,6 +1,7 @@
 /**
- * Detects that a cluster of a running mirror was replaced or restored. Clusters that were started with the same
- * flags have the same ID, and a restored cluster can reuse revisions, so the source's latest changes are checked too.
+ * Detects that the source or destination cluster of a running mirror was replaced or restored from a backup.
+ * The cluster ID and the revision can look normal afterwards, so it also checks that the source's history
+ * still has the changes that the mirror saw last.
  */
 
 import type { KeyValue, MetaStoreError } from "../../client/index.ts";
@@ -8,7 +9,10 @@ import { CommandError, exitCode } from "../errors/exit-codes.ts";
 import { quoted } from "../transfer/formats/entry.ts";
 import { type Clusters, readHeader } from "./clusters.ts";
 
-/** Number of the source's latest puts that are remembered. */
+/**
+ * Number of recent puts that `mirror` remembers and later looks for in the source's history, to detect a
+ * restore from a backup.
+ */
 const PUTS_MAX = 8;
 
 type Side = "source" | "destination";
@@ -22,7 +26,7 @@ export class Continuity {
   readonly #clusters: Clusters;
   readonly #clusterIds: Partial<Record<Side, bigint>> = {};
   readonly #revisions = { source: 0, destination: 0 };
-  /** The latest puts at the source, newest first. */
+  /** The most recent puts that the mirror has read from its source cluster, newest first. */
   #puts: KeyValue[] = [];
   #deletion: KeyValue | undefined;
 

@@ -27,7 +27,10 @@ export type LiveEvent =
       readonly lagMs: number;
     }
   | {
-      /** A revision of the source is too large for one transaction at the destination. */
+      /**
+       * Reports that the changes of one source revision did not fit in one transaction, so the mirror writes
+       * them in several.
+       */
       readonly type: "split";
       readonly revision: number;
       readonly keys: number;
@@ -51,15 +54,12 @@ export interface Mirror {
 }
 
 interface Context extends Mirror {
-  /**
-   * The watch on the mirror's source cluster. It ends when `attempt` is aborted, which happens when the
-   * mirror stops or has to start over.
-   */
+  /** The mirror's watch on the source cluster. It ends when the mirror stops or starts over after a failure. */
   readonly watcher: Watcher;
   readonly attempt: AbortController;
   /**
-   * The `performance.now()` time just before the mirror listed the source's keys for its latest full
-   * comparison. The destination has every change made before then.
+   * The `performance.now()` time at which the mirror began its latest full copy of the source. The
+   * destination has every change made before then.
    */
   readonly listedAtMs: number;
   readonly onEvent: (event: LiveEvent) => void;

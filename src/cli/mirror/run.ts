@@ -49,11 +49,11 @@ export interface Overwrites {
 export interface MirrorOptions {
   /** If true, the mirror ends after its first complete copy instead of following later changes. */
   readonly once: boolean;
-  /** Stops the mirror without an error. */
+  /** Aborting this signal stops the mirror without an error. */
   readonly signal: AbortSignal;
   /**
-   * If given, the mirror calls it before its first write if it would overwrite or delete keys at the
-   * destination. A rejection cancels the mirror.
+   * Asks the user for confirmation before `mirror` first writes, if it would overwrite or delete keys at the
+   * destination. If the promise rejects, nothing is copied. Undefined to skip the question.
    */
   readonly confirm: ((overwrites: Overwrites) => Promise<void>) | undefined;
   readonly onProgress: (done: number, total: number) => void;
@@ -129,7 +129,7 @@ async function confirmOverwrites(
 
 async function rejectOverwrites({ changed, extra }: Overwrites): Promise<void> {
   throw discontinuityError(
-    `it would overwrite or delete ${countText(changed + extra, "key")}, and a compaction prevents it from checking that the source still has the history that it copied`,
+    `it would overwrite or delete ${countText(changed + extra, "key")}, and after a compaction it cannot rule out that the source was replaced or restored`,
   );
 }
 

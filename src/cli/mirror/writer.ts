@@ -1,6 +1,7 @@
 /**
- * Writes to the destination of a mirror, and watches it for writes by other clients. Without that watch, a mirror
- * that is left running after a cut-over would undo the applications' writes at its next comparison.
+ * Writes to the destination cluster of a mirror, and stops the mirror if another client writes to the
+ * mirrored keys there. Otherwise a mirror that is left running after applications have moved to the
+ * destination would undo their writes.
  */
 
 import { type KeyValue, type MetaStoreError, op, type Watcher } from "../../client/index.ts";
@@ -39,17 +40,26 @@ export class Writer {
   readonly #clusters: Clusters;
   readonly #continuity: Continuity;
   /**
-   * Revisions that the mirror's own transactions created at the destination, and that its watch on the
-   * destination has not reported yet.
+   * The destination revisions that `mirror` itself has written and not yet seen in its watch on the
+   * destination. They distinguish its own writes from those of other clients.
    */
   readonly #ownRevisions = new Set<number>();
-  /** The transactions whose outcome is unknown. The destination may still apply them. */
+  /**
+   * The mirror's transactions that failed with an unknown outcome, such as a timeout. The destination may
+   * still apply them.
+   */
   #uncertain: (readonly Write[])[] = [];
   #inFlight: Promise<unknown> = Promise.resolve();
-  /** The latest revision of the destination that is known not to be another client's write. */
+  /**
+   * The destination's revision after the mirror's latest write, or before its first one. A key with a higher
+   * modification revision may have been written by another client.
+   */
   #knownRevision: number;
 
-  /** @param revision - The revision of the destination before the first write. */
+  /**
+   * Creates the object through which a mirror writes to its destination cluster.
+   * @param revision - The destination's current revision.
+   */
   constructor(clusters: Clusters, continuity: Continuity, revision: number) {
     this.#continuity = continuity;
     this.#clusters = clusters;

@@ -10,7 +10,10 @@ export function toHexId(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/** Converts a key-value pair to the record that both `get` and `watch` print. `hasMore` says that the range continues. */
+/**
+ * Converts a key-value pair to the JSON record that `get`, `watch` and `export` print. `hasMore` adds
+ * `"more": true`, which means that further keys follow.
+ */
 export function toPutRecord(
   kv: Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision" | "version" | "lease">,
   fields: { readonly isKeysOnly?: boolean; readonly hasMore?: boolean } = {},

@@ -13,7 +13,10 @@ export class ListPrinter {
   readonly #field: string;
   #isEmpty = true;
 
-  /** @param field - The name of the array in the document. */
+  /**
+   * Creates a printer for one list.
+   * @param field - The name of the field that holds the list in JSON or YAML output.
+   */
   constructor(out: Output, field: string) {
     this.#out = out;
     this.#field = field;
@@ -31,7 +34,10 @@ export class ListPrinter {
     return out.bytes(`${isFirst ? `---\n${this.#field}:\n` : ""}${toYaml([record])}`);
   }
 
-  /** Completes the document with `fields`, which must not be empty. The line formats omit them. */
+  /**
+   * Ends the printed list. For JSON or YAML output, adds `fields`, which must not be empty, after the list.
+   * Prints nothing in the other formats.
+   */
   async end(fields: JsonRecord): Promise<void> {
     const out = this.#out;
     if (out.format !== "json") return;

@@ -27,7 +27,10 @@ export interface OutputStream {
 
 /** Writes data to stdout, and messages for the user to stderr. */
 export class Output {
-  /** The structure of the output. It is "json" for YAML too, which prints the same documents as JSON. */
+  /**
+   * The selected output format, except that YAML is reported as "json" because both print the same data.
+   * `isYaml` distinguishes them.
+   */
   readonly format: Exclude<OutputFormat, "yaml">;
   /** True if `json()` and `record()` print YAML. */
   readonly isYaml: boolean;

@@ -13,7 +13,11 @@ export class WatchPrinter {
   readonly #hasControl: boolean;
   readonly #onPrinted: ChangeListener | undefined;
 
-  /** @param onPrinted - Called after each printed change. The next change waits for the returned promise. */
+  /**
+   * Creates a printer for the events of a watch.
+   * @param onPrinted - Called after each change is printed. Printing resumes when the returned promise
+   *   resolves.
+   */
   constructor(out: Output, hasControl: boolean, onPrinted?: ChangeListener) {
     this.#onPrinted = onPrinted;
     this.#out = out;

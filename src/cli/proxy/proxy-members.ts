@@ -28,8 +28,9 @@ export class ProxyMembers {
   }
 
   /**
-   * Tries a read and returns the error message if the cluster is unavailable. Other errors, such as
-   * permission denied, show that the cluster responds and count as healthy.
+   * Checks the cluster's health with a read. Returns the error message if the cluster is unavailable, and
+   * otherwise undefined. Other errors, such as permission denied, show that the cluster responds and count as
+   * healthy.
    */
   async checkHealth(): Promise<string | undefined> {
     try {

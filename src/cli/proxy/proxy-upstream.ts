@@ -72,8 +72,8 @@ export class ProxyUpstream {
   #endpoints: readonly Endpoint[];
   #nextIndex = 0;
   /**
-   * For each endpoint whose member proved unable to serve calls, the `performance.now()` time until which the
-   * endpoint is tried last.
+   * The endpoints that recently could not serve calls. The proxy prefers other endpoints until the
+   * `performance.now()` time stored for each.
    */
   readonly #avoidedMs = new Map<Endpoint, number>();
 

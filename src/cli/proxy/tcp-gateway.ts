@@ -29,9 +29,9 @@ const TLS_HANDSHAKE = 0x16;
 const HTTP2_GREETING = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");
 
 /**
- * Returns the bytes that the TCP gateway sends to test whether a server responds. The choice depends on the
- * first bytes from a client. For a TLS client, they are its ClientHello. For an HTTP/2 client, they are the
- * connection preface. Returns undefined for other protocols.
+ * Returns the bytes that the TCP gateway can send to other servers to test whether they respond, given the
+ * first bytes that a client sent: the client's ClientHello for TLS, or the connection preface for HTTP/2.
+ * Returns undefined for other protocols.
  */
 function greetingIn(first: Buffer): Buffer | undefined {
   if (first[0] === TLS_HANDSHAKE) return first;
@@ -118,9 +118,10 @@ export class TcpGateway {
   }
 
   /**
-   * Disconnects a TLS or HTTP/2 client if its server has sent nothing yet while another server responds to a
-   * test connection. A member that is starting or frozen behaves like this. The gateway cannot move the
-   * connection itself, because the client may already have sent a write.
+   * Handles a server that accepts a connection but stays silent, as a starting or frozen member does. If
+   * another server responds to a test connection, the gateway disconnects the client so that it reconnects.
+   * The gateway cannot switch servers for the client, because the client may already have sent a write.
+   * Applies only to TLS and HTTP/2 clients.
    */
   #expectResponse(first: Buffer, server: Socket, target: GatewayTarget): void {
     const greeting = greetingIn(first);

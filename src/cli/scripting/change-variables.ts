@@ -6,7 +6,10 @@ import type { WatchEvent } from "../../client/index.ts";
 /** A change of one key. */
 export type Change = Pick<WatchEvent, "type" | "kv">;
 
-/** Linux's limit for one variable, including its name, the equals sign and the final NUL byte. */
+/**
+ * Maximum size of one environment variable on Linux, in bytes, including its name, the equals sign and the
+ * final NUL.
+ */
 const variableBytesMax = 128 * 1024;
 
 /**

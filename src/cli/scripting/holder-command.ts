@@ -36,7 +36,7 @@ Exits with code 6 if --wait passes, 11 if the lease or the key is lost, 126 if C
 
 /** How `lock` or `elect` acquires its lock or leadership, and what it runs or prints while holding it. */
 export interface Holding {
-  /** What is acquired, for messages, such as `the lock "deploy"`. */
+  /** The name of the lock or leadership as it appears in messages, such as `the lock "deploy"`. */
   readonly title: string;
   readonly command: CommandLine | undefined;
   acquire(client: MetaStoreClient, options: LockOptions): Promise<Lock>;

@@ -25,8 +25,8 @@ export interface JobAddress {
   /** The name of an environment variable that only the user's command and its descendants have. */
   readonly marker: string;
   /**
-   * The id of the CLI's POSIX session, if the user's command shares it in order to use the terminal.
-   * Undefined if the command has its own session.
+   * The id of the CLI's Unix session (see setsid(2)), if the command that the CLI started runs in that
+   * session so that it can use the terminal. Undefined if the command has its own session.
    */
   readonly sharedSession: number | undefined;
   /** The pid of the command, once it has started. */
@@ -46,11 +46,12 @@ export function describeExit({ code, signal }: CommandExit): string {
 }
 
 /**
- * A command together with the processes that it starts.
+ * A command that the CLI runs for the user, such as COMMAND in `lock NAME -- COMMAND`, together with its
+ * descendant processes.
  *
- * Node can give a child its own process group only by starting a new session, which has no controlling
- * terminal. On Linux, a job that may use the terminal therefore stays in the CLI's process group, and its
- * processes are recognized by an environment variable and by their ancestry.
+ * Normally the command gets its own process group, so that all its processes can be signalled together. In
+ * Node, that also detaches it from the terminal. On Linux, a command that is run from a terminal therefore
+ * stays in the CLI's group, and its processes are found through /proc instead.
  */
 export class Job {
   readonly address: JobAddress;

@@ -11,9 +11,10 @@ import type { CommandLine } from "./split-command.ts";
 import type { Watchdog, WatchdogReport } from "./watchdog.ts";
 
 /**
- * The fraction of the lease's TTL that is left when the command receives SIGTERM from the CLI, SIGTERM from the
- * watchdog, and SIGKILL at the latest. The lease is renewed when two thirds are left, so these points are
- * reached only if the renewal fails or is late, for example because the CLI is suspended.
+ * When the command that runs under a lock is terminated if the lock's lease is not renewed, as the fraction
+ * of the TTL that remains. First the CLI sends SIGTERM. If it does not, for example because it is suspended,
+ * a separate watchdog process does. SIGKILL comes last. Normally the lease is renewed with two thirds of the
+ * TTL left, so none of this happens.
  */
 export const ttlLeftAt = { sigterm: 1 / 3, watchdogSigterm: 1 / 4, sigkill: 1 / 10 } as const;
 

@@ -14,7 +14,10 @@ import { inBatches } from "./batches.ts";
 import { inputError, quoted } from "./formats/entry.ts";
 import type { Change, Plan, Store } from "./plan.ts";
 
-/** A change that is smaller than this is assumed to fit in a request on any server. */
+/**
+ * Before it writes, `import` tests whether the server accepts its largest put. The test is skipped if no put
+ * exceeds this many bytes.
+ */
 const SMALL_CHANGE_BYTES = 1_024;
 
 const resumeHint = "run the import again to write the remaining changes";

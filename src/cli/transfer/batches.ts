@@ -4,7 +4,10 @@ import type { MetaStoreError } from "../../client/index.ts";
 import { limits } from "../../lib/limits.ts";
 import { isTooLarge } from "../errors/error-report.ts";
 
-/** Size of the keys and values in a transaction at which no further operation is added, in bytes. */
+/**
+ * Maximum total size of the keys and values that `import` and `mirror` combine in one transaction, in bytes.
+ * A larger item is sent on its own.
+ */
 export const BATCH_BYTES = 1024 * 1024;
 
 /**

@@ -13,8 +13,8 @@ import { loadFormat, type TextFormat } from "./formats/index.ts";
 const CHUNK_LENGTH = 65_536;
 
 /**
- * The last line of a failed export. Its unclosed quote is a syntax error in every format. Without this line, an export
- * that fails before its first write would look like that of an empty range.
+ * The line that `export` appends to its output when it fails. It has an unclosed quote, which is a syntax
+ * error in every export format, so the output cannot be mistaken for a complete export.
  */
 const FAILURE_LINE = '\n"the export failed, and this output is incomplete\n';
 

@@ -68,7 +68,7 @@ export interface Plan {
 export async function makePlan(store: Store, input: SortedInput, options: PlanOptions): Promise<Plan> {
   if (input.isPartial && (options.prunes || !options.acceptsPartial)) {
     throw new UsageError(
-      "the input holds only a part of its range: it promises more keys, and then ends",
+      "the input is incomplete: it looks like a truncated export, or a listing of only a part of its range of keys",
       "check that the command that produced the input succeeded; if you filtered or limited it on purpose, use --partial without --prune; nothing was written",
     );
   }

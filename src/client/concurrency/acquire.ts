@@ -156,7 +156,10 @@ class Waiter {
     }
   }
 
-  /** Aborts `#timeout` at a `performance.now()` time, which may be further away than one timer can wait. */
+  /**
+   * Schedules the timeout of a wait for a lock at `endMs`, a `performance.now()` time. Chains timers if the
+   * delay is too long for one `setTimeout`.
+   */
   #timeOutAt(endMs: number): void {
     const leftMs = endMs - performance.now();
     if (leftMs <= 0) this.#timeout.abort();

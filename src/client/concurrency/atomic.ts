@@ -45,7 +45,8 @@ export interface TransactionPutOptions {
  * The reads and writes of one attempt of {@link Namespace.atomic}.
  *
  * All reads see the store at the same revision, together with the transaction's own writes. Writes are
- * buffered until the function returns. After that, every method throws a `TypeError`.
+ * buffered until the function passed to `atomic()` returns. After that, every method fails with a
+ * `TypeError`.
  */
 export class Transaction {
   readonly #scope: Scope;
@@ -61,7 +62,7 @@ export class Transaction {
   #isSnapshotLost = false;
   #isEnded = false;
 
-  /** @internal */
+  /** @internal Creates an empty transaction. Only `client.atomic()` calls this. */
   constructor(scope: Scope, signal: AbortSignal) {
     this.#scope = scope;
     this.#signal = signal;

@@ -35,7 +35,7 @@ export interface ObserveOptions {
 export class Election {
   readonly #queue: Queue;
 
-  /** @internal */
+  /** @internal Creates the object for the election called `name`. Applications call `client.election()` instead. */
   constructor(scope: Scope, name: string) {
     checkName("election", name);
     this.#queue = { scope, name, operation: "campaign", title: "the leadership" };

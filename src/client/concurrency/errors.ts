@@ -18,7 +18,7 @@ export class LeaseLostError extends MetaStoreError {
   /** Always `"LeaseLostError"`. */
   override readonly name = "LeaseLostError";
 
-  /** @internal */
+  /** @internal Creates the error for a lost lease. Only the client library calls this. */
   constructor(operation: string, key: string | undefined, { message, cause }: Loss) {
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation, key, cause });
   }
@@ -32,7 +32,7 @@ export class LockLostError extends MetaStoreError {
   /** Always `"LockLostError"`. */
   override readonly name = "LockLostError";
 
-  /** @internal */
+  /** @internal Creates the error for a lost lock or leadership. Only the client library calls this. */
   constructor(operation: string, key: string | undefined, { message, cause }: Loss) {
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation, key, cause });
   }
@@ -43,7 +43,10 @@ export class LockTimeoutError extends MetaStoreError {
   /** Always `"LockTimeoutError"`. */
   override readonly name = "LockTimeoutError";
 
-  /** @internal */
+  /**
+   * @internal Creates the error for a wait for a lock or leadership that timed out. Only the client library
+   * calls this.
+   */
   constructor(operation: string, key: string, message: string) {
     super({ grpc: grpcCode.deadlineExceeded, message, endpoint: "", operation, key });
   }

@@ -39,7 +39,7 @@ export const leaseOptionKinds: OptionKinds<LeaseOptions> = {
   marginMs: kinds.atLeast0,
 };
 
-/** Throws a TypeError if the margin leaves no time for a renewal, which is sent after a third of the TTL. */
+/** Throws a TypeError if `marginMs`, the safety margin before a lease expires, is more than half of the lease's TTL. */
 export function checkMargin(call: string, { ttl = defaultTtl, marginMs = 0 }: LeaseOptions): void {
   if (marginMs > ttl * 500) {
     throw new TypeError(
@@ -90,7 +90,7 @@ export class Lease implements AsyncDisposable {
    * `aborted` and `throwIfAborted()` check the clock, so they are accurate even while the event loop is blocked.
    */
   readonly signal: AbortSignal;
-  /** @internal The keys of the locks and campaigns that share this lease. */
+  /** @internal Tracks the keys that locks and election campaigns have created with this lease. */
   readonly queueKeys: QueueKeys;
   /** @internal Why the signal was aborted. Undefined until then. */
   loss: Loss | undefined;
@@ -100,7 +100,7 @@ export class Lease implements AsyncDisposable {
   readonly #stopListening: () => void;
   #revocation: Promise<void> | undefined;
 
-  /** @internal */
+  /** @internal Starts to renew a lease that the server has just granted. Applications call `client.lease()` instead. */
   constructor(scope: Scope, id: bigint, ttl: number, marginMs: number) {
     this.id = id;
     this.ttl = ttl;
@@ -183,9 +183,9 @@ export class Lease implements AsyncDisposable {
   }
 
   /**
-   * @internal Runs `repair` whenever the lease is renewed after a lost connection, because the store may have
-   *   been restored from a backup meanwhile. Temporary failures are retried while the lease is held. After any
-   *   other failure, the next reconnection tries again.
+   * @internal Calls `repair` after the first successful renewal that follows a lost connection. This lets the
+   * caller correct its keys, in case the cluster was restored from a backup during the outage. Temporary
+   * failures of `repair` are retried while the lease is held.
    */
   afterReconnection(repair: () => Promise<void>): void {
     let wasDisconnected = false;

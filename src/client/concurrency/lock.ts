@@ -45,10 +45,10 @@ export class Lock implements AsyncDisposable {
    */
   readonly signal: AbortSignal;
   readonly #entry: QueueEntry;
-  /** The word with which error messages refer to this object: "lock" or "leadership". */
+  /** The prefix of method names in error messages, as in `lock.put` or `leadership.put`. */
   readonly #kind: "lock" | "leadership";
 
-  /** @internal */
+  /** @internal Wraps a lock or election key that has reached the front of its queue. */
   constructor(entry: QueueEntry) {
     this.#entry = entry;
     this.#kind = entry.queue.operation === "lock" ? "lock" : "leadership";
@@ -58,9 +58,8 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * The time until the server could expire the lock's lease and pass the lock on, in milliseconds. If
-   * renewals fail, the lock's signal is aborted `marginMs` earlier, and this is then the time that is left to
-   * stop the protected work. It is 0 once the lock's key is known to have been deleted.
+   * The time until the server could expire the lock's lease, in milliseconds. After the lock's signal is aborted,
+   * this is the time left to stop the protected work. It is 0 once the lock's key is known to have been deleted.
    */
   get remainingMs(): number {
     return this.#entry.isDeleted ? 0 : this.#entry.lease.remainingMs;

@@ -29,7 +29,7 @@ export interface Queue {
   readonly name: string;
   /** The name of the client method that waits for the lock or the leadership. Error messages include it. */
   readonly operation: "lock" | "campaign";
-  /** The words with which error messages refer to what the client is waiting for. */
+  /** How error messages name the thing that is being acquired, as in "the lock is no longer held". */
   readonly title: "the lock" | "the leadership";
 }
 
@@ -58,18 +58,18 @@ export class QueueEntry {
   revision = 0;
   /** True if this client's key for the lock or election is known to have been deleted. */
   isDeleted = false;
-  /** Why the signal was aborted. Undefined until then. */
+  /** Why the lock or leadership, or the place in its queue, was lost or released. Undefined until then. */
   loss: Loss | undefined;
   /**
-   * True if the lease was granted only for this client's key for the lock or election, so that revoking the
-   * lease removes that key for good.
+   * True if the lease was granted only for this lock or election key. The key is then released by revoking the
+   * lease.
    */
   readonly #ownsLease: boolean;
   readonly #abort = new AbortController();
   readonly #removeListeners: (() => void)[];
   /**
-   * Number of requests to create this client's key for the lock or election that had an unknown outcome. The
-   * server may still apply them.
+   * Number of failed requests to create the lock or election key that the server may still apply, for example
+   * because they timed out.
    */
   #creationsInDoubt = 0;
   #departure: Deferred<void> | undefined;
@@ -87,9 +87,8 @@ export class QueueEntry {
   }
 
   /**
-   * A transaction condition that is true while this client's key for the lock or election exists. For the
-   * holder, that proves that it still holds the lock, because the oldest key holds it until that key is
-   * deleted.
+   * A transaction condition that holds while this client's lock or election key exists. Once the lock is acquired,
+   * the condition means that it is still held.
    */
   get isQueued(): Compare {
     return compare.createRevision(this.key).equals(this.revision);
@@ -155,8 +154,11 @@ export class QueueEntry {
   }
 
   /**
-   * Leaves the queue of a lock or an election: aborts this entry's signal and then deletes its key. Only the
-   * first call can reject, and only if the entry was not already lost and the client is not closing.
+   * Releases the lock or the leadership, or stops waiting for it, by deleting this client's key. Later calls wait
+   * for the first one.
+   *
+   * @throws MetaStoreError if the deletion fails, unless the key or its lease was already lost or the client is
+   *   closing.
    */
   async leave(): Promise<void> {
     if (this.#departure !== undefined) return this.#departure.promise;
@@ -211,9 +213,8 @@ export class QueueEntry {
   }
 
   /**
-   * Deletes this client's key for a lock or an election when the application supplied the lease. The key
-   * would block other clients for as long as that lease lives, so a failed deletion is retried in the
-   * background.
+   * Deletes this client's lock or election key without revoking its lease, which belongs to the application. A
+   * failed deletion is retried in the background, because the key would block other clients.
    */
   async #remove(wasLost: boolean): Promise<void> {
     const { scope } = this.queue;
@@ -245,7 +246,7 @@ export class QueueEntry {
     }
   }
 
-  /** Deletes the key and returns the store's revision. */
+  /** Deletes this client's lock or election key, and returns the store's revision. */
   async #delete(): Promise<number> {
     const { header } = await this.queue.scope.kv.txn().do(op.delete(this.key)).commit();
     this.isDeleted = true;
@@ -272,11 +273,9 @@ export class QueueEntry {
 }
 
 /**
- * Waits for the first event of a watch. Returns `"unknown"` if changes may have been missed, in which case the
- * caller must read the keys again. Rejects if the watch fails or is cancelled.
- *
- * Changes may have been missed after a compaction, and after every reconnection, because a resumed watch cannot
- * detect every restore from a backup.
+ * Watches a key or a range, and resolves with `"changed"` at the first event. Resolves with `"unknown"` after a
+ * compaction, a reconnection or a restore from a backup, because events may have been missed. The caller must then
+ * read the keys again. Rejects if the watch fails in another way or is cancelled.
  */
 export async function untilChanged(
   scope: Scope,

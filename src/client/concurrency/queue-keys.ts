@@ -1,10 +1,10 @@
 /**
- * Names the queue keys of a lease that locks and campaigns share, and deletes those that a restore brings back.
+ * Names the keys of locks and elections that share one lease, and cleans them up after a restore from a backup.
  *
- * A key that was released after a backup exists again in the restored store. It would block its queue for as
- * long as the lease is renewed. Each key therefore has the form `NAME/LEASE_ID-TOKEN-NUMBER`. The random token
- * distinguishes it from the keys that the application attaches to the lease, and the number is never reused.
- * Released keys can thus be recognized without remembering them.
+ * A restore can bring back the key of a lock that was already released. That key would block other clients for as
+ * long as the lease is renewed. Each key therefore has the form `NAME/LEASE_ID-RANDOM-COUNTER`, which
+ * distinguishes it from the application's own keys on the lease. After a reconnection, the client deletes the keys
+ * of this form that it no longer uses.
  */
 
 import { secretBytes } from "../../lib/secure-random.ts";
@@ -18,26 +18,26 @@ export class QueueKeys {
   readonly #scope: Scope;
   readonly #leaseId: bigint;
   /**
-   * The start of the generated part of each lock or election key: `LEASE_ID-TOKEN-`, where the token is
-   * random. Undefined until the first key name is generated.
+   * The text `LEASE_ID-RANDOM-`, which identifies the lock and election keys that this object has named. Undefined
+   * until it names the first key.
    */
   #stem: string | undefined;
-  /**
-   * The lock and election keys that are still in use on this lease. Only the part after the last "/" is
-   * stored.
-   */
+  /** The last path segment of each lock or election key that uses this lease and has not been released. */
   readonly #inUse = new Set<string>();
   #count = 0;
 
   /**
-   * @param scope - Access to the store without a key prefix, because the lease can be used in any namespace.
+   * Creates the tracker for the lock and election keys of one lease.
+   *
+   * @param scope - Makes the KV and lease calls. It must add no key prefix, because the lease's keys can have any
+   *   prefix.
    */
   constructor(scope: Scope, leaseId: bigint) {
     this.#scope = scope;
     this.#leaseId = leaseId;
   }
 
-  /** Generates the part after the last "/" of a new lock or election key, and records that key as in use. */
+  /** Generates a unique last path segment for a new lock or election key, and records it as in use. */
   reserve(): string {
     this.#stem ??= `${this.#leaseId.toString(16)}-${secretBytes(4).toString("hex")}-`;
     this.#count += 1;
@@ -47,8 +47,8 @@ export class QueueKeys {
   }
 
   /**
-   * Records that a lock or election key is no longer in use, so that it is deleted if a restore brings it
-   * back.
+   * Marks a lock or election key as released. If a restore from a backup brings the key back, the client deletes
+   * it.
    */
   release(key: string): void {
     this.#inUse.delete(lastSegment(key));

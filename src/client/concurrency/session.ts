@@ -1,4 +1,7 @@
-/** The object that `client.session()` returns: keys that exist while the process lives, across lost leases. */
+/**
+ * Implements `client.session()`: keys that share an automatically renewed lease and are written again if that
+ * lease is lost.
+ */
 
 import { types } from "node:util";
 import { type ByteString, fromBytes, toBytes } from "../../lib/bytes.ts";
@@ -14,10 +17,13 @@ import { cancelledError, isLeaseNotFound, LeaseLostError } from "./errors.ts";
 import { checkMargin, grantLease, type Lease, type LeaseOptions, leaseOptionKinds } from "./lease.ts";
 import { duringElection, retry, withAnySignal } from "./retry.ts";
 
-/** Maximum number of unregistered keys that a session remembers, in order to delete them again after a restore. */
+/**
+ * Maximum number of deleted keys that a session remembers. If a restore from a backup brings such a key back, the
+ * session deletes it again.
+ */
 const unregisteredCountMax = 10_000;
 
-/** A registered value, and the revision at which the session last wrote it. */
+/** The value of a key that a session maintains, and the revision at which the session last wrote it. */
 interface Registration {
   readonly value: Buffer;
   revision: number;
@@ -49,10 +55,10 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   readonly #scope: Scope;
   readonly #options: LeaseOptions;
   readonly #values = new Map<ByteString, Registration>();
-  /** The keys that were unregistered most recently, oldest first. */
+  /** The keys that the application has most recently removed from the session, oldest first. */
   readonly #unregistered = new Set<ByteString>();
   readonly #closed = new AbortController();
-  /** The ids of lost leases that may still exist on the server. */
+  /** The ids of the session's earlier leases, which it no longer renews but which may still exist on the server. */
   readonly #formerLeases = new Set<bigint>();
   #lease: Lease | undefined;
   /** True from the loss of the session's lease until its keys have been written again with a new lease. */
@@ -64,7 +70,7 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   #tasks: Promise<unknown> = Promise.resolve();
   #closure: Promise<void> | undefined;
 
-  /** @internal */
+  /** @internal Validates the lease options and creates a session without any keys. */
   constructor(scope: Scope, options: LeaseOptions) {
     super();
     checkOptions("session", options, leaseOptionKinds);
@@ -194,8 +200,8 @@ export class Session extends Emitter<SessionEvents> implements AsyncDisposable {
   }
 
   /**
-   * Repeats the session's puts and deletes that the store does not reflect, as after a restore from a backup.
-   * Later writes of other clients are kept.
+   * Writes the session's keys again if they are missing or outdated, and deletes unregistered keys that have
+   * reappeared. Both can happen after a restore from a backup. Newer writes of other clients are kept.
    */
   async #repeatUndoneChanges(lease: Lease): Promise<void> {
     const { signal } = lease;

@@ -8,8 +8,8 @@ import { KeyValue } from "../kv/key-value.ts";
 const digestBytes = 16;
 
 /**
- * A digest for each key of a range. A digest covers the value as well as the metadata, because a restored
- * store can use a revision again for a different value.
+ * Stores a hash of each key's value and metadata, to detect which keys have changed without keeping their values.
+ * Comparing revisions is not enough, because a store that was restored from a backup reuses revisions.
  */
 export class Digests {
   readonly #byKey = new Map<ByteString, string>();
@@ -22,12 +22,12 @@ export class Digests {
     return this.#byKey.keys();
   }
 
-  /** Returns true if exactly this key-value pair is recorded. */
+  /** Returns true if the hash stored for this key matches the given value and metadata. */
   has(kv: KeyValue): boolean {
     return this.#byKey.get(kv.message.key) === digestOf(kv);
   }
 
-  /** Records a key-value pair. Returns true if it differs from the one that was recorded for its key. */
+  /** Stores the hash of a key-value pair. Returns true if the key is new or its hash has changed. */
   put(kv: KeyValue): boolean {
     const digest = digestOf(kv);
     const isChanged = this.#byKey.get(kv.message.key) !== digest;

@@ -1,13 +1,11 @@
 /**
- * Combines range reads and a watch into one sequence of changes that survives compactions, outages and
- * restores. `follow` and `mirror` are built on it.
+ * Combines range reads and a watch into one sequence of changes that survives compactions, outages and restores
+ * from a backup. `follow()` and `mirror()` are built on it.
  *
- * A resumed watch cannot prove that it continues the same history. A restored store may keep its cluster id
- * and may already be past the last revision seen, and the etcd API has no identifier for a history. The feed
- * therefore never lets a watch resume by itself. After each lost connection it starts a new watch, reads the
- * range at the last revision seen, and compares the result with what it has reported. If they are equal, the
- * later events lead to the current state, whichever history they belong to. Otherwise it lists the range
- * again and reports the difference.
+ * Simply resuming a watch is not safe: if the store was restored meanwhile, the same revision numbers can stand
+ * for different writes. After each lost connection, the client therefore starts a new watch and reads the range at
+ * the last revision that it saw. If the result matches what it has delivered, it continues with the watch.
+ * Otherwise it reads the current range and delivers the differences.
  */
 
 import { inContext, isRejection, MetaStoreError } from "../errors.ts";
@@ -30,10 +28,10 @@ export interface FeedChange {
 /**
  * A batch of changes that `follow()` or `mirror()` receives for its key range.
  *
- * - `listed`: some of the differences found by reading the whole range. More may follow until `synced`.
- * - `synced`: the changes so far add up to the range at `revision`. The read of the range began at
- *   `startedAtMs`, a `performance.now()` value.
- * - `watched`: all changes of `revision`, as a watch reported them.
+ * - `listed`: changes found by reading the whole range page by page.
+ * - `synced`: that read is complete. `revision` is its revision, and `startedAtMs` its `performance.now()` start
+ *   time.
+ * - `watched`: the watch events of one revision.
  */
 export type FeedBatch =
   | {
@@ -44,8 +42,8 @@ export type FeedBatch =
   | { readonly type: "synced"; readonly revision: number; readonly startedAtMs: number };
 
 /**
- * Supplies `follow()` and `mirror()` with the changes of one key range. It reads ahead of its consumer by at
- * most one page of keys and one watch buffer.
+ * Reads a key range and then watches it, producing the changes that `follow()` and `mirror()` deliver. It stops
+ * reading while its consumer is behind, so its buffers are bounded.
  */
 export class Feed {
   readonly #scope: Scope;
@@ -60,15 +58,17 @@ export class Feed {
    */
   #revision: number | undefined;
   /**
-   * Number of watches that have ended since the whole key range was last read. It determines the delay before
-   * the next watch.
+   * Number of consecutive times that the watch on the key range has failed or lost its connection. It determines
+   * the retry delay.
    */
   #failures = 0;
 
   /**
+   * Creates the source of changes for one key range. Nothing is read until `batches()` is iterated.
+   *
    * @param operation - The name of the public method, for error messages.
    * @param signal - Ends the stream of changes without an error.
-   * @param freshness - Tracks how old the delivered data may be, if the consumer needs to know that.
+   * @param freshness - If given, measures how far the delivered data lags behind the store.
    */
   constructor(
     scope: Scope,
@@ -97,7 +97,10 @@ export class Feed {
     }
   }
 
-  /** Follows the range with one watch, until that watch loses its connection or cannot continue. */
+  /**
+   * Starts one watch on the key range and yields its changes, reading the whole range first if necessary. Returns
+   * when the watch loses its connection or has to be restarted.
+   */
   async *#followConnection(): AsyncGenerator<FeedBatch, void, undefined> {
     const connected = new AbortController();
     const { signal } = connected;
@@ -162,7 +165,7 @@ export class Feed {
     return count === this.#digests.size;
   }
 
-  /** Yields the watch's events that are later than revision `after`. */
+  /** Yields the watch's events in batches of one revision each, skipping the revisions up to `after`. */
   async *#watch(watcher: Watcher, after: number): AsyncGenerator<FeedBatch, void, undefined> {
     const advance = (revision: number): void => {
       this.#revision = Math.max(this.#revision ?? 0, revision);

@@ -28,13 +28,16 @@ export interface ViewFollowOptions extends FollowOptions {
 }
 
 /**
- * Marks the end of a listing: the puts and deletes so far add up to the range as it was at `revision`.
- * This event comes after the initial values, and again whenever a compaction or a restore forces a new listing.
+ * The event with which `follow()` reports that it has delivered the complete state of the range at `revision`. It
+ * comes after the initial values, and again whenever the client had to reread the range, as after a compaction.
  */
 export interface Synced {
-  /** Identifies this event as the end of a listing. */
+  /** Always `"synced"`: `follow()` has delivered the complete state of the range. */
   readonly type: "synced";
-  /** The revision of the listing. After a restore, it can be lower than revisions that were reported earlier. */
+  /**
+   * The revision at which the range was read. After a restore from a backup, it can be lower than revisions that
+   * were reported earlier.
+   */
   readonly revision: number;
 }
 
@@ -46,7 +49,10 @@ export interface KeyChange {
   readonly key: string;
   /** The key-value pair. For a deletion, only the key and `modRevision` are meaningful. */
   readonly kv: KeyValue;
-  /** The revision of the change. For a deletion that a listing has found, it is the revision of that listing. */
+  /**
+   * The revision of the change. If the client only noticed a deletion by rereading the range, this is the revision
+   * of that read.
+   */
   readonly revision: number;
 }
 
@@ -86,7 +92,10 @@ export interface ValueDelete {
  */
 export type ValueChange<T> = ValuePut<T> | ValueDelete;
 
-/** Validates the arguments and returns an iterator over the undecoded changes of `target`. */
+/**
+ * Implements `client.follow()`: returns an iterator over the current key-value pairs of a key or range and then
+ * their changes.
+ */
 export function followKeys(
   scope: Scope,
   target: KeyTarget,
@@ -97,7 +106,10 @@ export function followKeys(
   return abortOnReturn((returned) => keyChanges(scope, target, [options.signal, returned]));
 }
 
-/** Validates the options and returns an iterator over the decoded changes of all keys of `scope`. */
+/**
+ * Implements `view.follow()`: returns an iterator over the current values under the view's prefix and then their
+ * changes, decoded with `codec`.
+ */
 export function followValues<T>(
   scope: Scope,
   codec: Codec<T>,

@@ -1,9 +1,9 @@
 /**
- * Establishes how old a mirror's data may be.
+ * Measures how far a mirror (the client's local copy of a key range) may lag behind the store.
  *
- * A silent watch proves nothing, because its member may be partitioned, and an event may have waited in a
- * buffer. A linearizable read that is sent at time T returns a revision that includes every write completed
- * before T. Once the mirror has reached that revision, its data is at least as recent as T.
+ * The absence of watch events does not show that the copy is current, because the member may be partitioned. The
+ * client therefore makes linearizable reads. A read sent at time T returns a revision that includes every write
+ * completed before T. Once the copy has reached that revision, it is at least as recent as T.
  */
 
 import { MetaStoreError } from "../errors.ts";
@@ -25,10 +25,17 @@ export class Freshness {
   readonly #readRevision: (signal: AbortSignal) => Promise<number>;
   readonly #intervalMs: number;
   #currentAtMs = 0;
-  /** The result of a linearizable read whose revision the local copy of the keys has not reached yet. */
+  /**
+   * The store's revision that the local copy must reach to count as up to date, and the time at which that
+   * revision was requested. Undefined once the copy has reached it.
+   */
   #pending: Probe | undefined;
 
-  /** @param readRevision - Returns the store's revision from a linearizable read. */
+  /**
+   * Creates a tracker of how far a local copy of the keys lags behind the store.
+   *
+   * @param readRevision - Returns the store's revision from a linearizable read.
+   */
   constructor(readRevision: (signal: AbortSignal) => Promise<number>, intervalMs: number) {
     this.#readRevision = readRevision;
     this.#intervalMs = intervalMs;
@@ -56,11 +63,10 @@ export class Freshness {
   }
 
   /**
-   * Reads the store's revision periodically until `signal` is aborted, to establish how old the local copy of
-   * the keys may be.
+   * Periodically reads the store's revision, to measure how far the client's local copy of the keys lags behind.
+   * Stops when `signal` is aborted.
    *
-   * @param onRollback - Called if the store's revision has decreased, which means that the store was
-   * replaced.
+   * @param onRollback - Called if the store's revision has decreased, as after a restore from a backup.
    */
   monitor(watcher: Watcher, signal: AbortSignal, onRollback: () => void): void {
     // A probe from before a reconnection may belong to another history.

@@ -66,7 +66,10 @@ const mirrorOptionKinds: OptionKinds<MirrorOptions> = {
  * @typeParam T - The type of the decoded values.
  */
 export interface MirrorEvents<T> {
-  /** A key has changed. The mirror already contains all other changes of the same revision or listing. */
+  /**
+   * A key has changed. If several keys changed together, as in a transaction, the mirror already contains all of
+   * those changes.
+   */
   change: [change: ValueChange<T>];
   /**
    * A value could not be decoded, and its key keeps the last valid value. If there is no listener and no
@@ -91,9 +94,9 @@ interface Stored<T> {
 /**
  * A local copy of the keys under a prefix. Create it with {@link Namespace.mirror}.
  *
- * Reads are synchronous and never show part of a transaction or of a listing. The mirror keeps its data during
- * outages, and catches up afterwards, also across compactions and restores. Keys do not include the prefix.
- * All readers share the decoded values, so do not modify them.
+ * Reads are synchronous and never show a partly applied transaction or reload. The mirror keeps its data during
+ * outages and catches up afterwards, even after a compaction or a restore from a backup. Keys do not include the
+ * prefix. All readers share the decoded values, so do not modify them.
  *
  * @typeParam T - The type of the decoded values.
  */
@@ -107,13 +110,13 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
   readonly #loaded = createDeferred<void>();
   readonly #entries = new Map<ByteString, Stored<T>>();
   /**
-   * Changes that the mirror has received but readers must not see yet, because the rest of their revision, or
-   * of the read of the whole range, is still missing.
+   * Changes that are not visible to readers of the local copy yet. They are held back until a whole revision, or a
+   * full read of the range, can be applied atomically.
    */
   readonly #staged = new Map<ByteString, { readonly change: ValueChange<T>; readonly bytes: number }>();
   /**
-   * The keys whose latest value the mirror's codec has rejected. They still use memory, because the client
-   * keeps a hash for every key in the range.
+   * The keys whose latest value could not be decoded. They count towards `maxBytes`, because the client still
+   * tracks them.
    */
   readonly #invalidKeys = new Set<ByteString>();
   #invalidBytes = 0;
@@ -140,7 +143,7 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     abortWith(this.#ended, options.signal, scope.closing);
   }
 
-  /** @internal Creates a mirror of all keys of `scope` and waits until it is loaded. */
+  /** @internal Creates a local copy of the keys under a prefix, and resolves once the initial load has finished. */
   static async open<T>(scope: Scope, codec: Codec<T>, options: MirrorOptions): Promise<Mirror<T>> {
     checkOptions("mirror", options, mirrorOptionKinds);
     // `staleMs` depends on progress notifications. A server withholds them from a whole stream while any watch

@@ -10,7 +10,10 @@ import type { Scope } from "../scope.ts";
 import { abortWith } from "../transport/abort.ts";
 import type { WatchEvent } from "../watch/watch-event.ts";
 
-/** Interval between progress requests. etcd ignores a request while the watch is still catching up. */
+/**
+ * Interval between requests for a watch progress notification, in milliseconds. The request is repeated because
+ * etcd ignores it while the watch is still catching up.
+ */
 const progressIntervalMs = 25;
 
 /**
@@ -22,7 +25,7 @@ export interface ReplayOptions extends CallOptions {
   readonly from: number;
   /** The last revision to search for deletions. It must exist. */
   readonly to: number;
-  /** Whether each event includes the deleted key-value pair. */
+  /** Whether each delete event includes the key-value pair as it was before the deletion. */
   readonly previous?: boolean;
 }
 

@@ -19,14 +19,15 @@ export interface DiffOptions extends CallOptions {
    */
   readonly to?: number | Date;
   /**
-   * Called for each page that is read, with its number of keys. A key that exists in both states counts twice.
+   * Called with the number of keys in each page that `diff()` reads. A key that exists at both revisions is
+   * counted twice.
    *
    * @defaultValue None
    */
   readonly onProgress?: (keys: number) => void;
 }
 
-/** A key whose value, lease or existence differs between two states. */
+/** A key whose value, lease or existence differs between the two revisions that `diff()` compares. */
 export interface Difference {
   /**
    * How the key differs between the revisions or times `from` and `to` of `diff()`. It is `"added"` if the

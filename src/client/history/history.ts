@@ -46,8 +46,8 @@ export interface HistoryCompacted {
 const historyOptionKinds: OptionKinds<HistoryOptions> = { ...callOptionKinds, revision: kinds.whole };
 
 /**
- * `history()` finds a key's deletions with a watch on past revisions. It remembers at least this many of the
- * newest deletions, and at most twice as many. Older ones need another watch.
+ * Bounds the memory of `history()`. When it has collected twice this many deletions of a key, it drops the older
+ * half and fetches them again when they are needed.
  */
 const deletionsKept = 50_000;
 
@@ -71,19 +71,13 @@ class HistoryReader {
   readonly #key: Bytes;
   readonly #options: CallOptions;
   /**
-   * Revisions at which the key was deleted and that `history()` has found but not yet yielded, in ascending
-   * order.
+   * The revisions at which the key was deleted, in ascending order. `history()` removes each one when it reports
+   * that deletion.
    */
   #deletions: number[] = [];
-  /**
-   * True if the search for the key's past deletions has kept all that it found, back to the oldest readable
-   * revision.
-   */
+  /** True if no older deletions of the key remain to be fetched from the server's history. */
   #hasAllDeletions = false;
-  /**
-   * The oldest revision that is not known to be compacted. A watch for past deletions may reveal a higher
-   * one.
-   */
+  /** The store's compaction revision as far as this reader knows, or 1 if it has seen no compaction. */
   #oldestRevision = 1;
   #hasTimes = true;
 
@@ -121,7 +115,10 @@ class HistoryReader {
     }
   }
 
-  /** Returns the latest change at or before `revision`, given the key's state `kv` at that revision. */
+  /**
+   * Returns the key's latest put or deletion at or before `revision`. `kv` is the result of reading the key at
+   * that revision.
+   */
   async #latestChange(kv: KeyValue | undefined, revision: number): Promise<HistoryChange | undefined> {
     if (kv) return { type: "put", revision: kv.modRevision, kv, time: await this.#timeOf(kv.modRevision) };
     while ((this.#deletions.at(-1) ?? 0) > revision) this.#deletions.pop();

@@ -27,7 +27,7 @@ export interface Codec<T> {
  * @typeParam T - The type of a valid value.
  */
 export interface StandardSchema<T> {
-  /** The properties that Standard Schema defines. */
+  /** The property through which a validator implements the Standard Schema interface. */
   readonly "~standard": {
     /** Validates a value. */
     readonly validate: (value: unknown) => SchemaResult<T> | Promise<SchemaResult<T>>;
@@ -43,7 +43,7 @@ export type SchemaResult<T> =
   | {
       /** The valid value, after any conversions that the schema defines. */
       readonly value: T;
-      /** Absent, because the value is valid. */
+      /** Absent if the validation succeeded. */
       readonly issues?: undefined;
     }
   | {
@@ -151,7 +151,7 @@ export function checkCodec(call: string, codec: unknown): void {
 }
 
 /**
- * Decodes the value of a key-value pair that was read in `scope`.
+ * Converts a stored key-value pair to an entry whose value is decoded with `codec`.
  *
  * @throws InvalidValueError if the codec rejects the value.
  */

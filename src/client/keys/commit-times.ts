@@ -32,7 +32,7 @@ export class TimeCompactedError extends MetaStoreError {
   /** The earliest time at which the store can be read, or undefined if no time has been recorded yet. */
   readonly oldestTime: Date | undefined;
 
-  /** @internal */
+  /** @internal Creates the error for a read at `time`, which is before the retained history. */
   constructor(operation: string, time: Date, oldestRevision: number, oldestTime: Date | undefined) {
     const available = oldestTime
       ? `the earliest available time is ${oldestTime.toISOString()}`

@@ -10,7 +10,7 @@ export class ConflictError extends MetaStoreError {
   /** The revision of the key's latest change, or 0 if the key does not exist. */
   readonly revision: number;
 
-  /** @internal */
+  /** @internal Creates the error for a failed conditional write. `revision` is the key's actual mod revision. */
   constructor(operation: string, key: string, message: string, revision: number) {
     super({ grpc: grpcCode.failedPrecondition, message, endpoint: "", operation, key });
     this.revision = revision;
@@ -22,7 +22,7 @@ export class ExistsError extends ConflictError {
   /** Always `"ExistsError"`. */
   override readonly name = "ExistsError";
 
-  /** @internal */
+  /** @internal Creates the error for a key that already exists, with its mod revision. */
   constructor(key: string, revision: number) {
     super("create", key, "the key already exists", revision);
   }
@@ -33,7 +33,7 @@ export class NotFoundError extends MetaStoreError {
   /** Always `"NotFoundError"`. */
   override readonly name = "NotFoundError";
 
-  /** @internal */
+  /** @internal Creates the error for a key that does not exist. */
   constructor(operation: string, key: string, message: string) {
     super({ grpc: grpcCode.notFound, message, endpoint: "", operation, key });
   }
@@ -52,7 +52,7 @@ export class InvalidValueError extends MetaStoreError {
    */
   readonly revision: number | undefined;
 
-  /** @internal */
+  /** @internal Creates the error for a value that could not be encoded or decoded. */
   constructor(operation: string, key: string, revision: number | undefined, cause: unknown) {
     const subject = revision === undefined ? "the new value" : `the value stored at revision ${revision}`;
     const message = `${subject} is invalid: ${(cause as Error | undefined)?.message ?? String(cause)}`;

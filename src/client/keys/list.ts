@@ -25,7 +25,7 @@ export interface ListOptions extends CallOptions {
    */
   readonly at?: Date;
   /**
-   * Returns the keys with empty values.
+   * Reads only the keys. The returned values are empty.
    *
    * @defaultValue `false`
    */
@@ -77,7 +77,10 @@ const firstPageSize = 32;
  */
 const pageGrowthMax = 8;
 
-/** Validates the options and returns a listing. Nothing is read until the listing is iterated. */
+/**
+ * Implements `list()`: validates the options and returns an iterable over a key range. Nothing is read until it is
+ * iterated.
+ */
 export function listKeys(scope: Scope, target: KeyTarget, options: ListOptions): Listing {
   checkOptions("list", options, listOptionKinds);
   checkAt("list", options);

@@ -56,7 +56,7 @@ export class View<T> {
   readonly #scope: Scope;
   readonly #codec: Codec<T>;
 
-  /** @internal */
+  /** @internal Creates a typed view of the keys under one prefix, whose values `codec` encodes and decodes. */
   constructor(scope: Scope, codec: Codec<T>) {
     this.#scope = scope;
     this.#codec = codec;
@@ -192,8 +192,8 @@ export class View<T> {
   }
 
   /**
-   * Yields a `put` for each key of the view, then `synced`, and then each change. It is {@link Namespace.follow}
-   * with decoded values.
+   * Yields a `put` event for each existing key of the view, then a `synced` event, and then each later change. It
+   * works like {@link Namespace.follow}, but decodes the values.
    *
    * @param options - The handling of invalid values, and cancellation.
    * @returns An iterator that ends when the loop is left, the signal is aborted or the client is closed.

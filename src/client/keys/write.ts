@@ -58,7 +58,7 @@ const createKinds: OptionKinds<CreateOptions> = { ...callOptionKinds, ttl: kinds
 const conditionKinds: OptionKinds<ConditionOptions> = { ...callOptionKinds, ifRevision: kinds.whole };
 const writeKinds: OptionKinds<WriteOptions> = { ...createKinds, ...conditionKinds };
 
-/** Writes a key. `create` succeeds only if the key does not exist. */
+/** Implements `put()` and `create()`. `create()` succeeds only if the key does not exist. */
 export async function writeKey(
   scope: Scope,
   operation: "put" | "create",
@@ -115,7 +115,7 @@ function expectedRevision(options: ConditionOptions): number | undefined {
 }
 
 /**
- * Applies `change` if the key's latest change has the revision `expected`.
+ * Runs a put or delete in a transaction, on the condition that the key's mod revision equals `expected`.
  *
  * @throws ConflictError if the key has another revision.
  */

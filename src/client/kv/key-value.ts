@@ -20,7 +20,7 @@ export class KeyValue {
   /** @internal The protobuf message, whose key and value are byte strings. */
   readonly message: KeyValueMessage;
 
-  /** @internal */
+  /** @internal Wraps a decoded `mvccpb.KeyValue` protobuf message. */
   constructor(message: KeyValueMessage) {
     this.message = message;
   }

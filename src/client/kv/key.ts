@@ -25,7 +25,7 @@ export class KeyRange {
   /** The exclusive end of the range. As in etcd's API, `"\0"` means that the range has no end. */
   readonly end: ByteString;
 
-  /** @internal */
+  /** @internal Creates the key range from `start` (inclusive) to `end` (exclusive). */
   constructor(start: ByteString, end: ByteString) {
     this.start = start;
     this.end = end;

@@ -40,7 +40,7 @@ export class KvClient {
   readonly #caller: UnaryCaller;
   readonly #prefix: KeyPrefix;
 
-  /** @internal */
+  /** @internal Creates a KV client that adds `prefix` to every key. */
   constructor(caller: UnaryCaller, prefix: KeyPrefix) {
     this.#prefix = prefix;
     this.#caller = caller;
@@ -194,8 +194,8 @@ export class KvClient {
   }
 
   /**
-   * Commits a transaction and returns etcd's protobuf response unchanged. For a converted result, use
-   * {@link KvClient.commit | commit}.
+   * Commits a transaction and returns the response in the shape of etcd's protobuf message. The namespace's prefix
+   * is still removed from its keys. Most code uses {@link KvClient.commit | commit} instead.
    *
    * @param request - The transaction.
    * @param options - Timeout and cancellation.

@@ -40,7 +40,7 @@ export interface RangeOptions {
    */
   readonly serializable?: boolean;
   /**
-   * Returns the keys with empty values.
+   * Reads only the keys. The returned values are empty.
    *
    * @defaultValue `false`
    */
@@ -117,7 +117,7 @@ export interface PutOptions {
    */
   readonly ignoreValue?: boolean;
   /**
-   * Keeps the current lease. The key must exist, and `lease` must not be set.
+   * Makes a put keep the key's current lease. The key must exist, and `lease` must not be set.
    *
    * @defaultValue `false`
    */
@@ -134,12 +134,9 @@ export interface DeleteOptions {
   readonly previous?: boolean;
 }
 
-/**
- * Tables that list the valid options of reads, puts and deletes, and the type of each option. The same tables
- * validate both standalone requests and operations inside a transaction, so they also list the per-request
- * options `timeoutMs` and `signal`.
- */
+/** The valid options of a range read, with the run-time type check for each. */
 const rangeOptionKinds: OptionKinds<RangeOptions & CallOptions> = {
+  // These tables validate both standalone requests and the operations of a transaction.
   ...callOptionKinds,
   limit: kinds.whole,
   revision: kinds.whole,

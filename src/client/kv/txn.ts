@@ -157,7 +157,7 @@ export class TxnBuilder {
   readonly #failure: RequestOp[] = [];
   readonly #commit: (request: TxnRequest) => Promise<TxnResult>;
 
-  /** @internal */
+  /** @internal Creates an empty transaction, which is sent with the given `commit` function. */
   constructor(commit: (request: TxnRequest) => Promise<TxnResult>) {
     this.#commit = commit;
   }

@@ -25,10 +25,10 @@ const firstRenewalMsMax = 6_000;
  * again, to another member if possible.
  */
 const renewalTimeoutMsMax = 5_000;
-/** Maximum number of leases whose expiry time the client remembers although it is not renewing them. */
+/** Maximum number of idle leases (those without a running keep-alive) whose expiry time the client caches. */
 const grantsRemembered = 1_000;
 
-/** The client's state for one lease. */
+/** What the client tracks in order to renew one lease, such as its TTL, its expiry time and the renewals sent. */
 interface Lease {
   readonly id: bigint;
   /**
@@ -56,14 +56,13 @@ interface Lease {
    */
   renewalsSent: number;
   /**
-   * The client ignores the responses to this lease's renewal requests up to this sequence number. Those
-   * responses are outdated because a later renewal has completed, or the lease has been revoked or granted
-   * again.
+   * Sequence number of the newest renewal request whose response is no longer needed. Responses up to this number
+   * are ignored, so that a late one cannot overwrite newer information about the lease.
    */
   outdated: number;
   /**
-   * Time at which this client last sent a successful grant request for this lease id. Any earlier lease with
-   * the same id has ended.
+   * The time at which this client last requested, and was granted, a lease with this id. Ids can be reused, so a
+   * keep-alive that was running before that time belongs to an older lease.
    */
   grantedMs: number;
   timer: NodeJS.Timeout | undefined;
@@ -91,14 +90,13 @@ export class KeepAliveStream {
    */
   #pending: Renewal[] = [];
   /**
-   * Maximum number of lease renewals that may await a response at once. It is normally unlimited. If several
-   * leases could have caused a "permission denied" error, the client lowers it to 1 to find out which one
-   * did. Each response then doubles it.
+   * Maximum number of lease renewals in flight, normally unlimited. A "permission denied" error does not name the
+   * lease, so the client then lowers the limit to 1 to identify it. Each response doubles the limit.
    */
   #pendingMax = Number.POSITIVE_INFINITY;
   /**
-   * True if the client has sent a lease renewal since a server last rejected the LeaseKeepAlive stream. A
-   * "permission denied" error is attributed to a particular lease only if this is true.
+   * True if a lease renewal has been sent since the keep-alive stream was last rejected. If none has, a
+   * "permission denied" error concerns the whole stream and not one lease.
    */
   #hasSentRenewal = false;
   /** Leases whose renewal has not been sent yet, because too many other renewals await a response. */

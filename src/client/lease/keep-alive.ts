@@ -52,9 +52,8 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   /** The id of the lease. */
   readonly id: bigint;
   /**
-   * @internal The `performance.now()` time since which this keep-alive knows that its lease exists, or
-   *   infinity until then. If a lease with the same id is granted after this time, the original lease has
-   *   ended.
+   * @internal The `performance.now()` time at which this keep-alive first knew that its lease exists, or infinity
+   *   before that. It is used to detect that the lease's id has been reused by a later grant.
    */
   confirmedSinceMs = Number.POSITIVE_INFINITY;
   readonly #feed: LeaseKeepAliveFeed;
@@ -62,14 +61,14 @@ export class LeaseKeepAlive extends Emitter<LeaseKeepAliveEvents> {
   #signal: AbortSignal | undefined;
   /** The `performance.now()` time at which the server may expire the lease unless a renewal succeeds first. */
   #expiresMs: number;
-  /** The lease is reported as lost this many milliseconds before `#expiresMs`. */
+  /** Safety margin, in milliseconds: the lease is reported as lost this long before the server could expire it. */
   #marginMs = 0;
   #expiryTimer: NodeJS.Timeout | undefined;
   #isStopped = false;
   #isLost = false;
   #lastDisconnect: MetaStoreError | undefined;
 
-  /** @internal */
+  /** @internal Creates a keep-alive that reports its lease as lost at `expiresMs` unless it is renewed. */
   constructor(id: bigint, expiresMs: number, feed: LeaseKeepAliveFeed) {
     super();
     this.id = id;

@@ -18,7 +18,7 @@ export interface LeaseStatus {
   readonly header: Header;
   /** The id of the lease. */
   readonly id: bigint;
-  /** The remaining time, in seconds. */
+  /** The time until the lease expires, in seconds. */
   readonly ttl: number;
   /** The TTL that the lease was granted with, in seconds. */
   readonly grantedTtl: number;
@@ -69,7 +69,7 @@ export class LeaseClient {
   readonly #pool: EndpointPool;
   readonly #options: ResolvedOptions;
 
-  /** @internal */
+  /** @internal Creates the client for etcd's Lease service. Applications use `client.leases`. */
   constructor(
     caller: UnaryCaller,
     keepAliveStream: KeepAliveStream,

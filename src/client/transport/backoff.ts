@@ -8,8 +8,8 @@ const firstDelayMs = 50;
 const longestDelayMs = 500;
 
 /**
- * Returns the delay before the next retry, in milliseconds. `round` is the number of times that all endpoints
- * have been tried and failed, starting at 1. The delay grows exponentially up to a limit, with random jitter.
+ * Returns the delay before the next retry, in milliseconds. It grows exponentially with `round`, which counts the
+ * retries from 1, up to a limit and with random jitter.
  */
 export function backoffMs(round: number): number {
   const ceilingMs = Math.min(longestDelayMs, firstDelayMs * 2 ** Math.min(round - 1, 10));

@@ -30,7 +30,7 @@ export class CallFailure extends Error {
  * note: ".
  */
 const lastErrorText = /Last error: (?:Error: )?(.*?)\s*(?:\([^()]*Z\))?\. Resolution note:/s;
-/** Matches the messages of grpc-js for a call that was never assigned to a connection. */
+/** Matches the grpc-js error messages which prove that a request was never sent, because there was no connection. */
 const notSentText = /^(No connection established|Name resolution failed|Channel closed before call started)/;
 /**
  * The message of grpc-js when the server resets a call, for example in an abrupt shutdown. The client did not

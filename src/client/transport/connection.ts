@@ -294,7 +294,10 @@ export class Connection {
     channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => this.#observe(client));
   }
 
-  /** Passes a connection event to the application, unless it adds nothing to the previous event. */
+  /**
+   * Passes a connection event to the application's `onEvent` listener. Skips a repeated event, and a
+   * `disconnected` event that does not follow `connected`.
+   */
   #report(type: ConnectionEvent["type"]): void {
     const onEvent = this.#onEvent;
     if (!onEvent || this.#closed || type === this.#lastEvent) return;

@@ -1,6 +1,6 @@
 /**
- * Patches how grpc-js opens sockets, to add a connect timeout and to give the client access to its sockets.
- * Channels without the option from `toChannelOptions` are not affected.
+ * Patches how grpc-js opens sockets, to add a connect timeout and to give the client access to its sockets. The
+ * patch affects only the gRPC channels that opt in through a channel option.
  */
 
 import { connect, type NetConnectOpts, type Socket } from "node:net";

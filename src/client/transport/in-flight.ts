@@ -43,8 +43,8 @@ export class InFlightCalls {
   }
 
   /**
-   * Calls `#onIdle` if the client has no call in flight, now and one event-loop iteration later. The second
-   * check is needed because one call often leads to another.
+   * Notifies a pending graceful close once no call is in flight. It checks again after one event-loop iteration,
+   * because a finished call often starts another.
    */
   #checkIdle(): void {
     if (this.#count > 0 || this.#onIdle === undefined) return;

@@ -6,7 +6,7 @@ import { type ChannelCredentials, credentials } from "@grpc/grpc-js";
 import { trustAnchorOptions, validateServerIdentity } from "../../lib/trust-anchors.ts";
 import type { TlsOptions } from "../options.ts";
 
-/** The private field of the grpc-js connector that holds the TLS server name. */
+/** The part of a grpc-js TLS connector that holds the server name (SNI). It is private to grpc-js. */
 interface NamingConnector {
   readonly connectionOptions: { servername?: string };
 }

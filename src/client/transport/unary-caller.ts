@@ -66,7 +66,7 @@ export class UnaryCaller {
   readonly #isAllowedWhileClosing: boolean;
 
   /**
-   * Creates a caller whose calls are counted in `inFlight`.
+   * Creates the object that sends a client's unary RPCs.
    *
    * @param isAllowedWhileClosing - True if calls may still start during a graceful close.
    */
@@ -116,8 +116,8 @@ export class UnaryCaller {
     const { signal, onSend } = options;
     const deadlineMs = performance.now() + timeoutMsOf(options, this.#options);
     /**
-     * The promises for the attempts to send a read request to several members. The first response to arrive
-     * is used. The list stays empty for a write, or if there is only one endpoint to try.
+     * The attempts of this read, one promise each. A slow attempt keeps running while the next member is tried,
+     * and the first response wins.
      */
     const attempts: Promise<Buffer>[] = [];
     let failure: CallFailure | undefined;
@@ -204,8 +204,8 @@ export class UnaryCaller {
 }
 
 /**
- * Returns the first response to a request that may have been sent several times. Rejects if the latest
- * attempt fails, or if no response arrives within `attemptTimeoutMs`.
+ * Waits for the first response to a read that may have been sent to several members. Rejects if the latest attempt
+ * fails, or if no response arrives within `attemptTimeoutMs`.
  */
 async function firstResponse(
   attempts: readonly Promise<Buffer>[],

@@ -29,8 +29,8 @@ import { Watcher, type WatchOptions } from "./watcher.ts";
 const streamWatchId = -1;
 
 /**
- * Attempt number passed to the client's exponential backoff when a member is temporarily unable to create a
- * watch. This number gives a retry delay of up to 500 ms.
+ * The retry number from which the backoff delay is computed when a member temporarily cannot create a watch. It is
+ * fixed, and gives a delay of 250 to 500 ms.
  */
 const retryBackoffRound = 5;
 

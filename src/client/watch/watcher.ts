@@ -81,8 +81,8 @@ export interface WatcherFeed {
  * A watch on a key or a range. Create it with {@link Namespace.watch}.
  *
  * Consume the events with `for await`, or listen to `event` (see {@link WatcherEvents}). Events arrive in
- * revision order, without gaps or duplicates, even across reconnections. If there are several iterators, each
- * event goes to only one of them.
+ * revision order, without gaps or duplicates, even across reconnections, unless the store was restored from a
+ * backup meanwhile. If there are several iterators, each event goes to only one of them.
  *
  * The watch ends when it is cancelled, when a `for await` loop over it is left, or with one of these errors:
  *
@@ -107,7 +107,7 @@ export class Watcher extends Emitter<WatcherEvents> implements AsyncIterable<Wat
   #isEnded = false;
   #isFull = false;
 
-  /** @internal */
+  /** @internal Creates a watcher with an empty event buffer. Applications use `client.watch()`. */
   constructor(feed: WatcherFeed) {
     super();
     this.#feed = feed;

@@ -1,4 +1,7 @@
-/** Builds the `encodeX` and `decodeX` functions of a message from its `writeX` and `readX` functions. */
+/**
+ * Turns functions that write or read a message's protobuf fields into functions that encode it to a buffer or
+ * decode it from one.
+ */
 
 import { Reader } from "./wire-reader.ts";
 import { Writer } from "./wire-writer.ts";

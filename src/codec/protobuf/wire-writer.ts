@@ -55,8 +55,8 @@ export class Writer {
    */
   #position = SLAB_BYTES;
   /**
-   * Saved write position in the buffer that small protobuf messages share. Encoding resumes there after a
-   * large message has been encoded in a separate buffer.
+   * The write offset in the shared encoding buffer, saved while a large message is being encoded in a temporary
+   * buffer.
    */
   #slabPosition = SLAB_BYTES;
 

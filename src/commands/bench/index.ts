@@ -16,7 +16,10 @@ import { secretBytes } from "../../lib/secure-random.ts";
 
 const LEASE_TTL_SECONDS = 30;
 const CLIENTS_MAX = 10_000;
-/** Maximum size of the values of all clients together, which are in flight at the same time. */
+/**
+ * Upper limit on `--clients` times `--value-size`, in bytes. It bounds the benchmark's memory, because each client
+ * has one value in flight.
+ */
 const VALUES_BYTES_MAX = 256 * 1024 * 1024;
 
 export default class Bench extends ConnectedCommand {
@@ -100,7 +103,10 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
     }
   }
 
-  /** After a signal, waits until the results are printed and the lease's revocation has finished or failed. */
+  /**
+   * Stops the benchmark, for example on Ctrl-C. Waits until it has printed its results and tried to revoke the
+   * lease of its keys.
+   */
   protected override async dispose(): Promise<void> {
     this.#stopped.abort();
     if (this.#hasLease) await this.work?.catch(() => undefined);

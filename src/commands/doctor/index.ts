@@ -3,7 +3,7 @@
 import { commandLines, diagnose, exitCodeOf, reportRecord, reportText } from "../../cli/doctor/index.ts";
 import { ConnectedCommand, ExitWith, exitCode } from "../../cli/index.ts";
 
-/** Maximum width of a sentence on a terminal, because longer lines are hard to read. */
+/** Maximum line width of the `metastore doctor` report on a terminal, in columns. Longer lines are hard to read. */
 const columnsMax = 100;
 
 export default class Doctor extends ConnectedCommand {

@@ -32,7 +32,7 @@ If the export fails, stdout ends with a syntax error, --file is left unchanged, 
     format: Flags.option({
       options: textFormats,
       description:
-        "Format. Default: that of the --file extension, or for stdout that of --output, otherwise jsonl.",
+        "Format of the export. Default: chosen by the extension of --file, or by --output when writing to stdout; otherwise jsonl.",
     })(),
     file: Flags.string({
       char: "f",

@@ -28,7 +28,7 @@ import { limits } from "../../lib/limits.ts";
 const LISTED_KEYS_MAX = 20;
 
 export default class Import extends ConnectedCommand {
-  static override summary = "Write the keys of an export that differ from the store.";
+  static override summary = "Import keys from an export, writing only those that differ.";
   static override description =
     `Reads every format of export, and the output of get -o json, get -o jsonl and etcdctl get -w json. The whole input is validated and compared with the store before the first write.
 
@@ -60,7 +60,7 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     }),
     prune: Flags.boolean({ description: "Delete the keys under --prefix that are not in the input." }),
     partial: Flags.boolean({
-      description: "Accept an input that lacks its end, such as an export that was filtered with grep.",
+      description: "Accept an incomplete export, such as one that was cut off or filtered with grep.",
       exclusive: ["prune", "dir"],
     }),
     leases: Flags.option({

@@ -148,8 +148,8 @@ async function findRunningMembers(
 }
 
 /**
- * Promotes the learner and returns the members. The member may already be a voter if the response to an
- * earlier attempt was lost.
+ * Promotes a learner and returns the member list. Also succeeds if the member is already a voter, which happens if the
+ * response to an earlier attempt was lost.
  */
 async function promote(cluster: MetaStoreClient["cluster"], id: bigint): Promise<MemberList> {
   try {
@@ -160,7 +160,10 @@ async function promote(cluster: MetaStoreClient["cluster"], id: bigint): Promise
   }
 }
 
-/** Calls `work` again each time it fails with a transient error. Gives up after `timeoutMs`. */
+/**
+ * Calls `work` again each time it fails with a transient error. Rethrows the error once `timeoutMs` has passed; by
+ * default, there is no time limit.
+ */
 async function retry<T>(
   work: () => Promise<T>,
   isTransient: (error: MetaStoreError) => boolean,

@@ -30,7 +30,10 @@ import { ListPrinter } from "../../cli/output/list-printer.ts";
 import { confirm, yesFlag } from "../../cli/terminal/confirm.ts";
 import * as library from "../../client/index.ts";
 
-/** Minimum interval between lag messages if stderr is not a terminal. JSON output includes every lag report. */
+/**
+ * Minimum interval between the messages that say how far the mirror is behind its source. It applies only to text
+ * output when stderr is not a terminal.
+ */
 const LAG_LINE_INTERVAL_MS = 10_000;
 
 const { context: _context, endpoints: _endpoints, ...sharedConnectionFlags } = connectionFlags;
@@ -61,7 +64,7 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
       options: leaseModes,
       default: "skip" as const,
       description:
-        "For keys that have a lease at the source: skip the key, or ignore the lease and copy the key. Such a copy is deleted with the original only while the mirror runs.",
+        "For keys that have a lease at the source: skip the key, or ignore the lease and copy the key. A copied key does not expire by itself; only a running mirror deletes it when the original expires.",
     })(),
     once: Flags.boolean({ description: "Exit after the initial copy.", exclusive: ["verify"] }),
     verify: Flags.boolean({
@@ -77,7 +80,10 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
   };
 
   readonly #clients: library.MetaStoreClient[] = [];
-  /** The flags with which another command connects to each endpoint. */
+  /**
+   * Maps each endpoint of the two mirrored clusters to the command-line flags that connect to it. Error hints use them
+   * to suggest a command to run.
+   */
   readonly #flagsByEndpoint = new Map<string, ConnectionFlagValues>();
   readonly #stopped = new AbortController();
   #out: Output | undefined;
@@ -103,8 +109,9 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
   }
 
   /**
-   * Returns the connection flags for a command that an error's hint suggests. They select the mirror's source
-   * or destination cluster, whichever the error came from, or are a placeholder if that is unknown.
+   * Returns the connection flags to include when an error message suggests a command to run. The flags select the
+   * cluster that the error came from: the mirror's source or its destination. If that is unknown, returns the
+   * placeholder `--context CONTEXT`.
    */
   protected override flagsForHint(error: unknown): ConnectionFlagValues {
     const { endpoint = "" } = ((error instanceof ExplainedError ? error.cause : error) ?? {}) as {
@@ -119,7 +126,10 @@ The TLS and user flags apply to clusters that are given as endpoints. A context 
     this.#out?.progress(undefined);
   }
 
-  /** Fails quickly if the cluster is unreachable now, and otherwise returns a client that outlasts outages. */
+  /**
+   * Connects to the mirror's source or destination cluster, and fails quickly if that cluster is unreachable. The
+   * returned client keeps retrying its requests if the cluster becomes unreachable later.
+   */
   async #connect(cluster: string, flags: ConnectionFlagValues, range: library.KeyRange) {
     const options = await toConnectOptionsFor(cluster, flags, process.env, readInput);
     const { retryRoundsMax: _, ...withRetries } = options;
@@ -171,7 +181,9 @@ function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => 
       );
       warnOfLeases(out, clusters, leased);
     } else if (event.type === "retrying") {
-      out.notice(`Interrupted, and will compare again: ${event.reason}`);
+      out.notice(
+        `Mirroring was interrupted and will resume after comparing both clusters again: ${event.reason}`,
+      );
     } else if (event.type === "split") {
       out.notice(
         `Warning: source revision ${event.revision} (${event.keys} keys) is too large for one transaction, and is written in parts.`,
@@ -188,8 +200,10 @@ function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => 
 
 function warnOfLeases(out: Output, { leases }: Clusters, leased: number): void {
   if (leased === 0) return;
-  const effect = leases === "skip" ? "are left out" : "have no lease at the destination";
-  out.notice(`Warning: keys with a lease ${effect}, and the source has ${leased}. See --leases.`);
+  const effect = leases === "skip" ? "are not mirrored" : "are mirrored without their lease";
+  out.notice(
+    `Warning: the source has ${countText(leased, "key")} with a lease; such keys ${effect}. See --leases.`,
+  );
 }
 
 async function printDifferences(out: Output, clusters: Clusters, waitMs: number): Promise<void> {

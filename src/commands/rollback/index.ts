@@ -103,5 +103,8 @@ function parseTarget(
   }
   const point = toTime === undefined ? revision : parseTime(toTime, "--to-time");
   if (point !== undefined) return { point };
-  throw new UsageError("no state to restore is specified", "add --to-rev 100 or --to-time '10m ago'");
+  throw new UsageError(
+    "the revision or time to roll back to is missing",
+    "add --to-rev 100 or --to-time '10m ago'",
+  );
 }

@@ -137,7 +137,10 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
   }
 }
 
-/** Returns the file or the directory to save to. Throws UsageError unless exactly one of them is given. */
+/**
+ * Returns the file or the directory in which to save the snapshot. Throws UsageError unless exactly one of them is
+ * given and its name is not empty.
+ */
 function targetOf(file: string | undefined, dir: string | undefined): string {
   const hint = "specify a file, - for stdout, or a directory with --dir";
   if (file !== undefined && dir !== undefined)

@@ -39,7 +39,7 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
     const dump = await server.dumpWal(new NodeFs(), flags["data-dir"], flags["wal-dir"]);
     if (!dump.complete) {
       out.notice(
-        "Snapshots have replaced part of this log, so some repeated or outdated commands may not be marked as skipped.",
+        "Earlier entries of this log were replaced by a snapshot, so some commands that the member skipped (such as duplicates) may be shown as committed.",
       );
     }
     if (out.isYaml) await printYaml(out, dump);
@@ -50,7 +50,10 @@ Text output shortens values to 64 bytes. -o json and -o jsonl contain whole requ
   }
 }
 
-/** Prints the JSON document entry by entry, because a whole log can exceed the maximum length of a string. */
+/**
+ * Prints the contents of a write-ahead log as one JSON document. It is written entry by entry, because the whole
+ * document can exceed the maximum length of a string.
+ */
 async function printDocument(out: Output, { entries, ...header }: WalDump): Promise<void> {
   await out.line(`${JSON.stringify(header).slice(0, -1)},"entries":[`);
   let separator = "";
@@ -62,7 +65,7 @@ async function printDocument(out: Output, { entries, ...header }: WalDump): Prom
   await out.line("]}");
 }
 
-/** Prints the same document as `printDocument` in YAML, also entry by entry. */
+/** Prints the contents of a write-ahead log as one YAML document, writing it entry by entry. */
 async function printYaml(out: Output, { entries, ...header }: WalDump): Promise<void> {
   const { toYaml } = await import("../../cli/output/yaml.ts");
   await out.json(header);

@@ -25,11 +25,10 @@ export class Pending<T> implements PromiseLike<T> {
   #isSettled = false;
 
   /**
-   * Transforms the eventual result of this operation with `convert`. Unlike `Promise.then`, it returns this
-   * same object, typed for the new result. If `convert` throws, the operation fails with that error.
+   * Registers a function that converts the result before it is delivered. If `convert` throws, the operation fails with
+   * that error. To avoid an allocation, this returns the same object with a new result type.
    *
-   * Call this at most once, before registering a listener. Afterwards, use the object only through its new
-   * type.
+   * Call this at most once, before registering a listener, and use only the returned value afterwards.
    */
   map<U>(convert: (value: T) => U): Pending<U> {
     const mapped = this as unknown as Pending<U>;

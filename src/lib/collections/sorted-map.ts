@@ -60,7 +60,9 @@ export class SortedMapCursor<V> {
   #leaf: Leaf<V> | undefined;
   #index: number;
 
-  /** Use `SortedMap.seek` to create a cursor. */
+  /**
+   * Creates a cursor at an entry of a B+tree leaf. Code outside this file gets a cursor from `SortedMap.seek` instead.
+   */
   constructor(leaf: Leaf<V>, index: number) {
     this.#leaf = leaf;
     this.#index = index;
@@ -333,8 +335,8 @@ export class SortedMapBuilder<V> {
 }
 
 /**
- * Splits `count` entries into the fewest nearly equal groups of at most `most` entries, and returns their
- * bounds.
+ * Splits `count` entries into as few groups as possible, with nearly equal sizes of at most `most`. Returns the start
+ * and end index of each group.
  */
 function splitEvenly(count: number, most: number): [from: number, to: number][] {
   const pieces = Math.ceil(count / most);

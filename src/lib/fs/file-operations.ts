@@ -14,7 +14,10 @@ const FREED_BYTES_MAX = 4 * 1024 * 1024;
  */
 const FREE_PAUSE_FACTOR = 4;
 
-/** Calls `FsFile.write` and returns a promise. */
+/**
+ * Writes the buffers to the file, starting at `position`. This is the promise form of the callback-based
+ * `FsFile.write`.
+ */
 export function writeFully(file: FsFile, buffers: readonly Uint8Array[], position: number): Promise<void> {
   return new Promise((resolve, reject) => {
     file.write(buffers, position, (error) => (error === undefined ? resolve() : reject(error)));

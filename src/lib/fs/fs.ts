@@ -38,7 +38,10 @@ export interface Fs {
   restrictMode(path: string): Promise<void>;
   /** Returns the bytes available to this user on the file system that contains `path`. */
   freeBytes(path: string): Promise<number>;
-  /** Makes creations, renames and removals in the directory durable. */
+  /**
+   * Makes creations, renames and removals in the directory durable. Does nothing on Windows, where Node cannot sync a
+   * directory.
+   */
   syncDirectory(path: string): Promise<void>;
   /**
    * Locks a directory against use by other processes, by creating a lock file in it. The lock file's path
@@ -351,7 +354,10 @@ class NodeFile implements FsFile {
   }
 }
 
-/** Copies a file. If `isImmutable`, a symbolic link is made instead where the file system allows it. */
+/**
+ * Copies a file. If the file never changes (`isImmutable`), creates a symbolic link to it instead, and copies it only
+ * if that fails.
+ */
 export async function copyOrLink(from: string, to: string, isImmutable: boolean): Promise<void> {
   const copy = (): Promise<void> => nodeFs.promises.copyFile(from, to);
   await (isImmutable ? nodeFs.promises.symlink(from, to).catch(copy) : copy());

@@ -9,7 +9,7 @@ import type { MemberModel } from "./member-model.ts";
 
 export type ClusterHealth = "healthy" | "degraded" | "noLeader" | "noQuorum" | "late" | "unreachable";
 
-/** A named time series. */
+/** The data of one dashboard chart, such as puts per second or fsync latency. */
 export interface Series {
   readonly name: string;
   /** The latest value of the time series, or undefined if it is unknown. */
@@ -54,7 +54,7 @@ export interface ClusterModel {
   readonly learners: number;
   /** The members, sorted by name. */
   readonly members: readonly MemberModel[];
-  /** Operations per second. */
+  /** The data of the dashboard's throughput charts, in operations per second. */
   readonly throughput: readonly Series[];
   /**
    * The p99 of fsync, the p99 of peer round trips and the latest status response time, in milliseconds. Each

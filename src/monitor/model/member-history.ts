@@ -39,8 +39,8 @@ export interface MemberHistory {
   readonly slowStreak: number;
   readonly isSlow: boolean;
   /**
-   * True if the member is far behind in the Raft log and is expected to catch up, because it is a learner, is
-   * newly seen or has become reachable again.
+   * True if the member is far behind in the Raft log for an expected reason: it is a learner, was just discovered, or
+   * was unreachable until recently. The dashboard then shows it as catching up instead of slow.
    */
   readonly isReturning: boolean;
   readonly lag: number | undefined;

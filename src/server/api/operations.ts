@@ -343,8 +343,8 @@ export class Operations {
   }
 
   /**
-   * Calls `work` if authentication is disabled, or if the caller has the root role according to this member's
-   * local state. Use it for operations whose permissions are not checked later, when a Raft entry is applied.
+   * Runs the callback `work` if the caller has the root role or authentication is disabled. The role is
+   * checked only once, against this member's local copy of the users and roles.
    */
   asRoot<T>(call: CallContext, work: () => MaybePromise<T>): MaybePromise<T> {
     return this.credentials.authorize(call, (caller) => this.node.authorizer.assertRoot(caller), work);

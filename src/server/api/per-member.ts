@@ -3,9 +3,8 @@
 import type { Clock } from "../../lib/clock.ts";
 
 /**
- * Returns a function that finds a member's own instance of some state, and creates it on first use.
- *
- * A member is identified by its `Clock` object, so all callers within a member must pass the same object.
+ * Creates a getter for state that must exist once per member, even if several members run in one process. The
+ * getter creates the state on first use. It identifies a member by the member's `Clock` object.
  */
 export function perMember<T>(create: () => T): (clock: Clock) => T {
   const instances = new WeakMap<Clock, T>();

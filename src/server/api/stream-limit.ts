@@ -18,14 +18,14 @@ const HEADER_BYTES_PER_STREAM = 2_048;
  */
 const EVICTED_SHARE = 1 / 16;
 /**
- * At the limit on open streams, unauthenticated connections are closed first, but only if together they hold
- * at least this fraction of the limit. The threshold protects new connections that have not authenticated
- * yet.
+ * When the server reaches its limit on open streams, it closes unauthenticated connections first if they hold
+ * at least this fraction of the limit. Without this threshold, authenticated clients could fill the limit and
+ * keep everyone else from logging in.
  */
 const ANONYMOUS_SHARE = 1 / 16;
 const WARNING_INTERVAL_MS = 10_000;
 
-/** Returns the member's limit on streams for a member that can hold `storeBytes` of data in memory. */
+/** Returns the maximum number of open client streams for a member that can hold `storeBytes` of data in memory. */
 export function streamsMaxOf(storeBytes: number): number {
   return Math.max(limits.streamsMin, Math.floor(storeBytes / 2 / STREAM_BYTES));
 }
@@ -39,7 +39,10 @@ export function streamWeightOf(headerBytes: number): number {
 
 /** Counts the open streams of one client connection toward the member's limit on open streams. */
 export interface StreamAccount {
-  /** Counts a new stream. Returns false if the stream must be rejected. */
+  /**
+   * Counts a new stream toward the member's limit on open streams. Returns false if there is no capacity, in
+   * which case the stream must be rejected.
+   */
   acquire(weight: number): boolean;
   release(weight: number): void;
   /** Records that the connection has presented valid credentials. */
@@ -136,9 +139,9 @@ export class StreamLimit {
   }
 
   /**
-   * Frees capacity for a new stream by closing the busiest connections of the host that has the most streams.
-   * Authenticated connections are normally left out of this choice. Returns false, and closes nothing, if the
-   * requesting connection would be the first to be closed.
+   * Makes space for a new stream when the server's limit on open streams is reached. It closes the busiest
+   * connections of the client host that has the most streams, preferring unauthenticated connections. Returns
+   * false, and closes nothing, if the connection that wants the new stream is itself the busiest.
    */
   #evictFor(requester: Holder): boolean {
     if (this.#heaviest === requester) return false;

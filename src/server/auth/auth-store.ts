@@ -15,8 +15,8 @@ import { type Caller, ROOT, type Role, type User } from "./types.ts";
 /** The auth revision of a new store. The first change makes it 2. */
 const FIRST_REVISION = 1;
 /**
- * Maximum total number of permissions in the cache of users' combined permissions, which then takes about 100
- * MB.
+ * Maximum number of permissions, summed over all users, in the cache that speeds up access checks. A full
+ * cache takes about 100 MB.
  */
 const GRANTED_MAX = 1_000_000;
 

@@ -16,8 +16,8 @@ export interface User {
   readonly roles: readonly string[];
   readonly hasNoPassword: boolean;
   /**
-   * The oldest auth revision at which a login of this user is still valid. The auth revision counts changes
-   * to users and roles. This field is updated when the user is created, the password changes, or
+   * The oldest auth revision (a counter of changes to users and roles) whose tokens are still valid for this
+   * user. It is set when the user is created, and raised to invalidate tokens when the password changes or
    * authentication is disabled.
    */
   readonly since: number;

@@ -24,8 +24,8 @@ export class ChunkStats {
   readonly orphans = new Map<ByteString, OrphanedKey>();
   readonly #meta: StateMeta;
   /**
-   * The keys seen so far in records from before the last compaction. This set prevents counting a key twice:
-   * a backup taken during a compaction can still hold several old versions of one key.
+   * The keys counted so far among the records at or below the compact revision. A backup taken during a
+   * compaction can hold several such versions of one key, and the key must be counted only once.
    */
   readonly #compacted: Set<ByteString> | undefined;
   #modRevision = 0;

@@ -42,8 +42,8 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
 }
 
 /**
- * Opens a database file that has no trailing SHA-256. The caller must ensure that no process is writing to
- * it. Throws StorageFailure.
+ * Opens an etcd database file that, unlike a backup, has no trailing SHA-256. The caller must ensure that no
+ * process is writing to it. Throws StorageFailure if it is corrupt.
  */
 export async function openEtcdDatabase(file: BackupFile): Promise<ChunkSource> {
   const { sizeBytes } = file;

@@ -60,7 +60,10 @@ export async function etcdLogDirectory(fs: Fs, path: string, walDir: string | un
   return walDir !== undefined && (await logFilesIn(fs, walDir)).length > 0 ? walDir : etcdPathsIn(path).wal;
 }
 
-/** Renames etcd's log in a separate WAL directory to NAME.etcd, so that MetaStore can use the directory. */
+/**
+ * Adds the suffix ".etcd" to each of etcd's files in --wal-dir, so that MetaStore can use the directory for
+ * its own WAL.
+ */
 export async function setEtcdLogAside(fs: Fs, walDir: string): Promise<void> {
   for (const name of await logFilesIn(fs, walDir))
     await fs.rename(join(walDir, name), join(walDir, `${name}.etcd`));

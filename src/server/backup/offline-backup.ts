@@ -31,7 +31,10 @@ export async function* readStoppedMember(options: {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly path: string;
-  /** The member's separate WAL directory, if it is no longer where the member last used it. */
+  /**
+   * Overrides the location of the member's WAL (--wal-dir). Needed only if the WAL directory has moved since
+   * the member last ran.
+   */
   readonly walDir?: string | undefined;
   /**
    * Opens the state machine of the stopped member that is being backed up. This function must not modify the

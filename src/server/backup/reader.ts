@@ -147,7 +147,7 @@ export async function inspectBackup(
   return await readToEnd((await BackupReader.open(file)).chunks(onRecord));
 }
 
-/** Consumes the chunks of a BackupReader and returns its report. */
+/** Reads a backup's remaining chunks and returns the summary of the backup. */
 export async function readToEnd(
   chunks: AsyncGenerator<Uint8Array, BackupReport>,
   onChunk?: (chunk: Uint8Array) => void,
@@ -159,7 +159,10 @@ export async function readToEnd(
   }
 }
 
-/** Returns the warning for a key that is restored without its lease. */
+/**
+ * Returns the warning for a key whose lease is missing from the backup, and which is therefore restored
+ * without a lease.
+ */
 export function orphanWarning({ key, lease }: OrphanedKey): string {
   return (
     `key ${JSON.stringify(toUtf8(key))} refers to lease ${BigInt.asUintN(64, lease).toString(16)}, which is not in the backup; ` +

@@ -76,8 +76,8 @@ export interface RestoredMember extends MemberIdentity {
   readonly clearedAlarms: readonly AlarmMember[];
   readonly backup: BackupReport;
   /**
-   * The config file given to the restore, or undefined if there was none. Holds the file's path and the data
-   * directory that `metastore serve` would use with that file.
+   * The config file that was passed to `snapshot restore`, if any: its path, and the data directory that
+   * `metastore serve` would use with it.
    */
   readonly configFile: { readonly path: string; readonly dataDir: string } | undefined;
   /** Warnings about the flags, the environment and the backup. */
@@ -202,7 +202,10 @@ function planOf(
   };
 }
 
-/** Returns the backup's metadata, adapted to be the initial state of a new cluster of `members`. */
+/**
+ * Returns the initial state for a cluster that is restored from a backup: the backup's metadata, with
+ * `members` as the membership and without alarms.
+ */
 export function initialStateOf(
   { header: { metadata }, meta }: Pick<BackupReader, "header" | "meta">,
   members: readonly MemberAddress[],

@@ -19,7 +19,7 @@ export interface RotationOptions {
   readonly directory: string;
   /** Number of backups to keep, including the new one. Must be at least 1. By default, all are kept. */
   readonly keep?: number | undefined;
-  /** The time to put in the file name. */
+  /** The timestamp to put in the new backup's file name. */
   readonly now: Date;
   readonly signal?: AbortSignal;
 }
@@ -42,11 +42,11 @@ type Position = Pick<BackupReport, "clusterId" | "revision" | "term" | "index">;
 
 /**
  * Saves a backup in a directory, which is created if necessary. Once the backup is verified and durable,
- * removes the oldest backups so that `keep` remain. Files with other names are never touched, and neither are
- * backups from before a break in the history (see `countBeforeBreak`).
+ * removes the oldest backups so that `keep` remain. More remain if some may belong to another cluster or
+ * precede a restore, because those are kept. Unrelated files are never touched.
  *
  * @throws UsageError if the directory cannot be written or another process is saving to it, and
- *   StorageFailure if the disk fails or the backup is corrupt. Errors from `blocks` propagate.
+ *   StorageFailure if the disk fails or the backup is corrupt. Errors from the input stream are rethrown.
  */
 export async function saveAndRotate(
   fs: Fs,
@@ -69,7 +69,7 @@ export async function saveAndRotate(
     const report = await saveBackup(fs, file, blocks, signal);
     const paths = older.map(({ path }) => path);
     const count = Number.isFinite(keep) ? await countBeforeBreak(fs, paths, report) : 0;
-    // The first backup after a break stays too. Without it, later runs could not see the break once the new
+    // The first backup after the protected ones stays too. Without it, later runs could not detect them once the new
     // cluster's revision has passed that of the old one.
     const removed = paths.slice(count === 0 ? 0 : count + 1, Math.max(0, paths.length + 1 - keep));
     for (const path of removed) await removeBackup(fs, path, file);
@@ -81,15 +81,16 @@ export async function saveAndRotate(
 }
 
 /**
- * Returns how many of the backups at `paths` (oldest first) precede the latest break in the history. A break
- * follows a backup that is unreadable, or whose successor has another cluster id or is at an earlier position.
- * The id alone is not enough, because a cluster that is created again with the same flags has the same id.
+ * Returns how many of the oldest backups in `paths` may belong to another cluster or precede a restore.
+ * Walking back from the newest backup, it finds the first one that is unreadable, has another cluster id, or
+ * has a higher revision, term or index than its successor. That backup and all older ones are counted.
  */
 async function countBeforeBreak(fs: Fs, paths: readonly string[], newest: Position): Promise<number> {
   let next = newest;
   for (const [i, path] of [...paths.entries()].reverse()) {
     const at = await positionOf(fs, path).catch(() => undefined);
     if (at === undefined || at.clusterId !== next.clusterId) return i + 1;
+    // The id alone is not enough, because a cluster that is created again with the same flags has the same id.
     if (at.revision > next.revision || at.term > next.term || at.index > next.index) return i + 1;
     next = at;
   }

@@ -89,8 +89,8 @@ export class BootstrapCheck {
   }
 
   /**
-   * Repeats the check for a conflicting cluster while the node waits for its first leader, because the other
-   * members may have started later.
+   * While a new member waits for its first leader, periodically checks that its peers do not belong to a
+   * conflicting cluster. The check at startup misses peers that start later.
    */
   repeatWhileWaiting(node: MemberNode, clock: Clock): Timer {
     const isWaiting = (): boolean => node.isPristine && node.leaderId === 0n;

@@ -242,8 +242,8 @@ async function join(
 }
 
 /**
- * Fetches the member list from every peer, because a single peer may not yet know the newest member. `first`
- * is a list that was fetched earlier. Returns that list and every new list that has the same cluster id.
+ * Fetches the member list from every peer, because a single peer may not yet know the newest member. Returns
+ * the previously fetched list `first`, followed by the peers' lists that have the same cluster id.
  */
 async function fetchFromAllPeers(
   first: RemoteCluster,

@@ -24,8 +24,8 @@ import type { MemberState } from "./open-storage.ts";
  */
 const COMPACTION_PAUSE_FACTOR = 9;
 /**
- * Ratio of the pause after a compaction batch to the batch's duration, used while another large compaction is
- * waiting for the running one. With a ratio of 1, compaction runs about half of the time.
+ * Ratio of pause time to work time for a compaction that is falling behind, because the next large compaction
+ * is already waiting. With a ratio of 1, compaction runs about half of the time.
  */
 const COMPACTION_PAUSE_FACTOR_BEHIND = 1;
 /** Minimum pause between compaction batches, in milliseconds. Timers cannot wait for less. */
@@ -41,14 +41,11 @@ const PAUSE_MS_MAX = 5_000;
  * member run out of memory.
  */
 const READ_SHARE = 0.25;
-/**
- * Fraction of --storage-cache-bytes that is used to cache the current values of recently used keys. The rest
- * is meant for RocksDB's block cache, although the Node binding fixes the size of that cache at 32 MiB.
- */
+/** Fraction of --storage-cache-bytes that is used to cache the current values of recently used keys. */
 const RECORDS_SHARE = 0.5;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /**
- * A member with less memory available for data than this counts as low on memory, because RocksDB's usual
+ * If less memory than this is available for data, RocksDB is opened in a low-memory mode, because its usual
  * buffers would not fit (see config/DESIGN.md).
  */
 const LOW_MEMORY_BYTES = 64 * 1024 * 1024;
@@ -107,6 +104,7 @@ export async function createMemberState(
       close: async () => {},
     };
   }
+  // The remainder is meant for RocksDB's block cache, although the Node binding fixes that cache at 32 MiB.
   const recordBytes = Math.floor(cacheSizeBytes * RECORDS_SHARE);
   const opened = await openRocksDatabase({
     path,

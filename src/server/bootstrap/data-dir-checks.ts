@@ -11,8 +11,8 @@ import type { recoverMembership } from "../state/index.ts";
 import type { MemberIdentity } from "../storage/index.ts";
 
 /**
- * The default name and peer URL of a member. The check that a data directory belongs to the starting member
- * ignores these values, because the operator may simply have omitted the flags.
+ * The name and peer URL that a member has if no flags set them. They are not taken as a sign that a data
+ * directory belongs to another member, because the operator may simply have omitted the flags.
  */
 const defaultMember: InitialMember = { name: "default", peerUrls: ["http://localhost:2380"] };
 
@@ -68,7 +68,10 @@ export function assertFlagsMatchDataDir(
   );
 }
 
-/** Returns the error for a member that is already running at its advertised peer URL. */
+/**
+ * Returns the error for starting from a copied data directory while the member that it belongs to is already
+ * running.
+ */
 export function alreadyRunningError(path: string, owner: Member, url: string): UsageError {
   return new UsageError(
     `${describeMember(owner)} is already running at ${url}: ${path} is a copy of its data directory`,

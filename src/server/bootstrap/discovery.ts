@@ -33,9 +33,11 @@ export type FindMembers = (
 ) => Promise<string>;
 
 /**
- * Returns `config` with the discovered members. Returns it unchanged if discovery is not configured or the
- * data directory already holds a member. Also settles a mismatch between --initial-cluster and this member's
- * own flags, and throws UsageError if the mismatch prevents a first start.
+ * Finds the initial members through DNS or the discovery service, and returns `config` with those members.
+ * Discovery is skipped if it is not configured or the member already has data.
+ *
+ * @throws UsageError on a first start if --initial-cluster disagrees with this member's own name or peer
+ *   URLs.
  */
 export async function withDiscoveredMembers(
   config: Config,

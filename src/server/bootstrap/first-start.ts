@@ -17,10 +17,10 @@ export interface OpenedMember {
 }
 
 /**
- * Opens the member's storage. If the data directory is new or unused, or has neither log entries nor a
- * snapshot, also decides whether to bootstrap or join a cluster. A directory is unused if it was not restored
- * from a backup and has never seen an election. An unused directory is re-created if the flags now produce
- * different member or cluster ids.
+ * Opens the member's storage and, on a first start, decides whether to bootstrap a new cluster or join one.
+ *
+ * If an earlier start created the data directory but never saw an election, the flags are evaluated again.
+ * The directory is re-created if they now produce different member or cluster ids.
  */
 export async function openByFlags(
   open: (identify: () => Promise<MemberIdentity>) => Promise<MemberStorage>,

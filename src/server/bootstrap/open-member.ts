@@ -1,6 +1,6 @@
 /**
  * Opens a member's data directory according to its configuration, and runs the checks that must pass before
- * the member contacts its peers.
+ * the member takes part in Raft.
  */
 
 import type { Member } from "../../codec/index.ts";
@@ -151,10 +151,7 @@ function noDataToForceError(path: string): UsageError {
   );
 }
 
-/**
- * Returns whether this is the member's first start after a restore from a backup. In that case its log holds
- * a snapshot record but no entries, and its name in the member list is still empty.
- */
+/** Returns whether this is the member's first start after a restore from a backup. */
 function isFirstStartOfRestored({ opened, identity, state }: MemberStorage): boolean {
   const isAtSnapshot = opened.snapshotRecord !== undefined && opened.entries.length === 0;
   return isAtSnapshot && state.membership.get(identity.memberId)?.name === "";

@@ -46,10 +46,7 @@ const LOCK_CHECK_MS = 1_000;
  */
 export interface MemberState {
   readonly state: StateMachine;
-  /**
-   * Persists the state machine in RocksDB, from which the state has already been recovered. Undefined with
-   * the memory engine.
-   */
+  /** Saves the state machine's changes to RocksDB. Undefined with the memory engine. */
   readonly durable: DurableState | undefined;
   /**
    * Closes the storage engine. Call this after the Raft node has stopped. If `isKept` is false, changes
@@ -175,8 +172,8 @@ export async function openMemberStorage(options: MemberStorageOptions): Promise<
 }
 
 /**
- * Throws StorageFailure if the data directory lacks the snapshot at which the log in a separate directory starts.
- * One of the two is then an outdated copy, and the snapshots that exist must not be removed as obsolete.
+ * Throws StorageFailure if the WAL in --wal-dir continues from a snapshot that is missing from the data
+ * directory. That means that one of the two directories is an outdated copy.
  */
 async function assertSnapshotExists(
   snapshots: FileSnapshotStore,

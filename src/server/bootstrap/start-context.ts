@@ -17,17 +17,17 @@ import { type MemberTls, openMemberTls } from "../secrets/index.ts";
 import { openTracing, type Tracing } from "../tracing/index.ts";
 
 /**
- * What an application supplies when it runs a member in its own process. Such a member leaves the process
- * alone: it handles no signals and collects no `process_*` or `nodejs_*` metrics.
+ * The dependencies and callbacks that an application supplies to embed a member in the application's process.
+ * An embedded member handles no signals and collects no `process_*` or `nodejs_*` metrics.
  */
 export interface Embedding {
   readonly clock: Clock;
   readonly fs: Fs;
-  /** Receives the log lines instead of the outputs in the configuration. */
+  /** Receives an embedded member's log lines, in place of the destinations in --log-outputs. */
   readonly logDestination: ServerLogOptions["destination"];
   /** Size of a WAL segment, in bytes. Default: 16 MiB. */
   readonly segmentBytes?: number | undefined;
-  /** Called when the peer ports are open, before the member contacts its peers or waits for a quorum. */
+  /** Called when the member's peer ports are open, before it waits for a quorum. */
   readonly onPeerPorts: (memberId: bigint, ports: readonly number[]) => void;
 }
 
@@ -42,7 +42,7 @@ export interface StartContext {
   readonly tls: MemberTls;
   readonly failpointHooks: FailpointHooks | undefined;
   readonly tracing: Tracing | undefined;
-  /** Undefined if the member has the process to itself. */
+  /** Settings from the application that embeds this member. Undefined for a standalone server. */
   readonly embedding?: Embedding | undefined;
   /**
    * Fetches the member list from the first of `peerUrls` that returns one. `timeoutMs` applies to each URL.

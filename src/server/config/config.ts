@@ -47,7 +47,7 @@ export interface Config extends Topology {
   readonly snapshotCount: number;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** An entry that takes longer than this to apply is logged. */
+  /** A Raft log entry that takes longer than this to apply causes a warning (--warning-apply-duration). */
   readonly slowApplyMs: number;
   /**
    * A unary gRPC request that takes at least this long is logged as slow. These log messages are
@@ -237,7 +237,10 @@ function isMetricsExtensive(settings: Settings): boolean {
   return level === "extensive";
 }
 
-/** Returns the keepalive settings. As in etcd, 0 selects gRPC's own defaults, and pings are at least 1 s apart. */
+/**
+ * Returns the gRPC keepalive settings from the flags. As in etcd, a value of 0 selects gRPC's defaults, and
+ * the server's pings are at least 1 s apart.
+ */
 function keepaliveOf(settings: Settings): Config["keepalive"] {
   const minTimeMs = settings.intervalMs("grpc-keepalive-min-time", 300_000);
   const intervalMs = settings.durationMs("grpc-keepalive-interval");

@@ -35,7 +35,7 @@ export class FailpointHooks {
   }
 
   /**
-   * Runs before each iteration of the Raft loop, and injects the fault that a test has set for the failpoint
+   * Runs before each Raft Ready is processed, and injects the fault that a test has set for the failpoint
    * `raftBeforeSave`, if any.
    */
   readonly beforeReady = (): Promise<void> | undefined => this.#failpoints.trigger("raftBeforeSave");

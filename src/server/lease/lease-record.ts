@@ -31,8 +31,8 @@ export interface LeaseSnapshot {
 }
 
 /**
- * The in-memory state of a lease. The fields that track expiry (`epoch` and those below it) are used only by
- * the leader, and are reset each time this member becomes leader.
+ * The in-memory state of a lease. The fields that track its expiry are used only by the leader, and are reset each
+ * time this member becomes leader.
  */
 export interface Lease {
   readonly id: bigint;
@@ -52,8 +52,8 @@ export interface Lease {
    */
   readonly serial: number;
   /**
-   * The number of times this member had become leader when it last started to track this lease's expiry, or 0
-   * if it has never tracked the lease.
+   * Identifies the period of leadership in which this member last tracked this lease's expiry, or 0 if it never has.
+   * The member numbers its periods as leader from 1.
    */
   epoch: number;
   /** The lease's entry in the leader's priority queue of expiry times. */
@@ -64,8 +64,8 @@ export interface Lease {
    */
   confirmedDueMs: number;
   /**
-   * A timer that makes the leader check whether clients are still renewing this lease. If renewals have
-   * stopped, the leader writes the lease's deadline to the Raft log.
+   * Schedules the leader's next check of whether clients are still renewing this lease. If they have stopped, the
+   * leader replicates the lease's expiry time, so that a leader change does not restart its TTL.
    */
   readonly idle: HeapNode;
   /**

@@ -30,8 +30,8 @@ export class LeaseView implements LeaseSnapshot {
    */
   #readSerial = 0;
   /**
-   * Copies of leases, saved just before a change or revocation so that this point-in-time snapshot can still
-   * return their old state. The map key is the lease's position in creation order.
+   * The old state of leases that changed or were revoked after this snapshot was taken, by each lease's serial
+   * number.
    */
   readonly #saved = new Map<number, LeaseRecord>();
   #isReplaced = false;
@@ -40,8 +40,7 @@ export class LeaseView implements LeaseSnapshot {
    * Takes a copy-on-write snapshot of the leases.
    *
    * @param leases - The member's current leases, in order of creation.
-   * @param moment - The current time as used for lease deadlines, and the number of the newest lease. Leases
-   *   are numbered in order of creation.
+   * @param moment - The replicated time against which leases expire, and the serial number of the newest lease.
    */
   constructor(
     leases: ReadonlyMap<bigint, Lease>,

@@ -1,12 +1,11 @@
 /**
  * Holds all leases of a member, like etcd's server/lease package.
  *
- * Unlike in etcd, a leader change does not reset every TTL, because lease deadlines can be stored in the Raft
- * log. They are measured on the *lease clock*, a millisecond counter that the leader advances through log
- * entries.
+ * Unlike in etcd, a leader change does not reset every TTL, because a lease's deadline can be stored in the Raft log.
+ * Such a lease is called *fixed*. A lease whose deadline only the leader knows is called *floating*. Stored deadlines
+ * are measured on the *lease clock*, a millisecond counter that the leader advances through log entries.
  *
- * A lease with a stored deadline is called *fixed*. A lease whose deadline only the leader knows is called
- * *floating*. See DESIGN.md for details and for the invariants I1 to I6.
+ * See DESIGN.md for the details and the numbered invariants.
  */
 
 import { assert } from "../../lib/assert.ts";
@@ -27,8 +26,8 @@ import { LeaseView } from "./lease-view.ts";
 /**
  * The outcome of a lease renewal on the leader, which tells the caller what to do next.
  * - renewed: Confirm leadership with a quorum, then respond with `ttlSeconds`.
- * - needsFloat: The old deadline is, or is about to be, stored in the Raft log. Remove it with a leaseFloat
- *   command, then renew again.
+ * - needsFloat: The lease's old expiry time is, or is about to be, replicated to all members. Propose a command that
+ *   clears it (`leaseFloat`), then renew again.
  * - expiring: The lease has expired. Respond with TTL 0 once its revocation is applied.
  * - unknown: The lease does not exist. Confirm leadership, then respond with TTL 0 if it is still missing.
  */
@@ -59,8 +58,8 @@ export interface TimeToLive {
 }
 
 /**
- * The timestamp in a lease grant that a follower proposes. It means "unknown", because only the leader can
- * read the cluster-wide clock against which lease deadlines are measured.
+ * Marks a lease grant that has no timestamp. Followers propose grants with this value, because only the leader keeps
+ * the time by which leases expire.
  */
 export const LEASE_TIME_UNKNOWN = -1;
 /** Memory that a key attached to a lease takes in addition to the key itself, in bytes. */
@@ -81,8 +80,8 @@ const IDLE_SHARE_OF_TTL = 0.4;
  */
 export class Lessor implements LeaseDirectory {
   /**
-   * Milliseconds that callers must add to the monotonic clock to get the `nowMs` arguments of this class. It is
-   * zero unless a test cluster has skipped lease time.
+   * Total time by which tests have fast-forwarded lease expiry, in milliseconds. It is 0 in production. Callers add
+   * it to the monotonic time that they pass to this class.
    */
   skippedMs = 0;
   /** All leases by id, in the order in which this member learned of them. */

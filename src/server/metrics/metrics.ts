@@ -29,7 +29,7 @@ export interface ServerMetricsOptions {
    * because their collectors can never be stopped.
    */
   readonly isEmbedded?: boolean;
-  /** Whether `--auto-compaction-retention` is set. Default: false. */
+  /** Whether automatic compaction is enabled (`--auto-compaction-retention`). Default: false. */
   readonly hasAutoCompaction?: boolean;
 }
 

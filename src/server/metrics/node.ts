@@ -33,8 +33,9 @@ const alarmNames = new Map([
 ]);
 
 /**
- * Registers the metrics whose values are read from `sources`. Long: the function has one entry
- * per metric.
+ * Registers the Prometheus metrics whose values are read from the running member at scrape time.
+ *
+ * Long: this function exceeds the usual length limit because it has one entry per metric.
  */
 export function registerNodeMetrics(
   registry: MetricsRegistry,
@@ -149,7 +150,7 @@ function registerStoreMetrics(registry: MetricsRegistry, node: ServerNode): void
   );
   gauge(
     "metastore_quota_used_ratio",
-    "Fraction of the storage quota that is in use, or of the memory limit that leases use, whichever is higher. The member logs a warning when it reaches 0.8.",
+    "Fraction of the storage quota that is in use. Leases have a separate memory limit, and its used fraction is reported instead if it is higher. The member logs a warning at 0.8.",
     () => node.quotaUsedRatio,
   );
   gauge("metastore_leases", "Number of active leases.", () => node.leaseCount);

@@ -56,8 +56,8 @@ export interface CompactionObserver {
 export interface CompactorOptions {
   readonly engine: Engine;
   /**
-   * Returns how many key versions have been written to the store so far. Compaction needs this total to work
-   * out how many versions it removed, because concurrent writes also change the number of stored versions.
+   * Returns the number of key versions that have been written to the store since startup. Compaction uses it to
+   * correct for concurrent writes when it counts the versions that it removed.
    */
   readonly recordsWritten: () => number;
   /** Yields to the event loop. */
@@ -90,8 +90,9 @@ export class Compactor {
   #scheduledRevision: number;
   #finishedRevision: number;
   /**
-   * False if a restart or snapshot restore may have interrupted a compaction. The key history may then be
-   * partly removed, so the next compaction skips hashing it for corruption checks.
+   * False after a restart or a snapshot restore, either of which may have interrupted a compaction. The next
+   * compaction then computes no hash for corruption checks, because a partly compacted history would hash differently
+   * on each member.
    */
   #isHistoryIntact = true;
   /**
@@ -103,8 +104,8 @@ export class Compactor {
   #finished: Deferred<void> | undefined = undefined;
   #unpinned: Deferred<void> | undefined = undefined;
   /**
-   * Number of callers that have paused compaction in order to copy the stored data. Compaction removes
-   * nothing while this is above 0.
+   * Number of callers that have paused compaction in order to copy the stored data. No compaction batch starts while
+   * this is above 0.
    */
   #holds = 0;
   /** Resolves when the most recently started compaction batch has ended. Never rejects. */
@@ -272,8 +273,8 @@ export class Compactor {
   }
 
   /**
-   * The number of key versions stored now minus the number ever written. Writes do not change this value, so
-   * the amount by which it falls during a compaction is the number of versions removed.
+   * The number of key versions in the store, minus the number written since startup. Only removals change this value,
+   * so comparing it before and after a compaction gives the number of versions removed.
    */
   get #unremoved(): number {
     const { engine, recordsWritten } = this.#options;

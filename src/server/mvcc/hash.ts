@@ -25,9 +25,9 @@ export interface HashScope {
   readonly compactRevision: number;
   readonly revision: number;
   /**
-   * Which tombstones a compaction is assumed to keep when the key-value history is hashed. The HashKV RPC
-   * uses "none". The hash computed during a compaction uses "recent", meaning the tombstones at exactly the
-   * compaction's revision.
+   * Whether the hash computation assumes that a compaction keeps the deletion markers (tombstones) written at exactly
+   * the compaction's revision. "recent" means that it does, and "none" that it does not. The HashKV RPC uses "none",
+   * and the hash computed during a compaction uses "recent".
    */
   readonly keptTombstones: "none" | "recent";
 }
@@ -120,10 +120,7 @@ class TimeSlice {
 
 interface ViewedPage {
   readonly records: RecordPage;
-  /**
-   * Looks up the keys of this batch of history records synchronously. A key can be looked up only at the
-   * revision for which it was loaded.
-   */
+  /** Gives synchronous access to the versions of this batch's keys that were loaded in advance for hashing. */
   readonly view: EngineView;
 }
 

@@ -5,8 +5,8 @@ import type { RecordPage } from "./range/pagination.ts";
 import type { LeaseDirectory } from "./types.ts";
 
 /**
- * Tracks the lease of each key while a snapshot's records are loaded. Scanning all keys at the end would
- * block the event loop.
+ * Collects the lease id of each key while a snapshot is being loaded. This avoids a scan of all keys after the load,
+ * which would block the event loop.
  */
 export class LeaseAttachments {
   readonly #leases = new Map<ByteString, bigint>();

@@ -54,11 +54,10 @@ export function readSetOfKeys(keys: Iterable<ByteString>): PrefetchRequest[] {
 }
 
 /**
- * Returns which data must be loaded from disk before a Range request runs. Values that the request does not
- * need may be left out, so the store must not change between loading and reading.
+ * Returns which keys must be loaded from disk before a Range request can run. The list reflects the store's current
+ * state, so the store must not change between loading and reading.
  *
- * @param now - The last complete revision, if a write of many keys is only partly applied. Otherwise
- *   undefined.
+ * @param now - The revision to treat as current while a large write is only partly applied. Undefined at other times.
  */
 export function readSetOfRange(request: RangeRequest, now?: number, isCounted = true): PrefetchRequest[] {
   const prefetch = rangePrefetch(request, now, true);

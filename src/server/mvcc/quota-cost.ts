@@ -8,7 +8,7 @@ import { limits } from "../../lib/limits.ts";
 /** Bytes that a record counts against the quota in addition to its key and value. */
 const RECORD_COST_BYTES = 256;
 
-/** Bytes that a lease and an alarm count against the storage quota. They approximate the memory use. */
+/** Approximate memory use of one lease and of one alarm, in bytes. These amounts count against the storage quota. */
 export const leaseCostBytes = 300;
 export const alarmCostBytes = 200;
 

@@ -18,8 +18,8 @@ export interface StoreState {
   readonly currentRevision: number;
   readonly compactRevision: number;
   /**
-   * The revision up to which compaction is complete in this snapshot. It is lower than `compactRevision` if
-   * the snapshot may still contain old records that a running compaction has yet to remove.
+   * The revision of the last compaction that had finished removing old key versions when the snapshot was taken. It
+   * is lower than `compactRevision` if the snapshot may still contain versions that a later compaction must remove.
    */
   readonly finishedCompactRevision: number;
 }

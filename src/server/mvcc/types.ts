@@ -25,8 +25,8 @@ export interface ContentHash {
 }
 
 /**
- * The lease operations that the key-value store needs. The lease manager implements this interface, so that
- * the store does not have to import the lease code.
+ * The lease operations that the key-value store needs. The `Lessor` class implements this interface, so that the
+ * store does not have to import the lease code.
  */
 export interface LeaseDirectory {
   has(id: bigint): boolean;

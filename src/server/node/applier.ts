@@ -39,8 +39,7 @@ interface Batch {
   readonly commands: readonly (ProposedCommand | undefined)[];
   readonly prefetches: readonly PrefetchRequest[];
   /**
-   * The keys and ranges to load from disk are kept in one list for the whole batch of commands. This array
-   * holds the index at which each command's part of that list ends.
+   * For each command in the batch, the total number of disk reads that this command and the commands before it need.
    */
   readonly prefetchEnds: readonly number[];
 }
@@ -151,7 +150,7 @@ export class Applier {
   }
 
   /**
-   * Applies log entries immediately, without first loading their keys from disk.
+   * Applies log entries in order. Unlike `applyEntries`, it does not first load their keys from disk.
    * @param commands - The command of each entry, if it is already decoded.
    * @param isLoaded - Whether the keys that the entries access are already in memory.
    */
@@ -288,9 +287,9 @@ export class Applier {
   }
 
   /**
-   * Handles a log command that is not applied, because it is a duplicate or its proposer has since restarted
-   * or been removed. If a request on this member is still waiting for a duplicate command, it fails with a
-   * timeout error, because the result of the first copy is unknown.
+   * Handles a committed command that must be skipped, because it is a duplicate or because the member that proposed
+   * it has since restarted or been removed. A local request that still waits for a duplicate fails with a timeout
+   * error, because its outcome is unknown.
    */
   #skipCommand(id: CommandId, verdict: Exclude<DedupVerdict, "first">): void {
     if (!this.#isOurs(id)) return;
@@ -352,8 +351,8 @@ export class Applier {
   }
 
   /**
-   * Applies a command and returns false if the state machine rejected it. `sequence` is 0 if no caller on
-   * this member waits for the result.
+   * Applies a command to the state machine, and returns false if the state machine rejected it.
+   * @param sequence - Identifies the local proposal that waits for the result, or 0 if there is none.
    */
   #applyCommand(
     command: Command,

@@ -22,7 +22,10 @@ import type { DiskEngine, EngineCheckpoint, SideChange } from "../storage/index.
  * names, so this shorter name cannot collide with a lease.
  */
 const usersName = Buffer.from("users");
-/** Prefix of the names of the blocks of commit times. A block's position follows in decimal. */
+/**
+ * Prefix of the RocksDB keys under which the timestamps of revisions are stored, in numbered blocks. The block's
+ * number follows the prefix in decimal.
+ */
 const commitTimesPrefix = "commit-times/";
 
 /**

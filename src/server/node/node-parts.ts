@@ -385,11 +385,11 @@ export class NodeParts {
   }
 
   /**
-   * Picks a new, higher id for this run of the member's process.
+   * Gives this process a higher id with which to tag its proposals, after the state machine has skipped one of them
+   * as outdated.
    *
-   * Every proposed command carries this id, and commands with a lower id than the member used before are
-   * skipped. The id is normally the process's start time, so it can be too low if the system clock was set
-   * back. A random offset keeps the next restart from picking the same id.
+   * The id must increase at every restart. It is normally the process's start time, so it can be too low if the
+   * system clock was set back. A random offset keeps the next restart from picking the same id.
    */
   #beginIncarnation(): void {
     const incarnationId =

@@ -31,7 +31,10 @@ export class MemberNode implements ServerNode {
   readonly name: string;
   readonly watchHub: WatchHubContract;
   readonly quotaBytes: number;
-  /** The identity information for handshakes with peers. */
+  /**
+   * Information about this member's data, which members compare when they connect in order to detect lost or foreign
+   * data.
+   */
   readonly identityInfo: IdentityChecks;
   quotaRejections = 0;
   /** Called each time that a request does not fit in the storage quota (see `fitsQuota`). */

@@ -128,26 +128,23 @@ export type StopReason =
   | { readonly kind: "duplicateProcess"; readonly peer: bigint };
 
 /**
- * The facts that a member checks when it connects to a peer, such as its last log index and which peers have
- * run before. They reveal a member that has lost its data or has another cluster's data.
+ * What a member knows about its own data and its peers, such as its last log index and which peers have run before.
+ * Members compare this information when they connect, to detect a member that has lost its data or has another
+ * cluster's data.
  */
 export interface IdentityInfo {
   /**
-   * A value that distinguishes this cluster from any other cluster with the same cluster id and member ids.
-   * Empty if this member does not know the value yet.
+   * A fingerprint of this cluster. It differs between clusters even if they were created with the same flags and so
+   * have the same ids. Empty if this member does not know the fingerprint yet.
    */
   readonly clusterFingerprint: string;
   /**
-   * A value that distinguishes this cluster from other clusters with the same cluster id. It is derived from
-   * the first command in this member's log, even if that command is uncommitted. Undefined if the member has
-   * stored no command since it was bootstrapped or restored.
+   * A fingerprint that distinguishes this cluster from others with the same cluster id. It is derived from the first
+   * command in this member's log, even if that command is uncommitted. Undefined if the member has stored no command
+   * since it was bootstrapped or restored.
    */
   readonly fingerprintOnDisk: string | undefined;
-  /**
-   * True if this member's data was restored from a backup and no command has been applied since. Restoring
-   * one backup twice can produce the same member ids, so a peer may mistake this member for one that ran
-   * earlier.
-   */
+  /** True if this member's data was restored from a backup and no command has been applied since. */
   readonly isRestored: boolean;
   /** The index of the last Raft log entry that this member has stored on disk. */
   readonly lastIndex: number;
@@ -158,13 +155,16 @@ export interface IdentityInfo {
   readonly hasRemovedMembers: boolean;
   /** True if this member has applied its whole Raft log and no key has ever been written to its store. */
   readonly isEmpty: boolean;
-  /** Returns true if this member's log lists it as the only voter and never mentions `peer` as a member. */
+  /**
+   * Returns true if, according to this member's Raft log, this member is the cluster's only voter and `peer` has
+   * never been a member.
+   */
   isOnlyVoterWithout(peer: bigint): boolean;
 }
 
 /**
- * Placeholder facts about this member's data, for handshakes with peers that take place before the member has
- * read its log.
+ * Default values for the checks that members run when they connect to each other. They are used until this member has
+ * read its Raft log.
  */
 export const unknownIdentityInfo: IdentityInfo = {
   ...{

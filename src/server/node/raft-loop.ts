@@ -92,8 +92,8 @@ export class RaftLoop {
   #isInCycle = false;
   #isStopped = false;
   /**
-   * State of the fault-injection hook that runs before each Raft Ready is processed: not run yet, currently
-   * pausing the Raft loop, or finished.
+   * Tracks the test hook that can pause the Raft loop before it processes a Ready. The hook has not run yet
+   * ("ahead"), is pausing the loop ("holding"), or has finished ("passed").
    */
   #failpoint: "ahead" | "holding" | "passed" = "ahead";
   #writesInFlight = 0;

@@ -12,8 +12,9 @@ import type { NodeHost, NodeParts } from "./node-parts.ts";
 /** Term of the entries that bootstrap a cluster. Every election has a later term. */
 const BOOTSTRAP_TERM = 1;
 /**
- * A starting member can shorten its first wait for an election to this many Raft ticks, plus the random part
- * of the election timeout. The short wait still gives an existing leader time to contact the member.
+ * The election timeout, in Raft ticks, for a member's first election after startup, if the timer is
+ * fast-forwarded (--initial-election-tick-advance). The usual random delay is added. This short wait gives an
+ * existing leader time to contact the member.
  */
 const TICKS_LEFT_AT_START = 2;
 
@@ -70,9 +71,9 @@ export class Startup {
   }
 
   /**
-   * Makes sure that the cluster has applied at least one command, by proposing an empty transaction if
-   * necessary. The first command gives the cluster a fingerprint that distinguishes it from other clusters. A
-   * member must have the fingerprint on disk before it publishes its own name.
+   * Proposes an empty transaction if the cluster has not applied any command yet. The first command in the
+   * log determines the cluster's fingerprint, an identifier that distinguishes clusters with the same cluster
+   * id. A member needs the fingerprint on disk before it announces itself as started.
    */
   async #ensureFirstCommand(): Promise<void> {
     if (!this.#options.state.isBeforeFirstCommand) return;

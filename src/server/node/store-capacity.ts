@@ -9,13 +9,16 @@ import { leaseCostBytes } from "../mvcc/index.ts";
 import type { StateChunk, StateMachine } from "../state/index.ts";
 import { costOf } from "../storage/index.ts";
 
-/** The memory limits of a member, in bytes as the storage quota counts them (see `config/memory-budget.ts`). */
+/**
+ * Limits on how much data a member can keep in memory, in bytes. Data is measured in the same way as for the
+ * storage quota.
+ */
 export interface StoreCapacity {
   /** The memory budget for stored data. With the memory engine, the storage quota cannot be larger. */
   readonly storeBytes: number;
   /**
-   * The largest amount of stored data, in bytes, that the member can load into memory, leaving no capacity for
-   * serving requests.
+   * The most data, in bytes, that the member can load into memory at all. With this much data, no memory is
+   * left for serving requests.
    */
   readonly loadableBytes: number;
   /** Returns advice on how to give the member enough memory for data of the given size. */
@@ -23,14 +26,14 @@ export interface StoreCapacity {
 }
 
 /**
- * Maximum size of a snapshot received from the leader, as a multiple of this member's memory budget for
- * stored data. A snapshot of this size fits in memory together with the data that it will replace. A leader
- * with the same budget does not normally send a larger one.
+ * A follower rejects a snapshot from the leader that is larger than this multiple of the follower's memory
+ * budget for stored data. Up to that size, the snapshot fits in memory alongside the data that it will
+ * replace.
  */
 const RECEIVED_SNAPSHOT_FACTOR = 1.5;
 /**
  * If the store grows beyond this multiple of its memory budget, the member stops applying log entries until
- * any running compaction finishes. Normal use stays below this limit, because even deleting every key (one
+ * any running compaction finishes. Normal use does not exceed the limit, because even deleting every key (one
  * tombstone each) at most doubles the store's size.
  */
 const COMPACTION_WAIT_FACTOR = 2;
@@ -71,10 +74,10 @@ export function assertReceivable(sizeBytes: number, capacity: StoreCapacity): vo
 }
 
 /**
- * Keeps a member from running out of memory while it replays its log, when writes can outpace compaction.
- *
- * Does nothing unless the in-memory store is far over its memory budget. If it is, waits for any running
- * compaction to finish, or throws UsageError if the data would not fit even after that compaction.
+ * Applies backpressure to the state machine if the in-memory store is more than twice its memory budget,
+ * which can happen while a long log is replayed. In that case it waits for any running compaction to free
+ * memory.
+ * @throws UsageError if the data would not fit in memory even after the compaction.
  */
 export function waitForCapacity(state: StateMachine, capacity: StoreCapacity): MaybePromise<void> {
   const { store } = state;

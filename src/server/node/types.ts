@@ -32,8 +32,8 @@ export interface ApplyResults {
   leaseTick: undefined;
   leaseFloat: undefined;
   /**
-   * The alarms that an Alarm request raised or cleared. If the request only lists alarms, these are all
-   * active alarms.
+   * The alarms that an Alarm request raised or cleared. If the request only lists alarms, these are the
+   * active alarms that match it.
    */
   alarm: AlarmMember[];
   memberAttributes: undefined;
@@ -42,7 +42,7 @@ export interface ApplyResults {
   commitTime: undefined;
 }
 
-/** The client call on whose behalf a write is proposed. */
+/** Lets the member check whether the client that requested a write is still waiting for the response. */
 export interface ClientCall {
   /**
    * True once the client has cancelled its request or the request has timed out. From then on, the member
@@ -108,16 +108,17 @@ export interface ServerNode {
   /** Size of the stored data, in bytes: keys with their history, leases and alarms. */
   readonly usedBytes: number;
   /**
-   * The larger of two fractions: how much of the storage quota is used, and how much of the member's memory
-   * budget the leases use. Leases count separately because they stay in memory even with RocksDB.
+   * How full the member is, where 1 means full. It is the used fraction of the storage quota, or the fraction
+   * of the member's memory budget that leases take, whichever is larger.
    */
   readonly quotaUsedRatio: number;
   /**
-   * Returns whether `costBytes` more would fit in the storage quota. While leases fill the member's memory
-   * budget, only a cost of 0 fits, unless the quota is unlimited.
+   * Returns whether a write that adds `costBytes` bytes fits in the storage quota. It also returns false if
+   * the leases have used up the member's memory budget. It always returns true if `costBytes` is 0 or the
+   * quota is unlimited.
    */
   fitsQuota(costBytes: number): boolean;
-  /** Number of requests that did not fit in the storage quota, as reported by `fitsQuota`. */
+  /** Number of requests that were rejected because they did not fit in the storage quota. */
   readonly quotaRejections: number;
   alarms(): AlarmMember[];
   members(): Member[];
@@ -159,7 +160,10 @@ export interface ServerNode {
    * key-value records in this copy until the caller closes it.
    */
   openView(): { readonly metadata: SnapshotMetadata; readonly state: StateView };
-  /** Reclaims unused space. With the memory engine it only waits for a running compaction. */
+  /**
+   * Defragments the database to reclaim unused disk space. If the member keeps its data in memory, this only
+   * waits for any running compaction.
+   */
   defragment(): Promise<void>;
 }
 

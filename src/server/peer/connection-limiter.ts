@@ -39,8 +39,8 @@ export class PeerConnectionLimiter {
   }
 
   /**
-   * Records that a peer connection's handshake was accepted, which protects it from being closed at the
-   * connection limit.
+   * Marks a connection as belonging to an accepted peer, so that it is not closed to free a slot when the
+   * connection limit is reached.
    */
   markAdmitted(socket: AcceptedSocket): void {
     this.#unadmitted.delete(socket._parent ?? socket);

@@ -69,8 +69,9 @@ export const peerLimits = {
   duplicateReportMsMin: 10_000,
   duplicateReportGapMsMax: 3_000,
   /**
-   * How long a member rejects writes and linearizable reads after a peer makes an unverifiable claim that the
-   * member is running on outdated data.
+   * How long a member rejects writes and linearizable reads after an unknown peer claims that the member's
+   * data was lost or rolled back. The member pauses instead of shutting down, because it cannot verify the
+   * claim.
    */
   suspensionMs: 5_000,
   /**

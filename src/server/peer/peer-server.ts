@@ -42,8 +42,8 @@ export interface PeerServerOptions {
   readonly identity: PeerIdentity;
   readonly tls: TlsSource | undefined;
   /**
-   * Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name.
-   * Requests that open a Raft stream are not checked.
+   * Host names that are allowed in the Host header of a request without TLS (--host-whitelist). IP addresses
+   * are always allowed, and undefined allows every name. Requests that open a Raft stream are not checked.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   readonly serverVersion: string;

@@ -58,9 +58,9 @@ export interface PeerNetworkOptions {
    */
   readonly listen: readonly PeerListenAddress[];
   /**
-   * True if this member's id equals the id that its command-line flags would produce in a new cluster. Such a
-   * member might have lost its disk and started again from scratch under the same id. False for a member
-   * restored from a backup, because a restore assigns a different id.
+   * True if this member's id is the one that its command-line flags would generate for a new cluster. If such
+   * a member loses its disk and restarts, it gets the same id again, so its id alone does not reveal the
+   * loss. False for a member that was restored from a backup.
    */
   readonly isIdFromFlags: boolean;
   /**
@@ -75,8 +75,8 @@ export interface PeerNetworkOptions {
    */
   readonly ownUrls: readonly string[];
   /**
-   * Host names that a plain-text request may use, in addition to IP addresses. Undefined allows every name.
-   * HTTP upgrade requests are not checked.
+   * Host names that are allowed in the Host header of a request without TLS (--host-whitelist). IP addresses
+   * are always allowed, and undefined allows every name. Requests that open a Raft stream are not checked.
    */
   readonly hostWhitelist?: readonly string[] | undefined;
   /**

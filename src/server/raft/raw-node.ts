@@ -437,8 +437,9 @@ export class RawNode {
    * Builds the message that tells Raft that a log write has reached the disk. Returns undefined if no entries
    * and no snapshot are waiting to be written.
    *
-   * If entries are waiting, the message confirms the whole log rather than only the latest write. This is
-   * needed because Raft may have ignored earlier confirmations after a term change.
+   * The message names the last entry of the log even if this write adds no entries. Raft ignores
+   * confirmations from earlier terms, so it may still be waiting for one for entries that were written
+   * before.
    */
   #storageAppendResp(snapshot: Snapshot | undefined): Message | undefined {
     const { log, id, term } = this.state;

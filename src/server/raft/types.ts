@@ -80,7 +80,10 @@ export interface ReadState {
 
 /** Placeholder member id that means "no leader" or "no vote". */
 export const NONE = 0n;
-/** Pseudo member ids to which MsgStorageAppend and MsgStorageApply are addressed. */
+/**
+ * Reserved ids that Raft uses in place of a member id to address the local log writer (MsgStorageAppend) and
+ * the local state machine (MsgStorageApply).
+ */
 export const LOCAL_APPEND = 0xffff_ffff_ffff_ffffn;
 export const LOCAL_APPLY = 0xffff_ffff_ffff_fffen;
 
@@ -138,8 +141,8 @@ export interface Message {
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
   /**
-   * Set on MsgStorageAppend and MsgStorageApply. The application must deliver these messages after it has
-   * persisted or applied the entries.
+   * The responses to deliver once this storage request (MsgStorageAppend or MsgStorageApply) has been carried
+   * out. Empty for all other message types.
    */
   readonly responses: readonly Message[];
 }

@@ -43,7 +43,7 @@ import { HttpHandlers, type HttpHandlersOptions, type HttpSurface } from "./http
 export interface ServerAddresses {
   /** Addresses of the etcd API (gRPC, and by default also HTTP). */
   readonly client: readonly string[];
-  /** Address of the HTTP key API (--port). */
+  /** Address of MetaStore's own REST API for keys (--port), or undefined if that API is disabled. */
   readonly keys: string | undefined;
   readonly metrics: readonly string[];
 }
@@ -66,7 +66,10 @@ export interface ListenersOptions {
   readonly tls: TlsSource | undefined;
   readonly tracer: Tracing["tracer"] | undefined;
   readonly earlyPorts?: EarlyPorts;
-  /** Whether the member runs inside an application, and therefore must not handle signals. */
+  /**
+   * True if the member is embedded in an application instead of running as its own process. It then installs
+   * no SIGHUP handler for reopening the audit log.
+   */
   readonly isEmbedded?: boolean;
   /**
    * A callback that runs during startup, after the metrics ports have opened. The member starts serving

@@ -72,8 +72,8 @@ function pairOf({ cert: certFile, key: keyFile }: PairFiles, contents: TlsConten
 }
 
 /**
- * Returns the file's contents after checking that they parse. Node silently ignores an invalid CA file and
- * then rejects every client.
+ * Returns the contents of a certificate or CA file after checking that they parse. Without the check, Node
+ * would silently ignore an invalid CA file and then reject every client.
  */
 function certificatesOf(file: NamedFile, contents: TlsContents): Buffer {
   const cert = bytesOf(file, contents);

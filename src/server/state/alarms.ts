@@ -15,9 +15,9 @@ export class Alarms {
   readonly #counts = new Map<number, number>();
 
   /**
-   * Applies an alarm request and returns what etcd returns: the alarm that was raised or cleared. Raising
-   * NONE or clearing an inactive alarm returns nothing. A GET returns all alarms of the requested type, or of
-   * every type for NONE.
+   * Applies an Alarm request and returns the same list of alarms as etcd. ACTIVATE and DEACTIVATE return the
+   * alarm that was raised or cleared. The list is empty when raising the type NONE or clearing an inactive
+   * alarm. GET returns the active alarms of the requested type, or of all types for NONE.
    */
   apply(request: AlarmRequest): AlarmMember[] {
     const alarm: AlarmMember = { memberId: request.memberId, alarm: request.alarm };

@@ -32,13 +32,14 @@ const KEYS_PER_SLICE = 5_000;
 interface LeaseCacheEntry {
   readonly authRevision: number;
   /**
-   * Detects that this cached permission check is stale. Each lease has a counter that changes whenever a key
-   * is attached to it, and this is the counter's value at the time of the check.
+   * The lease's attachment counter at the time of the cached permission check. The counter changes whenever a
+   * key is attached to the lease, so a different value means that the cached result is stale.
    */
   attachment: number;
   /**
-   * Caches whether users may write all keys attached to the lease. Each map key is the set of key ranges that
-   * a user may write. The map value is an attached key outside those ranges, or undefined if there is none.
+   * Cached results of checking write permission for all keys of the lease. For each set of key ranges that
+   * some user may write, it holds one key of the lease that this user may not write, or undefined if the user
+   * may write them all.
    */
   readonly unwritable: Map<KeyRanges, ByteString | undefined>;
 }
@@ -130,7 +131,10 @@ export class Authorizer {
     if (!this.isWithoutAccount(caller)) this.assertKnown(caller);
   }
 
-  /** Returns whether the caller has a name, from a client certificate, that is not the name of a user. */
+  /**
+   * Returns true if the caller was identified by a client certificate, but no user with the certificate's
+   * name exists.
+   */
   isWithoutAccount(caller: Caller | undefined): boolean {
     return caller?.checkedAt === Number.MAX_SAFE_INTEGER && this.users.user(caller.user) === undefined;
   }
@@ -195,8 +199,9 @@ export class Authorizer {
   }
 
   /**
-   * Returns the cached record of which users may write all keys of a lease, or undefined if it is missing or
-   * stale. It becomes stale when users or roles change, or when an unchecked key is attached to the lease.
+   * Returns the cached results of checking write permission for all keys of a lease. Returns undefined if
+   * there are none, or if users, roles or the lease's keys have changed in a way that the cache does not
+   * reflect.
    */
   #validCacheEntry(id: bigint): LeaseCacheEntry | undefined {
     const cached = this.#leaseCache.get(id);

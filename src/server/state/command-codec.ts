@@ -70,9 +70,9 @@ export function encodeCommand(id: CommandId, command: Command): Buffer {
 }
 
 /**
- * Returns a function that reads a command's sequence number from a Raft log entry without fully decoding it.
- * That function returns 0 unless the entry was proposed by the given member during the given run of its
- * process.
+ * Returns a function that recognizes the Raft log entries that a given member process proposed, without fully
+ * decoding them. For such an entry the function returns the proposal's sequence number, and for any other
+ * entry 0.
  */
 export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry: Uint8Array) => number {
   const prefix = encodeIncarnationPrefix(incarnation).subarray(0, -1);
@@ -92,8 +92,8 @@ export function sequenceReader(incarnation: Omit<CommandId, "sequence">): (entry
 }
 
 /**
- * Encodes the prefix shared by all commands that a member proposes between two restarts. The result holds the
- * member id, the id of the current run, and a placeholder sequence number of 0.
+ * Encodes the bytes with which every command from one member process begins: the member id, a number that
+ * identifies the process, and the sequence number field, here set to 0.
  */
 const encodeIncarnationPrefix = encoder(
   (writer: Writer, { proposer, incarnationId }: Omit<CommandId, "sequence">) => {
@@ -163,7 +163,8 @@ function writeCommand(writer: Writer, command: Command): void {
 }
 
 /**
- * Decodes the command in a Raft log entry. Long: the function has one `case` for each protobuf field.
+ * Decodes the command in a Raft log entry.
+ * Long: this function exceeds the usual length limit because it has one `case` for each protobuf field.
  * @throws DecodeError if the data is malformed or has an unknown field. Ignoring such a field could make this
  *   member diverge from newer members. Unknown fields inside an embedded etcd request are allowed.
  */

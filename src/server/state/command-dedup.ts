@@ -13,9 +13,9 @@ import type { CommandId } from "./command-codec.ts";
 const MISSING_RANGES_MAX = 1_000;
 
 /**
- * Records which of a member's commands have been applied, so that duplicates can be skipped. A member numbers
- * its commands again after each restart, and only the latest run is tracked. All numbers up to `last` count as
- * applied, except those in `missing`.
+ * Records which of one member's proposals have been applied, so that duplicates can be skipped. The member
+ * gives its proposals sequence numbers, which start over when it restarts. Every number up to `last` has been
+ * applied, except those listed in `missing`.
  */
 export interface AppliedSequences {
   readonly proposer: bigint;
@@ -82,8 +82,8 @@ export class CommandDedup {
   }
 
   /**
-   * Returns the id of the latest run of a member's process from which a command has been applied. Returns 0
-   * if there is no such run or the member was removed.
+   * Returns the highest incarnation id among the given member's applied commands, or 0 if there are none or
+   * the member was removed. An incarnation id is a number that increases each time a member restarts.
    */
   incarnationOf(proposer: bigint): number {
     return this.#byMember.get(proposer)?.incarnationId ?? 0;

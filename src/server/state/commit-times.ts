@@ -22,8 +22,8 @@ const BLOCK_ROWS = 256;
  */
 export interface CommitTimeBlock {
   /**
-   * The number of the first (revision, commit time) pair in this block. Each member numbers its pairs
-   * consecutively, and the numbers can differ between members.
+   * Position of this block's first entry in the member's list of revisions and their commit times. Entries
+   * that were dropped from the front of the list still count. Positions can differ between members.
    */
   readonly position: number;
   /**
@@ -38,27 +38,26 @@ export interface CommitTimeBlock {
 export type CommitTimeReader = Pick<CommitTimes, "earliestTimeMs" | "timeOf" | "revisionAt">;
 
 /**
- * A sparse table of commit times. A row holds a revision and a time, and applies to all revisions up to the
- * next row's. A row's revision may not exist yet, because a time is recorded before the write that it applies to.
+ * A table that maps revisions to the wall-clock times at which they were committed. It is sparse: each row
+ * gives the time for its own revision and all later ones, until the next row.
  *
- * A row keeps the time that the leader reported. Queries use the maximum time of that row and all earlier rows.
- * Times therefore never decrease with the revision, and a time far in the future has no effect once its row is
- * compacted.
+ * The times come from the leader's clock, which can go backwards. Lookups therefore return the highest time
+ * among a row and the earlier rows that are still in the table.
  */
 export class CommitTimes {
   readonly #store: { readonly currentRevision: number; readonly compactRevision: number };
   #revisions: number[] = [];
   #reportedMs: number[] = [];
   /**
-   * The commit times that queries use. Each is the maximum of the times that leaders have reported up to that
-   * revision, so they never decrease.
+   * The commit times that are returned to clients. If a leader's clock went backwards, the highest earlier
+   * time is used instead, so the times never decrease from one revision to the next.
    */
   #timesMs: number[] = [];
   /** The number of the oldest (revision, commit time) pair that is kept. Pairs are numbered consecutively. */
   #start = 0;
   /**
-   * Which of the consecutively numbered (revision, commit time) pairs are saved on disk, and the first one
-   * that has changed since.
+   * Tracks which part of the table of commit times is already saved on disk, so that only the changes need to
+   * be written.
    */
   #saved = { start: 0, end: 0, changedFrom: 0 };
 
@@ -105,7 +104,9 @@ export class CommitTimes {
     if (this.size > limits.commitTimeRowsMax) this.#drop(BLOCK_ROWS);
   }
 
-  /** Forgets the commit times that apply only to compacted revisions. Call this after each compaction. */
+  /**
+   * Drops the recorded commit times of revisions that have been compacted. Call this after each compaction.
+   */
   compact(): void {
     this.#drop(countUpTo(this.#revisions, this.#store.compactRevision) - 1);
   }
@@ -120,7 +121,7 @@ export class CommitTimes {
     return bytes;
   }
 
-  /** Replaces all recorded commit times with those in `rows`, which `encode` has produced. */
+  /** Replaces the whole table of revisions and their commit times with an encoded table from a snapshot. */
   restore(rows: Buffer): void {
     this.#load(rows, this.#end);
   }
@@ -201,8 +202,8 @@ export class CommitTimes {
 }
 
 /**
- * Commit times are numbered consecutively and saved in blocks of a fixed size. Returns the number at which
- * the next block after `position` starts.
+ * The table of commit times is saved in blocks with a fixed number of rows. Given the number of a row,
+ * returns the number of the first row in the following block.
  */
 function nextBlock(position: number): number {
   return position - (position % BLOCK_ROWS) + BLOCK_ROWS;

@@ -17,7 +17,7 @@ export interface MemberChange {
    */
   readonly id: CommandId;
   readonly peerUrls: readonly string[];
-  /** Whether an existing learner becomes a voter. */
+  /** True if this membership change promotes an existing learner to a voter. */
   readonly isPromotion: boolean;
   /**
    * Maximum number of learners, as configured on the member that proposed this change, or 0 for no limit.

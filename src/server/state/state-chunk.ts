@@ -50,8 +50,8 @@ export interface StateMeta {
    */
   readonly auth: ByteString;
   /**
-   * The encoded list of revisions and their commit times. Only a snapshot's metadata has this field, and only
-   * if the list is not empty.
+   * The encoded table of revisions and their commit times. It is omitted if the table is empty or is saved
+   * separately.
    */
   readonly commitTimes?: ByteString;
 }
@@ -109,7 +109,10 @@ function writeMeta(writer: Writer, meta: StateMeta): void {
   writer.int64(0x08, meta.currentRevision);
 }
 
-/** Decodes a snapshot's metadata. Long: the function needs a switch case for each protobuf field. */
+/**
+ * Decodes a snapshot's metadata.
+ * Long: this function exceeds the usual length limit because it has one `case` for each protobuf field.
+ */
 function readMeta(reader: Reader): StateMeta {
   const meta = {
     currentRevision: 0,

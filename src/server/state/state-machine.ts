@@ -57,7 +57,7 @@ import { ChunkWriter, decodeStateChunk, type StateChunk, type StateMeta } from "
 export interface StateExtent {
   /** Number of snapshot chunks (metadata and leases) that precede the key-value records. */
   readonly headChunks: number;
-  /** The snapshot's revision. No record is newer. */
+  /** The store's revision when the snapshot was taken. */
   readonly revision: number;
   readonly compactRevision: number;
 }
@@ -76,13 +76,16 @@ export interface StateView {
    * machine.
    */
   readonly stats: EngineStats;
-  /** Releases this copy of the state, so that compaction may remove its old records. Call exactly once. */
+  /**
+   * Closes this point-in-time view of the state machine. While the view is open, compaction cannot remove the
+   * key versions in it. Call this exactly once.
+   */
   close(): void;
 }
 
 /** Metadata that a backup records about its own origin. */
 export interface BackupMetadata {
-  /** The etcd storage version of the data. */
+  /** The etcd storage version that the backup reports, as in the output of `etcdutl snapshot status`. */
   readonly storageVersion: string;
   /** The MetaStore version that created the backup. */
   readonly productVersion: string;
@@ -95,7 +98,10 @@ export interface BackupMetadata {
 export interface StateSnapshot {
   /** The snapshot's contents as a sequence of encoded chunks. The first chunk contains the metadata. */
   readonly chunks: MaybeAsyncIterable<Buffer>;
-  /** Ends the snapshot read, so that compaction may remove old records again. Call this exactly once. */
+  /**
+   * Closes the snapshot. While it is open, compaction cannot remove the key versions in it. Call this exactly
+   * once.
+   */
   close(): void;
 }
 
@@ -105,8 +111,8 @@ export interface StateSnapshot {
  */
 export interface ContinuableSnapshot extends StateSnapshot {
   /**
-   * Describes the complete snapshot, including any key-value records that the caller must copy from the
-   * previous snapshot.
+   * This snapshot's revision, compact revision and chunk layout. Pass them in when taking the next snapshot,
+   * so that it can reuse this snapshot's key-value data.
    */
   readonly extent: StateExtent;
   /**
@@ -143,13 +149,11 @@ export type LogPosition = Pick<SnapshotMetadata, "index" | "term">;
 const beforeLog: LogPosition = { index: 0, term: 0 };
 
 /**
- * Holds everything that the log determines: keys, leases, alarms, users and members.
+ * The Raft state machine. It holds the replicated data: keys, leases, alarms, users and members.
  *
- * Commands are applied one at a time, without reading a clock, so the same log gives the same state and
- * results on every member. Parts of a result may be omitted if no caller waits for it.
- *
- * This class is the only source for the applied index and for the membership at that index, so that a
- * snapshot always gets a consistent pair.
+ * Commands are applied one at a time, without reading a clock, so the same log gives the same state on every
+ * member. The state machine also tracks its applied index, so that a snapshot's index always matches its
+ * contents.
  */
 export class StateMachine {
   readonly store: Store;
@@ -165,7 +169,10 @@ export class StateMachine {
   #lastEntry = beforeLog;
   #previousEntry = beforeLog;
   #isTorn = false;
-  /** The id of the log command that most recently went through duplicate detection. */
+  /**
+   * The id of the latest command that was checked for being a duplicate. If that command is still being
+   * applied, a snapshot must list it as not applied yet.
+   */
   #lastRecordedId: CommandId | undefined;
   readonly #markTornUnlessRejection = (error: unknown): void => {
     if (!(error instanceof RequestError)) this.#isTorn = true;
@@ -222,7 +229,7 @@ export class StateMachine {
     return this.#fingerprint.isUnset;
   }
 
-  /** Size of the keys and values, including their history. */
+  /** Total size of the stored keys and values, including old versions, in bytes. */
   get contentBytes(): number {
     return contentBytesOf(this.store.stats());
   }
@@ -239,17 +246,20 @@ export class StateMachine {
     return leaseCostBytes * this.lessor.size + this.lessor.attachedBytes;
   }
 
-  /** Loads keys from disk before a command is applied. Undefined with the in-memory storage engine. */
+  /**
+   * The object that loads the keys that a command needs from disk before the command is applied. Undefined
+   * with the in-memory storage engine.
+   */
   get loader(): EngineLoader | undefined {
     return this.store.loader;
   }
 
   /**
-   * Lists the data that must be loaded from RocksDB before a command can be applied. Earlier commands must
-   * already be applied, or have their data loaded at the same time.
+   * Returns the keys and key ranges that must be loaded from RocksDB into memory before a command can be
+   * applied. Earlier commands must already be applied, or have their data loaded at the same time.
    *
-   * The list may ask for the number of keys in a range. Load these counts first, because a transaction that
-   * accesses too many keys is rejected and needs no other data.
+   * For a transaction, the list can also request the number of keys in a range. Load these counts first,
+   * because a transaction that accesses too many keys is rejected and needs no other data.
    * @param isAwaited - False if no caller on this member waits for the command's result.
    */
   prefetchRequests(command: Command, isAwaited = true): readonly PrefetchRequest[] {
@@ -289,8 +299,8 @@ export class StateMachine {
   }
 
   /**
-   * Returns the id of the member's newest incarnation (process lifetime) that has had a command applied.
-   * Returns 0 if there is none or the member was removed.
+   * Returns the highest incarnation id among the given member's applied commands, or 0 if there are none or
+   * the member was removed. An incarnation id is a number that increases each time a member restarts.
    */
   incarnationOf(proposer: bigint): number {
     return this.#dedup.incarnationOf(proposer);
@@ -492,9 +502,9 @@ export class StateMachine {
   }
 
   /**
-   * Starts to replace this state with a snapshot. Nothing changes until `finish()`, so readers see either the
-   * old or the new state.
-   * @param onChunk - Sees each chunk before it is loaded, and may throw to abort the restore.
+   * Starts to restore the state machine from a snapshot. The current state stays visible until `finish()` is
+   * called on the returned object, which switches to the new state atomically.
+   * @param onChunk - Called with each chunk before it is loaded. It may throw to abort the restore.
    */
   beginRestore(onChunk?: (chunk: StateChunk) => void): StateRestore {
     let meta: StateMeta | undefined;

@@ -1,6 +1,7 @@
 /**
- * Lets both storage engines count the keys of a range at a recent revision without visiting them. That count
- * is the current count, which is cheap, corrected by the keys that were created and deleted since.
+ * Counts the keys in a range at a recent past revision without scanning the range. It takes the current
+ * count, which is cheap to get, then subtracts the keys created since that revision and adds the keys deleted
+ * since.
  */
 
 import type { ByteString } from "../../lib/bytes.ts";
@@ -23,7 +24,7 @@ export class CountHistory {
   readonly #revisions: number[] = [];
   readonly #changes: (1 | -1)[] = [];
   #sizeBytes = 0;
-  /** Every creation and deletion of a key after this revision is remembered. */
+  /** The list of key creations and deletions is complete for all revisions after this one. */
   #baseRevision: number;
 
   /**
@@ -45,12 +46,13 @@ export class CountHistory {
   }
 
   /**
-   * Returns the number of keys in a range now, minus their number at `revision`. The interval must not be a
-   * single key.
+   * Returns by how much the number of keys in a range has grown since `revision`. The result is negative if
+   * it has shrunk. The range must not be a single key.
    *
-   * @param changesMax - Maximum number of changes to examine, including those outside the range.
-   * @returns The difference, or undefined if the history does not reach back to `revision` or has more than
-   *   `changesMax` changes after it. The caller must then visit the keys.
+   * @param changesMax - Maximum number of key creations and deletions to examine, including those outside the
+   *   range.
+   * @returns Undefined if more than `changesMax` keys were created or deleted since `revision`, or if the
+   *   recorded history does not reach back that far. The caller must then count the keys by scanning.
    */
   growthSince({ start, end }: KeyInterval, revision: number, changesMax: number): number | undefined {
     if (revision < this.#baseRevision) return undefined;

@@ -79,7 +79,7 @@ export interface EngineView {
    * `count` is the total number regardless of the limit.
    */
   range(interval: KeyInterval, revision: number, limit: number): RangeRead;
-  /** Returns the number of live keys in the interval at `revision`. */
+  /** Returns the number of keys that existed in the key range at `revision`. */
   count(interval: KeyInterval, revision: number): number;
   /**
    * Reads the keys in a range, yielding to the event loop periodically. Writes made in the meantime are
@@ -104,8 +104,8 @@ export type PrefetchRequest =
       readonly key: ByteString;
       readonly revision: number | undefined;
       /**
-       * The sub-revision of a change to this key at `revision + 1`, if the caller knows of one. It makes the
-       * lookup faster and does not affect the result.
+       * An optional hint that speeds up the lookup of an old version: the sub-revision of the write that
+       * replaced that version. The write must be at `revision + 1`.
        */
       readonly nextSub?: number | undefined;
     }
@@ -148,14 +148,13 @@ export const keysLoadedMin = 32;
  */
 export interface EngineLoader {
   /**
-   * Loads from disk the keys and ranges that upcoming commands will use. They can then be read synchronously
-   * until the next call.
+   * Prefetches from disk the keys and ranges that the next Raft commands will use. They can then be read
+   * synchronously until the next call.
    *
-   * @param readSet - What to load. Every key that will be written must be covered by an item, and an item of
-   *   kind "range" with a limit does not cover any.
-   * @returns How many items were loaded, counted from the first. A list of only single keys may be loaded in
-   *   part, but always includes its first `keysLoadedMin` items. For any other list, the result is 0 unless
-   *   all items fit in memory.
+   * @param readSet - The keys and ranges to load. Each key that will be written must be included, and being in
+   *   a range with a limit is not enough.
+   * @returns The number of items loaded, counted from the start of `readSet`. If memory runs short, a list of
+   *   single keys is loaded in part (at least `keysLoadedMin` keys), and any other list returns 0.
    */
   load(readSet: readonly PrefetchRequest[]): Promise<number>;
   /**
@@ -203,22 +202,25 @@ export interface IncrementalWrite {
   fail(error: Error): void;
 }
 
-/** Reads records in revision order. */
+/** A cursor that reads the stored key versions in revision order. */
 export interface RecordCursor {
   /**
    * Returns the next batch of roughly `countMax` key versions or fewer. The batch is empty when none are
    * left. If the cursor must read from disk, it returns a promise that must settle before the next call.
    */
   next(countMax: number): readonly VersionedRecord[] | Promise<readonly VersionedRecord[]>;
-  /** Releases the cursor. Call this exactly once, also after an error. */
+  /**
+   * Frees the resources of this history cursor, such as a database iterator. Call this exactly once, even after
+   * an error.
+   */
   close(): void;
 }
 
 /** A cursor that returns, in batches, the key versions that a given compaction does not remove. */
 export interface KeptCursor {
   /**
-   * Examines up to `scannedMax` more key versions and returns those that the compaction does not remove. The
-   * result's `isLast` is true when none are left to examine.
+   * Reads up to `scannedMax` more key versions from the history, and returns only those that survive the
+   * compaction for which this cursor was created. `isLast` is true once the cursor has reached its end.
    */
   next(scannedMax: number): { readonly records: readonly VersionedRecord[]; readonly isLast: boolean };
 }

@@ -41,8 +41,8 @@ export class KeyOrder {
   readonly #onJoined: (record: VersionedRecord, history: KeyHistory) => void;
 
   /**
-   * Creates an empty builder for the sorted index of a snapshot's keys. If a key has several versions, the
-   * builder collects them in one list and calls `onJoined` for each version after the first.
+   * Creates a builder that sorts the keys of a snapshot and groups the versions of each key. `onJoined` is
+   * called whenever a version is added to the group of an earlier version of the same key.
    */
   constructor(onJoined: (record: VersionedRecord, history: KeyHistory) => void) {
     this.#onJoined = onJoined;

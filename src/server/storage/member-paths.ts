@@ -11,7 +11,7 @@ export interface MemberPaths {
    * snapshots, the database and the marker files.
    */
   readonly member: string;
-  /** The folder of the write-ahead log. It is empty if the log is in a separate directory (wal-dir.ts). */
+  /** The folder of the write-ahead log. It holds no log files if --wal-dir puts the log elsewhere. */
   readonly wal: string;
   /** The file that identifies the separate WAL directory. It exists only if --wal-dir has been used. */
   readonly walLocation: string;

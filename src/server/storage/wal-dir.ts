@@ -28,14 +28,13 @@ interface Pairing {
 }
 
 /**
- * The value of the data directory's generation counter while the log is being copied from there to --wal-dir.
- * The counter detects a stale WAL directory. With this value, the log in the data directory is still the
- * valid one.
+ * The generation number that is recorded in the data directory while the write-ahead log is being copied to
+ * --wal-dir. It means that the copy is incomplete, and that the original log is still the one to use.
  */
 const COPYING = 0;
 /**
- * The value of the generation counter of a WAL directory that holds only the log copied from the data
- * directory. The counter detects a stale WAL directory.
+ * The first generation number of a separate WAL directory. It means that the write-ahead log has been copied
+ * there from the data directory, and that nothing has been appended since.
  */
 const COPIED = 1;
 const OWNER = "owner";
@@ -167,7 +166,10 @@ export class WalDir {
     );
   }
 
-  /** Deletes the log after its data directory has been discarded. Throws StorageFailure. */
+  /**
+   * Deletes the write-ahead log from this WAL directory, so that the directory can be used again. Call this
+   * after the member's data directory has been discarded. Throws StorageFailure on an I/O error.
+   */
   async empty(): Promise<void> {
     this.#isWriting = false;
     await guard(this.path, async () => {
@@ -178,8 +180,9 @@ export class WalDir {
   }
 
   /**
-   * Releases the lock on the WAL directory. If the log was opened for writing, first increases the counter by
-   * which older copies of the directory are recognized as stale. The log must already be closed.
+   * Releases the lock on the WAL directory. Close the write-ahead log first. If this process opened the log for
+   * writing, the directory's generation number is increased, so that a copy made earlier is rejected as
+   * outdated.
    */
   async close(): Promise<void> {
     // The log is complete without a new generation, so a failure does not fail the shutdown.
@@ -229,8 +232,8 @@ async function removeSegments(fs: Fs, directory: string): Promise<void> {
 }
 
 /**
- * Throws UsageError unless `walDir` is missing, empty, or left over from an interrupted attempt to copy this
- * member's log there. `begun` identifies that attempt.
+ * Throws UsageError if the directory given as --wal-dir already holds data. Files left by an interrupted
+ * attempt to copy this member's log there are allowed.
  */
 async function assertUnused(fs: Fs, walDir: string, begun: Pairing | undefined): Promise<void> {
   if ((await fs.stat(walDir)) === undefined) return;
@@ -245,7 +248,10 @@ async function assertUnused(fs: Fs, walDir: string, begun: Pairing | undefined):
   );
 }
 
-/** Throws UsageError unless `walDir` is the current WAL directory of the member at `paths`. */
+/**
+ * Throws UsageError if the WAL directory is missing, belongs to another member, or was not last used together
+ * with this copy of the data directory.
+ */
 async function assertPaired(
   fs: Fs,
   { member }: MemberPaths,
@@ -289,7 +295,10 @@ function writePairing(fs: Fs, path: string, { id, generation, walDir }: Pairing)
   return writeAtomically(fs, path, Buffer.from(`id ${id}\ngeneration ${generation}\npath ${walDir}\n`));
 }
 
-/** Runs `work`, and translates a held lock into a UsageError and a system error into a StorageFailure. */
+/**
+ * Runs an operation on the WAL directory and converts its errors for the operator. A directory that another
+ * process has locked causes a UsageError, and a file system error causes a StorageFailure.
+ */
 async function guard<T>(path: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work();

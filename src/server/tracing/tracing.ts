@@ -39,7 +39,7 @@ const SERVER = 1;
 const ERROR = 2;
 const SAMPLED = 1;
 const CLOSE_TIMEOUT_MS = 2_000;
-/** Minimum interval between warnings about export failures. */
+/** Minimum time between two logged warnings about failures to export traces, in milliseconds. */
 const WARNING_INTERVAL_MS = 60_000;
 /** The status codes that OpenTelemetry's conventions count as server errors rather than client errors. */
 const serverErrorCodes: ReadonlySet<GrpcCode> = new Set([

@@ -28,7 +28,7 @@ import { WatcherIndex } from "./watcher-index.ts";
  * Callbacks that report the outcome for each lagging watcher after the store's history has been read for it.
  */
 export interface PassOutcome {
-  /** The watcher has received every event up to the current revision. */
+  /** Called for a lagging watcher that has caught up with the current revision. */
   synced(watcher: Watcher): void;
   /**
    * Called for a watcher that is still behind the current revision, so that more history must be read for it

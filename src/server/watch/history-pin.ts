@@ -15,8 +15,8 @@ interface PinUser {
  */
 export class HistoryPin {
   /**
-   * The revision up to which the store had been compacted when this protection of watch history began.
-   * Compaction removes no later revisions until the protection is released.
+   * The store's compact revision when this object was created. The history from this revision onwards stays
+   * readable until the object is released.
    */
   readonly compactRevision: number;
   readonly #unpin: () => void;

@@ -168,7 +168,7 @@ export class WatchHub implements WatchHubContract {
     this.#large.clear();
   }
 
-  /** Closes all streams and cancels all timers. */
+  /** Closes all watch streams and cancels the timers that deliver their events. */
   close(): void {
     this.#catchUp.stop();
     this.#large.clear();

@@ -45,7 +45,7 @@ export class IntervalTree<V> {
     return undefined;
   }
 
-  /** Inserts a range, which must not be in the tree yet. */
+  /** Inserts a key range into the interval tree. The range must not be present yet. */
   insert(range: KeyInterval, value: V): void {
     const node: TreeNode<V> = {
       start: range.start,
@@ -60,7 +60,7 @@ export class IntervalTree<V> {
     this.#size++;
   }
 
-  /** Removes a range, which must be in the tree. */
+  /** Removes a key range from the interval tree. The range must be present. */
   remove(range: KeyInterval): void {
     this.#root = removeNode(this.#root, range);
     this.#size--;

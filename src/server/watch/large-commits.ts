@@ -88,8 +88,9 @@ export class LargeCommits {
   }
 
   /**
-   * Returns whether a watcher's new events must wait because an earlier write of very many keys may still
-   * produce events for that watcher. If so, remembers the first revision that had to wait.
+   * Returns whether a watcher's events at `revision` must be held back to keep them in order. That is the case
+   * while the server is still finding the watchers of an earlier, very large write. The first revision held
+   * back is remembered for later delivery.
    */
   defers(watcher: Watcher, revision: number): boolean {
     const last = this.#commits[this.#commits.length - 1];

@@ -17,8 +17,8 @@ export class PreviousValues implements PreviousSource {
   readonly #source: PreviousSource;
   readonly #bytesMax: number;
   /**
-   * The revision at which the last previous value (`prev_kv`) was looked up, which is one below the revision
-   * of its watch event. `#bytes` is the total size of the keys and values read at that revision.
+   * The revision at which previous values (`prev_kv`) are currently being read. The count of bytes read
+   * restarts whenever this revision changes.
    */
   #revision = 0;
   #bytes = 0;
@@ -33,8 +33,8 @@ export class PreviousValues implements PreviousSource {
   }
 
   /**
-   * Returns whether the previous values (`prev_kv`) read at `revision` exceed the per-revision size limit. If
-   * so, the remaining watch events of `revision + 1` get no previous value.
+   * Returns whether the size limit for previous values (`prev_kv`) has been exceeded for one write. Its
+   * remaining watch events then get no previous value. `revision` is the revision just before that write.
    */
   isOverLimit(revision: number): boolean {
     return revision === this.#revision && this.#bytes > this.#bytesMax;

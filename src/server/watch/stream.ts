@@ -28,9 +28,9 @@ export interface StreamHost {
   readonly clock: Clock;
   readonly prng: Prng;
   readonly progressIntervalMs: number;
-  /** Memory that is left for watchers, in bytes, shared by all streams. */
+  /** Number of bytes still available for new watchers, out of a memory budget that all watch streams share. */
   freeBytes: number;
-  /** The newest revision of the store. */
+  /** The current revision of the key-value store. */
   readonly currentRevision: number;
   /**
    * The latest revision whose events have been sent to all watchers that are not lagging. While a large

@@ -4,7 +4,7 @@
 
 import type { WatchEvent } from "../mvcc/index.ts";
 
-/** Estimated memory of an event in addition to its keys and values, in bytes. */
+/** Estimated memory use of one watch event, excluding its keys and values, in bytes. */
 const EVENT_OVERHEAD_BYTES = 256;
 
 /**

@@ -50,7 +50,7 @@ export class WatcherIndex {
     this.#size++;
   }
 
-  /** Removes a watcher. Does nothing if it is not in the index. */
+  /** Removes a watcher from this index of watchers by key range. Does nothing if the watcher is not in it. */
   remove(watcher: Watcher): void {
     const { range } = watcher;
     const group = this.#find(range);

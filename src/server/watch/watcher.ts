@@ -69,9 +69,8 @@ export interface Watcher {
    */
   nextRevision: number;
   /**
-   * Prevents compaction from removing the revisions that this watcher still needs. It is set only if the
-   * watcher was up to date and the server chose to deliver a write's events later, by reading them back from
-   * the store.
+   * Keeps compaction from removing the revisions that this watcher still needs. It is set only while the
+   * watcher lags through no fault of its client, for example after a very large transaction.
    */
   pin: HistoryPin | undefined;
   /**

@@ -70,7 +70,7 @@ export function textDocument(value: Buffer, width: number): Document {
   return wrapped(escapeInvisible(toText(value)), width, plain);
 }
 
-/** Formats a value for which `isJson` is true. */
+/** Formats a value as indented JSON for the key browser. The value must be valid JSON. */
 export function jsonDocument(value: Buffer, width: number): Document {
   const text = escapeInvisible(toText(Buffer.from(indentJson(value.toString("utf8")))));
   return wrapped(text, width, (row, firstCharacter) => {
@@ -113,8 +113,8 @@ export function diffDocument(before: Buffer | undefined, after: Buffer | undefin
 }
 
 /**
- * Divides text into rows of at most `width` columns. `style` receives a row and the first character of the
- * line that the row belongs to.
+ * Wraps text into screen rows of at most `width` columns. The `style` callback colours each row. It also
+ * receives the first character of the unwrapped line, such as the "+" or "-" in a diff.
  */
 function wrapped(
   text: string,

@@ -16,12 +16,12 @@ import type { ValuePane, ValuePaneCache } from "./value-pane.ts";
 const twoPanesColumnsMin = 60;
 /** How long the key browser marks a key as recently changed, in milliseconds. */
 const changedMs = 3_000;
-/** At most this many bytes of a key are formatted, because a key can be as large as a value. */
+/** Maximum number of bytes of a key that the key browser displays. Only the end of a longer key is shown. */
 const keyBytesMax = 1_024;
 
 export interface Frame {
   readonly lines: readonly StyledLine[];
-  /** Number of rows inside the panes. */
+  /** Height of the key browser's key list in terminal rows, excluding its borders. */
   readonly listRows: number;
   /** Number of lines of a value that fit in the key browser's value pane. */
   readonly bodyRows: number;
@@ -30,7 +30,7 @@ export interface Frame {
   readonly isPromptVisible: boolean;
 }
 
-/** Draws the browser into an area of the given size. */
+/** Draws the key browser into a screen area of the given size. */
 export function browserFrame(state: BrowserState, size: Size, panes: ValuePaneCache, nowMs: number): Frame {
   const { columns } = size;
   const prompt = visiblePrompt(promptLines(state, columns), size);

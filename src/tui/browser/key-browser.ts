@@ -42,7 +42,7 @@ export class KeyBrowser {
   readonly #content: Refresher;
   #state: BrowserState;
   #isOpen = false;
-  /** Counts the searches, so that a search can detect that a later one has replaced it. */
+  /** The id of the key browser's latest search. A running search stops when its own id no longer matches. */
   #searches = 0;
 
   constructor(options: BrowserOptions, host: BrowserHost) {
@@ -57,7 +57,7 @@ export class KeyBrowser {
     return this.#isOpen;
   }
 
-  /** Starts to read and refresh what the browser shows. */
+  /** Starts reading the keys and the selected value for the key browser, and refreshes them periodically. */
   open(): void {
     this.#isOpen = true;
     this.#tree.refresh();
@@ -119,7 +119,10 @@ export class KeyBrowser {
     this.#host.onChange();
   }
 
-  /** Returns `error` if it is a failed request, and throws it otherwise. */
+  /**
+   * Returns `error` if it comes from a failed request to the cluster. Rethrows any other error, because that is
+   * unexpected.
+   */
   #failure(error: unknown): MetaStoreError {
     if (error instanceof this.#options.library.MetaStoreError) return error;
     throw error;

@@ -1,4 +1,7 @@
-/** Repeats a read of the key browser, with one run in flight at a time. */
+/**
+ * Periodically refreshes the data that the key browser displays. A refresh starts only after the previous one
+ * has finished.
+ */
 
 const intervalMs = 500;
 /**

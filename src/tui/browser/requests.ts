@@ -1,4 +1,7 @@
-/** The key browser's requests for a value, a search, a step through the history and a write. */
+/**
+ * Sends the key browser's requests to the cluster: reading a value, searching keys, reading a key's history and
+ * writing a key.
+ */
 
 import type { HistoryChange } from "../../client/index.ts";
 import { type ByteString, keyAfter, toBytes, toUtf8 } from "../../lib/bytes.ts";
@@ -94,7 +97,10 @@ export async function readVersion(
   return change === undefined ? "none" : { change, before: "compacted", readRevision };
 }
 
-/** Applies a write by compare-and-swap, keeping the key's lease. Returns a description of the outcome. */
+/**
+ * Puts or deletes a key for the key browser, unless the key has changed since it was read. A put keeps the
+ * key's lease. Returns the message to show to the user.
+ */
 export async function commitWrite({ client, library }: Store, write: Write): Promise<Segment> {
   const { current, value } = write;
   const key = toBytes(write.key);

@@ -13,7 +13,7 @@ export interface Row {
    */
   readonly parentLength: number;
   readonly depth: number;
-  /** The revision of the key's last change, or 0 for a prefix. */
+  /** The key's modRevision, or 0 if this row of the key browser shows a prefix. */
   readonly modRevision: number;
   /** Monotonic time at which the browser saw the key appear or change. Not set for a prefix. */
   readonly changedAtMs?: number | undefined;
@@ -57,31 +57,46 @@ export type Content =
 /** One change of a key, with the value that the change replaced. */
 export interface Version {
   readonly change: HistoryChange;
-  /** The previous value. It is undefined if the key did not exist, and "compacted" if it is unknown. */
+  /**
+   * The key's value before this change. It is undefined if the key did not exist, and "compacted" if a
+   * compaction has removed that value.
+   */
   readonly before: Buffer | undefined | "compacted";
-  /** The revision at which the key browser read the key in order to find this change in its history. */
+  /**
+   * A revision at which this change was the key's latest one. Reading the key's history at this revision finds
+   * the change again.
+   */
   readonly readRevision: number;
 }
 
 export interface History {
-  /** The past change of a key that the key browser shows. Undefined until the first one has been read. */
+  /**
+   * The change of the selected key that the key browser's history view displays. Undefined until the view has
+   * loaded a change.
+   */
   readonly version: Version | undefined;
   /**
-   * One `readRevision` for each change that the user has passed while stepping back through a key's history,
-   * newest first. The key browser uses them to step forward again.
+   * The revisions that the user has stepped back from in the key browser's history view, newest first. They are
+   * needed to step forward again.
    */
   readonly newer: readonly number[];
   readonly isLoading: boolean;
 }
 
-/** A write that applies only if the key is still as in `current`. An undefined `value` deletes the key. */
+/**
+ * A put or delete that the user makes in the key browser. It succeeds only if the key has not changed since it
+ * was read as `current`. An undefined `value` means a delete.
+ */
 export interface Write {
   readonly key: ByteString;
   readonly current: KeyValue | undefined;
   readonly value: Buffer | undefined;
 }
 
-/** A question at the bottom of the screen, which receives all typed text. */
+/**
+ * An input prompt at the bottom of the key browser. It asks for a search text, a new value or the confirmation
+ * of a write.
+ */
 export type Prompt =
   | { readonly kind: "search"; readonly typed: string }
   | { readonly kind: "edit"; readonly typed: string; readonly current: KeyValue }

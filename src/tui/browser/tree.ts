@@ -116,7 +116,10 @@ export function setExpanded(tree: Tree, isExpanded: boolean): Tree {
   return { ...tree, expanded, rows };
 }
 
-/** Moves the cursor to the prefix that contains the selected row, if that prefix has been read. */
+/**
+ * Moves the key browser's cursor from the selected row to its parent prefix. Does nothing if no parent row is
+ * loaded.
+ */
 export function selectParent(tree: Tree): Tree {
   const depth = tree.rows[tree.cursor]?.depth ?? 0;
   const cursor = tree.rows.findLastIndex((row, at) => at < tree.cursor && row.depth < depth);

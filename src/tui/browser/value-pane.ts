@@ -17,7 +17,9 @@ import { type BrowserState, type Format, isSameRow, selectedRow, type Version } 
 
 export interface ValuePane {
   readonly title: string;
-  /** One line about the key, such as its revision and size. */
+  /**
+   * The line above the value in the key browser, with details such as the key's revision and the value's size.
+   */
   readonly summary: string;
   readonly body: Document;
   /**
@@ -128,7 +130,7 @@ function summaryOf({ message, modRevision, version, lease }: KeyValue): string {
   return parts.join(" · ");
 }
 
-/** Formats a time in the local time zone, like the clock in the header. */
+/** Formats a date and time in the local time zone. */
 function timeText(time: Date): string {
   const day = [time.getFullYear(), time.getMonth() + 1, time.getDate()];
   return `${day.map((part) => String(part).padStart(2, "0")).join("-")} ${formatClock(time.getTime())}`;

@@ -15,7 +15,10 @@ import { dialogQuestion } from "./dialog.ts";
 
 export interface Footer {
   readonly lines: readonly StyledLine[];
-  /** False if a prompt does not fit the terminal. It must then accept no key but Esc. */
+  /**
+   * False if the dashboard is asking the user a question that does not fit in the terminal. Typed text is then
+   * ignored, so that the user cannot confirm something unseen.
+   */
   readonly isVisible: boolean;
 }
 

@@ -3,7 +3,7 @@
 import type { ScreenAbilities } from "../screen-state.ts";
 import { type StyledLine, toWidth, wrapLine } from "../styled-line.ts";
 
-/** A key or a term, and its meaning. */
+/** One line of the dashboard's help: a keyboard shortcut or a label on the screen, and its explanation. */
 export type Definition = readonly [term: string, meaning: string];
 
 const termWidth = 12;

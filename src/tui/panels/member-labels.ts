@@ -1,4 +1,4 @@
-/** The labels for a member's role and state. */
+/** The coloured labels with which the dashboard shows a member's Raft role and its health. */
 
 import type { MemberModel, MemberRole } from "../../monitor/index.ts";
 import type { Segment } from "../styled-line.ts";

@@ -54,7 +54,7 @@ function ruleCharacter(
 
 /** One of several panels that are drawn side by side. */
 export interface Panel {
-  /** Width between the panel's dividers, in columns. */
+  /** Width of the panel in terminal columns, excluding its left and right borders. */
   readonly width: number;
   readonly lines: readonly StyledLine[];
 }
@@ -92,7 +92,10 @@ export function divide(width: number, shares: readonly number[]): number[] {
   return [...widths, inside - widths.reduce((sum, part) => sum + part, 0)];
 }
 
-/** Draws one panel that fills an area. If its lines do not fit, the bottom border says so. */
+/**
+ * Draws lines of text in a box with a title. If they do not all fit, the bottom border asks the user to enlarge
+ * the terminal.
+ */
 export function framed(title: string, lines: readonly StyledLine[], { columns, rows }: Size): StyledLine[] {
   const border = (ends: RuleSpec["ends"], text: string): StyledLine =>
     rule({ width: columns, ends, above: [], below: [], titles: text === "" ? [] : [{ at: 0, text }] });

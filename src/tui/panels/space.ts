@@ -1,4 +1,7 @@
-/** Renders the storage, data and alarm panels. */
+/**
+ * Renders the dashboard panels that show storage and quota use, the numbers of keys, leases and watchers, and
+ * the active alarms.
+ */
 
 import type { ClusterModel } from "../../monitor/index.ts";
 import { bar, formatCount, formatShortCount, formatSize } from "../../monitor/index.ts";

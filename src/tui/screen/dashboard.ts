@@ -37,13 +37,19 @@ export interface DashboardOptions {
    * Resolves with a description of the result.
    */
   readonly injectFault?: (action: FaultAction, memberName: string) => Promise<string>;
-  /** The keys that the key browser shows. If absent, the dashboard has no key browser. */
+  /**
+   * The settings of the dashboard's key browser, such as the client and the prefix to browse. If absent, the
+   * dashboard has no key browser.
+   */
   readonly browser?: BrowserOptions;
   /** Opens the key browser first, instead of the cluster screen. */
   readonly startsInBrowser?: boolean;
 }
 
-/** Why the dashboard closed. */
+/**
+ * The reason that the terminal dashboard closed: the user quit, the user pressed Ctrl-C, or the process
+ * received a signal.
+ */
 export type DashboardExit =
   | { readonly kind: "quit" }
   | { readonly kind: "interrupt" }

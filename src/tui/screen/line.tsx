@@ -36,8 +36,8 @@ export function Lines({
 }
 
 /**
- * Renders a line that already fits the terminal. Ink caches every text that it measures and never evicts one, so
- * Ink measures a constant placeholder here, which the line then replaces.
+ * Renders one line of the dashboard, which must already fit the terminal's width. The text bypasses the layout
+ * step of the Ink library, which would leak memory by caching every distinct text that it measures.
  */
 function Line({ line, isStale }: { readonly line: StyledLine; readonly isStale: boolean }) {
   const styled = line.map(({ text, tone }) => (isStale ? styles.dim : tone ? styles[tone] : String)(text));

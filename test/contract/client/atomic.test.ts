@@ -9,7 +9,7 @@ import { forEachServer } from "./servers.ts";
 const seed = Number(process.env["METASTORE_SEED"] ?? 1);
 const transferCount = process.env["METASTORE_FULL"] === "1" ? 1_000 : 50;
 
-forEachServer("atomic", (server) => {
+forEachServer("The client's atomic() transactions", (server) => {
   it("a transaction reads its own writes, commits them in one revision and returns its callback's result", async () => {
     const store = server.connect();
     const { revision } = await store.put("old", "1");

@@ -7,8 +7,8 @@ import { findProgram } from "../../support/harness/index.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { forEachServer, user } from "./servers.ts";
 
-forEachServer("An election", (server) => {
-  it("rejects a campaign that would wait forever for an ordinary key under the election's name", async () => {
+forEachServer("The client's leader elections", (server) => {
+  it("campaign() fails instead of waiting forever if the election's prefix contains a key without a lease", async () => {
     const store = server.connect();
     await store.put("billing/currency", "EUR");
     const expected = { code: "FAILED_PRECONDITION", message: /billing\/currency" has no lease/ };
@@ -16,7 +16,7 @@ forEachServer("An election", (server) => {
     assert.equal((await store.kv.range(prefix("billing/"))).count, 1);
   });
 
-  it("waits for the server to return if a campaign begins during an outage", async () => {
+  it("an election campaign that begins during an outage waits for the server to return", async () => {
     const store = server.connect({ timeoutMs: 500 });
     await server.process.kill();
     const campaign = store.election("scheduler").campaign("a", { ttl: 60 });
@@ -28,7 +28,7 @@ forEachServer("An election", (server) => {
     assert.equal((await campaign).signal.aborted, false);
   });
 
-  it("reports each leader and each proclaimed value, and undefined while there is none", async () => {
+  it("observing an election yields each leader and each proclaimed value, and undefined while there is no leader", async () => {
     const election = server.connect().election("scheduler");
     const observer = server.connect().election("scheduler").observe();
     const observed = async () => (await observer.next()).value?.value;
@@ -52,7 +52,7 @@ forEachServer("An election", (server) => {
     assert.deepEqual(await observer.next(), { done: false, value: undefined });
   });
 
-  it("is observed across a compaction, without repeating the leader", async () => {
+  it("observing an election continues across a compaction, without reporting the same leader again", async () => {
     const client = server.connect();
     const seat = await client.election("scheduler").campaign("a");
     const observer = client.election("scheduler").observe();
@@ -63,7 +63,7 @@ forEachServer("An election", (server) => {
     assert.equal(next.value?.value, "b");
   });
 
-  it("ends an observation without an error if the signal is aborted or the client is closed", async () => {
+  it("observing an election ends without an error if the AbortSignal is aborted or the client is closed", async () => {
     const [client, controller] = [server.connect(), new AbortController()];
     const election = client.election("scheduler");
     const [aborted, closed] = [election.observe({ signal: controller.signal }), election.observe()];
@@ -75,7 +75,7 @@ forEachServer("An election", (server) => {
     assert.equal((await afterClose).done, true);
   });
 
-  it("shares its queue with etcdctl elect", async function () {
+  it("candidates wait in the same election queue as those of etcdctl elect", async function () {
     skipIf(this, findProgram("etcdctl") === undefined && "etcdctl is not on the PATH");
     const election = server.connect().election("scheduler");
     const flags = ["--endpoints", server.process.endpoint, "--user", `${user.name}:${user.password}`];

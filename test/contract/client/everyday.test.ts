@@ -52,7 +52,7 @@ forEachServer("The client's everyday calls", (server) => {
     assert.equal((await store.delete("a", { ifRevision: revision })).deleted, 1);
   });
 
-  it("requires the key not to exist if ifRevision is explicitly undefined", async () => {
+  it("put() requires the key not to exist if the ifRevision option is explicitly set to undefined", async () => {
     const store = server.connect();
     await store.put("a", "1", { ifRevision: undefined });
     await assert.rejects(store.put("a", "2", { ifRevision: undefined }), ConflictError);
@@ -73,7 +73,7 @@ forEachServer("The client's everyday calls", (server) => {
     assert.equal((await root.leases.list()).length, before + 1);
   });
 
-  it("lists all pages at the revision of the first page, although keys change meanwhile", async () => {
+  it("list() reads all pages at the revision of the first page, although keys change meanwhile", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 10 }, (_, index) => `job/${index}`);
     await store
@@ -91,7 +91,7 @@ forEachServer("The client's everyday calls", (server) => {
     );
   });
 
-  it("requests smaller pages once it has seen large values", async () => {
+  it("list() requests smaller pages once it has seen large values", async () => {
     const store = server.connect();
     for (let index = 100; index < 170; index++) await store.put(`${index}`, Buffer.alloc(256 * 1024));
     const pages = await collect(store.list(allKeys).pages());
@@ -102,7 +102,7 @@ forEachServer("The client's everyday calls", (server) => {
     assert.deepEqual(new Set(pages.map(({ count }) => count)), new Set([70]));
   });
 
-  it("fails a listing with an error that names the prefix if its revision is compacted between pages", async () => {
+  it("list() fails with an error that names the prefix if its revision is compacted between pages", async () => {
     const store = server.connect();
     await store.txn().do(op.put("job/1", ""), op.put("job/2", "")).commit();
     const listing = store.list(prefix("job/"), { pageSize: 1 })[Symbol.asyncIterator]();
@@ -157,13 +157,13 @@ forEachServer("The client's everyday calls", (server) => {
     });
   });
 
-  it("resolves ready() for a user without permissions, and rejects it for a wrong password", async () => {
+  it("the client's ready() resolves for a user without permissions, and rejects for a wrong password", async () => {
     await server.connect({ namespace: "private/" }).ready();
     const store = server.connect({ user: { ...user, password: "wrong" } });
     await assert.rejects(store.ready(), { etcdCode: "authFailed", operation: "ready" });
   });
 
-  it("finishes calls in flight on close(), including those with several requests, and rejects new calls", async () => {
+  it("close() lets calls in flight finish, including those that need several requests, and rejects new calls", async () => {
     const store = server.connect();
     const writes = [store.put("a", "1", { ttl: 300 }), store.kv.put("b", "1")];
     const closed = store.close();
@@ -177,7 +177,7 @@ forEachServer("The client's everyday calls", (server) => {
     );
   });
 
-  it("reports connection events when the server is killed and restarted", async () => {
+  it("the client emits connection events when the server is killed and restarted", async () => {
     const types: string[] = [];
     const store = server.connect({ onEvent: ({ type }) => types.push(type) });
     await store.ready();

@@ -30,7 +30,7 @@ const restores = [
 ].slice(0, isFull ? undefined : 1);
 
 for (const kind of ["metastore", "etcd"] as const) {
-  describe(`The client across restores of ${kind}`, function () {
+  describe(`The client, when its ${kind} server is restored from a backup`, function () {
     this.timeout(isFull ? 600_000 : 120_000);
     let folder: string;
     let server: ServerProcess;
@@ -83,7 +83,7 @@ for (const kind of ["metastore", "etcd"] as const) {
     });
 
     for (const [index, { title, writes, token, bump }] of restores.entries()) {
-      it(`reports only the difference if the restored store has ${title}`, async () => {
+      it(`reports only the keys that differ to a subscriber if the restored store has ${title}`, async () => {
         const name = `case${index}/`;
         const put = (key: string, value: string) => writer.kv.put(name + key, value);
         await put("kept", "1");
@@ -111,7 +111,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       });
     }
 
-    describe("with a lease that survives, the same cluster id and a higher revision", () => {
+    describe("if the lease and the cluster id survive, and the revision is higher", () => {
       let scene: Awaited<ReturnType<typeof diverge>>;
 
       /** Changes locks, a leader and a session after a snapshot, and then restores that snapshot. */
@@ -154,30 +154,30 @@ for (const kind of ["metastore", "etcd"] as const) {
       });
       after(() => scene?.client.destroy());
 
-      it("deletes the key of a released lock, but neither a held lock nor the application's key", async () => {
+      it("deletes the key of a lock that was released after the backup, but keeps held locks and other keys on the lease", async () => {
         await writer.lock("released", { waitMs: 30_000 });
         await scene.kept.put("fenced", "");
         assert.ok(await writer.get(`attached/${scene.lease.id.toString(16)}`));
       });
 
-      it("aborts the signal of a lock that the snapshot does not contain", async () => {
+      it("aborts the AbortSignal of a lock that is missing from the backup", async () => {
         await eventually(() => scene.forgotten.signal.aborted, true);
         assert.equal(scene.kept.signal.aborted, false);
       });
 
-      it("reports the new leader, also to an observer that was not waiting during the restore", async () => {
+      it("reports an election's new leader, even to an observer that was not reading during the restore", async () => {
         await eventually(() => scene.leaders, ["before", "after"]);
         assert.equal((await scene.slowObserver.next()).value?.value, "after");
       });
 
-      it("repeats a session's changes, and leaves the keys that others have written", async () => {
+      it("writes a session's keys again as they were before the restore, but does not overwrite keys that other clients wrote", async () => {
         const mirror = await reader.mirror("svc/");
         const expected = { added: "new", attached: "app", changed: "new", taken: "other" };
         await eventually(() => Object.fromEntries(mirror), expected);
       });
     });
 
-    it(`equals a range read after ${writeCount} random writes with compactions, reconnections and a restore (seed ${seed})`, async () => {
+    it(`keeps its local copy of a prefix correct through ${writeCount} random writes, compactions and reconnections (seed ${seed})`, async () => {
       const random = createPrng(seed);
       const randomKey = () => `random/${random.below(20)}/${random.below(writeCount / 100)}`;
       const follower = new Follower(reader.namespace("random/"));

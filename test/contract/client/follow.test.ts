@@ -25,14 +25,14 @@ const putMany = (store: Namespace, keys: readonly string[]) =>
     .do(...keys.map((key) => op.put(key, "1")))
     .commit();
 
-forEachServer("follow", (server) => {
+forEachServer("Following a key range", (server) => {
   let gate: Gate;
   beforeEach(async () => {
     gate = await Gate.start(server.process.endpoint);
   });
   afterEach(() => gate.stop());
 
-  it("yields the current values, synced, and then each change with its revision", async () => {
+  it("follow() yields the current values of a key range, a 'synced' marker, and then each change with its revision", async () => {
     const store = server.connect();
     const first = await store.put("a/1", "one");
     const listed = await store.put("b", "outside");
@@ -48,7 +48,7 @@ forEachServer("follow", (server) => {
     );
   });
 
-  it("yields every change of an outage, without listing again, if the history is intact", async () => {
+  it("follow() yields every change that it missed during an outage, without rereading all keys, if nothing was compacted", async () => {
     const store = server.connect();
     await store.put("a", "1");
     const follower = new Follower(server.connect({ endpoints: gate.endpoint }));
@@ -60,7 +60,7 @@ forEachServer("follow", (server) => {
     await follower.expect("put a=2", "put a=3");
   });
 
-  it("yields only the difference and synced after a compaction", async () => {
+  it("follow() yields only the net change of each key, and then a 'synced' marker, if the events that it missed were compacted", async () => {
     const store = server.connect();
     await putMany(store, ["changed", "deleted", "kept"]);
     const follower = new Follower(server.connect({ endpoints: gate.endpoint }));
@@ -75,7 +75,7 @@ forEachServer("follow", (server) => {
     await follower.expect("put changed=3", "put new=1", "delete deleted", "synced");
   });
 
-  it("completes a listing without repeating keys if it is compacted between two pages", async () => {
+  it("follow() yields each existing key only once, even if a compaction interrupts its initial paginated read", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 100 }, (_, index) => `${100 + index}`);
     await putMany(store, keys);
@@ -89,7 +89,7 @@ forEachServer("follow", (server) => {
     assert.deepEqual(events.map(describeEvent), [...puts, "delete 100", "synced"]);
   });
 
-  it("waits for the server during an outage that is longer than the client's timeout", async () => {
+  it("follow() keeps waiting for the server during an outage that is longer than the client's timeout", async () => {
     await server.connect().put("a", "1");
     gate.shut();
     const reader = server.connect({ endpoints: gate.endpoint, timeoutMs: 500 });
@@ -100,7 +100,7 @@ forEachServer("follow", (server) => {
     await follower.expect("put a=1", "synced");
   });
 
-  it("stops buffering for a slow consumer, which then catches up from a listing", async () => {
+  it("follow() does not buffer every change for a slow consumer, but still delivers the latest value", async () => {
     const store = server.connect();
     const changes = store.follow("big");
     await take(changes, 1);
@@ -121,7 +121,7 @@ forEachServer("follow", (server) => {
     assert.equal(seen.at(-1), count);
   });
 
-  it("ends without an error when its signal is aborted or the client is closed", async () => {
+  it("following a key range ends without an error when the AbortSignal is aborted or the client is closed", async () => {
     const store = server.connect();
     const controller = new AbortController();
     for (const end of [() => controller.abort(), () => store.close()]) {
@@ -134,7 +134,7 @@ forEachServer("follow", (server) => {
     await assert.rejects(store.follow(allKeys).next(), /the client is closed/);
   });
 
-  it("throws an error that names the range if the user may not read it", async () => {
+  it("following a key range throws an error that names the range if the user may not read it", async () => {
     const changes = server.connect({ namespace: "forbidden/" }).follow(prefix("a/"));
     await assert.rejects(changes.next(), {
       code: "PERMISSION_DENIED",
@@ -143,13 +143,13 @@ forEachServer("follow", (server) => {
     });
   });
 
-  it("rejects invalid arguments at the call", () => {
+  it("follow() throws for invalid arguments when it is called, not when it is iterated", () => {
     const store = server.connect();
     assert.throws(() => store.follow(7 as never), TypeError);
     assert.throws(() => store.follow("a", { onInvalid: () => 0 } as never), /unknown option "onInvalid"/);
   });
 
-  it("throws InvalidValueError from a view if a value does not parse", async () => {
+  it("following a typed view of keys throws InvalidValueError if a stored value cannot be parsed", async () => {
     const store = server.connect();
     const { revision } = await store.put("n/a", "1");
     const changes = store.view("n/", json<number>()).follow();
@@ -161,7 +161,7 @@ forEachServer("follow", (server) => {
     await assert.rejects(changes.next(), { name: "InvalidValueError", key: `${server.namespace}n/b` });
   });
 
-  it("reports and skips a value that does not parse if onInvalid is set", async () => {
+  it("following a typed view of keys reports and skips a value that cannot be parsed if an onInvalid callback is set", async () => {
     const store = server.connect();
     await store.put("n/a", "{");
     const { revision } = await store.put("n/b", "2");

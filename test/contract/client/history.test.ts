@@ -13,7 +13,7 @@ async function historyOf(store: Namespace, key: string, options?: HistoryOptions
 }
 
 forEachServer("history and diff", (server) => {
-  it("history lists every life of a deleted key, newest first, and nothing for a key that never existed", async () => {
+  it("history() lists the changes of a key that was deleted and recreated, newest first, and nothing for a key that never existed", async () => {
     const store = server.connect();
     await store.put("k", "1");
     await store.delete("k");
@@ -26,7 +26,7 @@ forEachServer("history and diff", (server) => {
     assert.deepEqual(await historyOf(store, "never"), []);
   });
 
-  it("history reports a compaction that happens while it is being read", async () => {
+  it("history() reports a compaction that happens while it is reading a key's past versions", async () => {
     const store = server.connect();
     await store.put("k", "1");
     await store.put("k", "2");
@@ -39,7 +39,7 @@ forEachServer("history and diff", (server) => {
     await assert.rejects(historyOf(store, "k", { revision: 2 }), { etcdCode: "compacted" });
   });
 
-  it("history fails instead of ending early when it is aborted or its client is closed", async () => {
+  it("history() throws instead of returning only some of a key's versions when it is aborted or its client is closed", async () => {
     const store = server.connect();
     await store.put("k", "1");
     const controller = new AbortController();
@@ -52,7 +52,7 @@ forEachServer("history and diff", (server) => {
     }
   });
 
-  it("diff compares fixed revisions over several pages while the keys are being deleted", async () => {
+  it("diff() keeps comparing the same two revisions across several pages, even while the keys are being deleted", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 100 }, (_, index) => `k${100 + index}`);
     const writeAll = (value: string) =>
@@ -72,7 +72,7 @@ forEachServer("history and diff", (server) => {
     );
   });
 
-  it("diff rejects a missing or zero first revision, which a read would take for the present", () => {
+  it("diff() rejects a missing or zero 'from' revision, because etcd treats revision 0 as the current revision", () => {
     const store = server.connect();
     assert.throws(() => store.diff(allKeys, { from: 0 }), TypeError);
     assert.throws(() => store.diff(allKeys, {} as never), TypeError);

@@ -31,8 +31,8 @@ function untilQueued(client: MetaStoreClient, length: number): Promise<unknown> 
   return until(`the queue has ${length} keys`, 60_000, async () => (await queueOf(client)).length === length);
 }
 
-forEachServer("A lock", (server) => {
-  it("passes to the waiters in order, with rising tokens, after the holder's signal is aborted", async () => {
+forEachServer("The client's distributed locks", (server) => {
+  it("a released lock aborts its holder's AbortSignal and passes to the waiters in order, with increasing fencing tokens", async () => {
     const client = server.connect();
     let holder = await client.lock("job", { ttl });
     const [first] = await queueOf(client);
@@ -59,7 +59,7 @@ forEachServer("A lock", (server) => {
   });
 
   for (const isShared of [false, true]) {
-    it(`excludes concurrent calls of one client ${isShared ? "with one lease" : "with their own leases"}`, async () => {
+    it(`a lock is mutually exclusive between concurrent calls of one client ${isShared ? "with one lease" : "with their own leases"}`, async () => {
       const client = server.connect();
       const options = isShared ? { lease: await client.lease({ ttl }) } : { ttl };
       const increment = async (): Promise<void> => {
@@ -73,7 +73,7 @@ forEachServer("A lock", (server) => {
     });
   }
 
-  it("does not adopt a key that another client has created with the same lease", async () => {
+  it("lock() does not treat an existing key under the lock's prefix as its own just because the key has the same lease", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
     await lease.put(`job/${lease.id.toString(16)}`, "");
@@ -81,7 +81,7 @@ forEachServer("A lock", (server) => {
     assert.equal((await queueOf(client)).length, 1);
   });
 
-  it("takes one unary request if it is free and a lease exists", async () => {
+  it("acquiring a free lock with an existing lease takes a single Txn request", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
     const { unary } = Connection.prototype;
@@ -103,7 +103,7 @@ forEachServer("A lock", (server) => {
     }
   });
 
-  it("shares its queue with etcdctl lock", async function () {
+  it("lock() waits in the same queue as etcdctl lock", async function () {
     skipIf(this, findProgram("etcdctl") === undefined && "etcdctl is not on the PATH");
     const client = server.connect();
     const first = await client.lock("job", { ttl });
@@ -122,7 +122,7 @@ forEachServer("A lock", (server) => {
     }
   });
 
-  it("leaves no key behind if a waiter times out, is aborted or is closed", async () => {
+  it("a waiter for a lock leaves no key behind if it times out, is aborted or its client is closed", async () => {
     const client = server.connect();
     await client.lock("job", { ttl, waitMs: 0 });
     for (const options of [{ ttl }, { lease: await client.lease({ ttl }) }]) {
@@ -146,7 +146,7 @@ forEachServer("A lock", (server) => {
     }
   });
 
-  it("is acquired if the response to its first request is lost", async () => {
+  it("a lock is acquired even if the response to the first request for it is lost", async () => {
     const client = server.connect();
     interceptNextTxn((send) => send().then(() => Promise.reject(unknownOutcome())));
     const lock = await client.lock("job", { ttl });
@@ -156,7 +156,7 @@ forEachServer("A lock", (server) => {
     );
   });
 
-  it("deletes a key that a delayed request creates after the waiter has given up", async () => {
+  it("lock() deletes its key if a delayed request creates the key after the caller has stopped waiting", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
     let sendLate = async (): Promise<unknown> => assert.fail("no request was delayed");
@@ -171,7 +171,7 @@ forEachServer("A lock", (server) => {
     await next.put("still", "held");
   });
 
-  it("is not released by a delayed request of an earlier holder with the same lease", async () => {
+  it("a lock is not released by a delayed release request from an earlier holder with the same lease", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl });
     const first = await client.lock("job", { lease });
@@ -186,7 +186,7 @@ forEachServer("A lock", (server) => {
     await second.put("still", "held");
   });
 
-  it("joins the queue again if its key is deleted while it waits, unless its shared lease is lost", async () => {
+  it("a waiter for a lock joins the queue again if its key is deleted, unless the lease that the caller supplied is lost", async () => {
     const client = server.connect();
     const [holder, lease] = [await client.lock("job", { ttl }), await client.lease({ ttl })];
     const waiter = client.lock("job", { ttl });
@@ -201,7 +201,7 @@ forEachServer("A lock", (server) => {
     await lock.put("now", "held");
   });
 
-  it("keeps waiting and holding if the history is compacted before a watch starts", async () => {
+  it("waiting for a lock and holding it both survive a compaction just before the lock's watch starts", async () => {
     const [client, root] = [server.connect(), server.connectAsRoot()];
     const thenCompact =
       (change: () => Promise<unknown>) =>
@@ -227,7 +227,7 @@ forEachServer("A lock", (server) => {
     await untilAborted(watched.signal);
   });
 
-  it("keeps waiting and holding while the server restarts", async () => {
+  it("a lock's holder keeps the lock, and its waiter keeps waiting, while the server restarts", async () => {
     const client = server.connect();
     const holder = await client.lock("job", { ttl });
     const waiter = server.connect().lock("job", { ttl });
@@ -241,7 +241,7 @@ forEachServer("A lock", (server) => {
     await (await waiter).put("now", "held");
   });
 
-  it("aborts its signal if another client deletes the key or revokes the lease", async () => {
+  it("a lock aborts its AbortSignal if another client deletes its key or revokes its lease", async () => {
     const [client, other] = [server.connect(), server.connect()];
     for (const isRevoked of [false, true]) {
       const lock = await client.lock("job", { ttl });
@@ -254,7 +254,7 @@ forEachServer("A lock", (server) => {
     }
   });
 
-  it("aborts its signal a margin before the lease can expire, even while the event loop is blocked", async () => {
+  it("a lock aborts its AbortSignal marginMs before its lease can expire, even while the event loop is blocked", async () => {
     const client = server.connect();
     const lock = await client.lock("job", { ttl: 2, marginMs: 1_000 });
     // Reading the remaining time first makes the test independent of how late this process runs.
@@ -270,7 +270,7 @@ forEachServer("A lock", (server) => {
     assert.deepEqual(await queueOf(client), []);
   });
 
-  it("aborts its signal before the next waiter acquires, if the holder is cut off", async () => {
+  it("a lock holder that is cut off from the server has its AbortSignal aborted before the next waiter acquires the lock", async () => {
     const network = await startFakeNetwork(server.process.clientPort);
     try {
       const holder = await server.connect({ endpoints: network.endpoint }).lock("job", { ttl: 2 });
@@ -286,7 +286,7 @@ forEachServer("A lock", (server) => {
     }
   });
 
-  it("applies fenced writes and reports their results", async () => {
+  it("writes that are conditional on holding a lock are applied, and return their results, while the lock is held", async () => {
     const client = server.connect();
     const lock = await client.lock("job", { ttl });
     const { header } = await lock.put("a", "1");
@@ -301,7 +301,7 @@ forEachServer("A lock", (server) => {
     assert.equal((await lock.delete("b")).deleted, 1);
   });
 
-  it("has its writes rejected by the server if it is lost while they are in flight", async () => {
+  it("the server rejects a write that is conditional on holding a lock if the lock is lost while the write is in flight", async () => {
     const client = server.connect();
     await client.put("a", "kept");
     for (const kind of ["put", "delete", "txn"]) {
@@ -319,7 +319,7 @@ forEachServer("A lock", (server) => {
     }
   });
 
-  it("is aborted and then released when the client closes", async () => {
+  it("closing the client aborts the AbortSignal of each held lock and then releases the lock", async () => {
     const client = server.connect();
     const locks = [
       await client.lock("job", { ttl }),
@@ -332,13 +332,13 @@ forEachServer("A lock", (server) => {
     for (const lock of locks) await lock.release();
   });
 
-  it("fails instead of waiting if the user may not write its key", async () => {
+  it("lock() fails instead of waiting if the user may not write the lock's key", async () => {
     await assert.rejects(server.connect({ namespace: "forbidden/" }).lock("job"), {
       etcdCode: "permissionDenied",
     });
   });
 
-  it("rejects invalid arguments by name", async () => {
+  it("lock() rejects an invalid argument with an error that names the argument", async () => {
     const client = server.connect();
     const lease = await client.lease();
     await assert.rejects(client.lock(""), /TypeError: lock: the name/);

@@ -8,14 +8,14 @@ import { startCluster } from "../../../src/testing/index.ts";
 import { compactAll, eventually, Gate } from "./follow-fixture.ts";
 import { forEachServer, user } from "./servers.ts";
 
-forEachServer("mirror", (server) => {
+forEachServer("The client's in-memory copy of a prefix (mirror)", (server) => {
   let gate: Gate;
   beforeEach(async () => {
     gate = await Gate.start(server.process.endpoint);
   });
   afterEach(() => gate.stop());
 
-  it("serves the current values synchronously and emits each change", async () => {
+  it("a local copy of a prefix returns the current values synchronously and emits each change", async () => {
     const store = server.connect();
     const { revision } = await store.put("m/a", "one");
     const mirror = await store.mirror("m/");
@@ -38,7 +38,7 @@ forEachServer("mirror", (server) => {
     assert.deepEqual([...mirror], [["b", "two"]]);
   });
 
-  it("never shows part of a transaction or of a listing, even with an asynchronous codec", async () => {
+  it("a local copy of a prefix never shows a partly applied transaction or reload, even if values are decoded asynchronously", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 50 }, (_, index) => `m/${index}`);
     const writeAll = (value: string) =>
@@ -68,7 +68,7 @@ forEachServer("mirror", (server) => {
     assert.deepEqual([...states], ["50 of 1", "50 of 2", "49 of 3"]);
   });
 
-  it("stays fresh on an idle prefix, whether or not other keys change", async () => {
+  it("a local copy of a prefix keeps confirming that it is up to date while the prefix is idle, whether or not other keys change", async () => {
     const store = server.connect();
     const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });
     const becomesFresh = (sinceMs: number) =>
@@ -79,7 +79,7 @@ forEachServer("mirror", (server) => {
     assert.equal(mirror.revision, revision);
   });
 
-  it("stays fresh while another watch of its client waits for a future revision", async () => {
+  it("a local copy of a prefix keeps up with the server's revision while another watch of its client waits for a future revision", async () => {
     const store = server.connect();
     const mirror = await store.mirror("m/", json(), { probeIntervalMs: 10 });
     await store.watch("other", { startRevision: mirror.revision + 100 }).created;
@@ -87,7 +87,7 @@ forEachServer("mirror", (server) => {
     await eventually(() => mirror.revision, revision);
   });
 
-  it("does not claim to be fresher than a write that it has not applied", async () => {
+  it("a local copy of a prefix reports itself as stale (staleMs) for at least as long as a write has been waiting to be applied", async () => {
     const store = server.connect();
     let release = (): void => undefined;
     const codec = json((value) => new Promise((resolve) => (release = () => resolve(value))));
@@ -103,7 +103,7 @@ forEachServer("mirror", (server) => {
     }, 1);
   });
 
-  it("counts an outage and a blocked event loop as staleness, and recovers afterwards", async () => {
+  it("a local copy of a prefix reports itself as stale (staleMs) after a blocked event loop and during an outage, and then recovers", async () => {
     const mirror = await server
       .connect({ endpoints: gate.endpoint })
       .mirror("m/", json(), { probeIntervalMs: 10 });
@@ -117,7 +117,7 @@ forEachServer("mirror", (server) => {
     await eventually(() => performance.now() - mirror.staleMs > shutAtMs + 100, true);
   });
 
-  it("rejects an invalid value in the initial load unless onInvalid is set", async () => {
+  it("loading a local copy of a prefix fails on an invalid value unless an onInvalid callback is set", async () => {
     const store = server.connect();
     await store.put("m/bad", "{");
     await store.put("m/good", "1");
@@ -128,7 +128,7 @@ forEachServer("mirror", (server) => {
     assert.deepEqual([[...mirror], reported], [[["good", 1]], [key]]);
   });
 
-  it("keeps the last valid value and reports an invalid one as an event or a process warning", async () => {
+  it("a local copy of a prefix keeps a key's last valid value, and reports an invalid one as an event or a process warning", async () => {
     const store = server.connect();
     await store.put("m/a", "1");
     const mirror = await store.mirror("m/", json());
@@ -142,7 +142,7 @@ forEachServer("mirror", (server) => {
     await eventually(() => mirror.get("a"), 2);
   });
 
-  it("fails if the data exceeds maxBytes, and does not count replaced values", async () => {
+  it("a local copy of a prefix fails if its data exceeds maxBytes, not counting values that have been overwritten", async () => {
     const store = server.connect();
     const mirror = await store.mirror("m/", undefined, { maxBytes: 2_000 });
     const failed = once(mirror, "error");
@@ -155,7 +155,7 @@ forEachServer("mirror", (server) => {
     await assert.rejects(store.mirror("m/", undefined, { maxBytes: 2_000 }), { code: "RESOURCE_EXHAUSTED" });
   });
 
-  it("counts the keys of invalid values towards maxBytes until they are deleted", async () => {
+  it("a local copy of a prefix counts keys with invalid values towards its size limit (maxBytes) until they are deleted", async () => {
     const store = server.connect();
     const mirror = await store.mirror("m/", json(), { maxBytes: 2_000, onInvalid: () => undefined });
     mirror.on("error", () => undefined);
@@ -169,7 +169,7 @@ forEachServer("mirror", (server) => {
     await eventually(() => mirror.signal.reason?.code, "RESOURCE_EXHAUSTED");
   });
 
-  it("emits an error if it has lost its permission when it reconnects", async () => {
+  it("a local copy of a prefix emits an error if the user has lost read permission by the time it reconnects", async () => {
     const { auth } = server.connectAsRoot();
     await auth.roleGrantPermission(user.name, "read", prefix("temporary/"));
     const mirror = await server.connect({ endpoints: gate.endpoint, namespace: "temporary/" }).mirror("");
@@ -180,7 +180,7 @@ forEachServer("mirror", (server) => {
     assert.equal((await failed)[0].code, "PERMISSION_DENIED");
   });
 
-  it("gives up the initial load after timeoutMs, on its signal, and when the client closes", async () => {
+  it("loading a local copy of a prefix fails after timeoutMs, when its AbortSignal is aborted, and when the client closes", async () => {
     gate.shut();
     const store = server.connect({ endpoints: gate.endpoint });
     await assert.rejects(store.mirror("m/", json(), { timeoutMs: 20 }), { code: "DEADLINE_EXCEEDED" });
@@ -188,7 +188,7 @@ forEachServer("mirror", (server) => {
     await Promise.all([assert.rejects(store.mirror("m/"), /the client is closed/), store.close()]);
   });
 
-  it("keeps its data but stops changing once it is disposed", async () => {
+  it("a local copy of a prefix keeps its data but stops changing once it is disposed", async () => {
     const store = server.connect();
     await store.put("m/a", "1");
     const [closed, open] = [await store.mirror("m/"), await store.mirror("m/")];
@@ -199,10 +199,10 @@ forEachServer("mirror", (server) => {
   });
 });
 
-describe("mirror on a partitioned member", function () {
+describe("The client's in-memory copy of a prefix (mirror), connected to a partitioned member", function () {
   this.timeout(120_000);
 
-  it("counts the whole partition as staleness, and catches up afterwards", async () => {
+  it("reports itself as stale (staleMs) for the whole duration of the partition, and catches up afterwards", async () => {
     const cluster = await startCluster({ members: 3 });
     try {
       const leader = await cluster.leader();

@@ -13,8 +13,8 @@ async function contentsOf(client: MetaStoreClient): Promise<Record<string, strin
   return Object.fromEntries((await client.kv.range(allKeys)).kvs.map((kv) => [kv.keyString(), kv.string()]));
 }
 
-forEachServer("A lease object or session", (server) => {
-  it("aborts the lease's signal and deletes its keys when the lease is revoked", async () => {
+forEachServer("The client's lease objects and sessions", (server) => {
+  it("revoking a lease aborts its AbortSignal and deletes its keys", async () => {
     const client = server.connect();
     const lease = await client.lease({ ttl: 600 });
     const { revision } = await lease.put("a", "1");
@@ -28,7 +28,7 @@ forEachServer("A lease object or session", (server) => {
     await assert.rejects(lease.put("a", "2"), { name: "LeaseLostError", key: `${server.namespace}a` });
   });
 
-  it("reports a revocation by another client at the next write or renewal, and disposes without an error", async () => {
+  it("a lease object notices at its next write or renewal that another client revoked the lease, and can still be disposed", async () => {
     const [client, other] = [server.connect(), server.connect()];
     const [written, renewed] = [await client.lease({ ttl: 600 }), await client.lease({ ttl: 2 })];
     for (const { id } of [renewed, written]) await other.leases.revoke(id);
@@ -38,7 +38,7 @@ forEachServer("A lease object or session", (server) => {
     for (const lease of [written, renewed]) await lease[Symbol.asyncDispose]();
   });
 
-  it("registers strings and bytes as they are and other values as JSON, until the session is closed", async () => {
+  it("a session stores strings and bytes unchanged and other values as JSON, and keeps its keys until it is closed", async () => {
     const client = server.connect();
     const session = client.session({ ttl: 600 });
     const values = { text: "a", bytes: Buffer.from("b"), object: { url: "c" }, gone: 1, taken: 2 };
@@ -54,7 +54,7 @@ forEachServer("A lease object or session", (server) => {
     await assert.rejects(session.register("late", "1"), { code: "CANCELLED" });
   });
 
-  it("restores the latest values of the registered keys after a revocation, despite a failed attempt", async () => {
+  it("a session writes its keys again with their latest values after its lease is revoked, even if the first attempt fails", async () => {
     const client = server.connect();
     const session = client.session({ ttl: 3 });
     const events: string[] = [];
@@ -69,7 +69,7 @@ forEachServer("A lease object or session", (server) => {
     assert.deepEqual([events, await contentsOf(client)], [["lost", "restoreFailed", "restored"], { a: "2" }]);
   });
 
-  it("keeps a restored key after the former lease has ended, even if a delayed write moved the key back", async () => {
+  it("a key that a session rewrote under a new lease survives, even if a delayed write attaches it to the old, expiring lease", async () => {
     const client = server.connect();
     const session = client.session({ ttl: 2, marginMs: 1_000 });
     await session.register("a", "1");
@@ -88,7 +88,7 @@ forEachServer("A lease object or session", (server) => {
     assert.deepEqual(await contentsOf(client), { a: "1" });
   });
 
-  it("deletes all keys and leaves no timer or handle when the client is closed", async () => {
+  it("closing the client deletes the keys of its leases and sessions, and leaves no timer or handle open", async () => {
     const options = { endpoints: server.process.endpoint, user, namespace: server.namespace };
     const program = `
       const client = require("metastore-kv").connect(${JSON.stringify(options)});

@@ -25,7 +25,7 @@ const validators = {
 };
 
 forEachServer("Typed views", (server) => {
-  it("writes, reads, lists and deletes values by keys without the view's prefix", async () => {
+  it("a typed view of a prefix writes, reads, lists and deletes values by keys relative to that prefix", async () => {
     const store = server.connect();
     const config = store.view("config/", validators.zod);
     const { revision } = await config.create("api", { replicas: 1 });
@@ -41,7 +41,7 @@ forEachServer("Typed views", (server) => {
   });
 
   for (const [name, codec] of Object.entries(validators)) {
-    it(`names the key and the field if ${name} rejects a value that is read or written`, async () => {
+    it(`a typed view of keys names the key and the field in its error if the validator (${name}) rejects a value`, async () => {
       const store = server.connect();
       const config = store.view("config/", codec);
       const { revision } = await store.put("config/api", '{"replicas":"two"}');
@@ -56,7 +56,7 @@ forEachServer("Typed views", (server) => {
     });
   }
 
-  it("rejects a stored value that is not valid JSON or not valid UTF-8", async () => {
+  it("a typed view of keys rejects a stored value that is not valid JSON or not valid UTF-8", async () => {
     const store = server.connect();
     await store.put("a", "{");
     await store.put("b", Buffer.from([0x22, 0xff, 0x22]));
@@ -65,7 +65,7 @@ forEachServer("Typed views", (server) => {
     await assert.rejects(store.view("", text).get("b"), { name: "InvalidValueError" });
   });
 
-  it("does not quote a stored value that is not valid JSON", async () => {
+  it("the error for a stored value that is not valid JSON does not include the value", async () => {
     const store = server.connect();
     await store.put("a", "s3cret");
     const isDiscreet = (error: unknown) => !inspect(error).includes("s3cret");
@@ -73,12 +73,12 @@ forEachServer("Typed views", (server) => {
     await assert.rejects(async () => (await store.get("a"))!.json(), isDiscreet);
   });
 
-  it("rejects a value if the validator function returns nothing", async () => {
+  it("a typed view of keys rejects a value if the validator function returns nothing", async () => {
     const codec = json((): unknown => undefined);
     await assert.rejects(server.connect().view("", codec).put("a", 1), /the validator returned undefined/);
   });
 
-  it("ends an update on its timeout or signal while the function is pending", async () => {
+  it("update() ends on its timeout or AbortSignal even while its callback is still computing the new value", async () => {
     const counters = server.connect().view("", json<number>());
     const never = new Promise<number>(() => undefined);
     await assert.rejects(
@@ -96,7 +96,7 @@ forEachServer("Typed views", (server) => {
     });
   });
 
-  it("ends follow() and observe() on return() while next() is pending", async () => {
+  it("the iterators of follow() and observe() end on return(), even while a next() call is pending", async () => {
     const store = server.connect();
     for (const iterator of [
       store.follow("a"),
@@ -109,7 +109,7 @@ forEachServer("Typed views", (server) => {
     }
   });
 
-  it("does not let an empty key reach outside the namespace", async () => {
+  it("an empty key cannot be used to reach keys outside the client's namespace prefix", async () => {
     const store = server.connectAsRoot().namespace(server.namespace);
     const emptyStart = { key: "", rangeEnd: "\0", prevKv: false };
     const condition = { ...compare.version(allKeys).equals(0), key: "" } as never;
@@ -133,7 +133,7 @@ forEachServer("Typed views", (server) => {
       assert.throws(() => store.watch(target), /^TypeError: watch: the key must not be empty/);
   });
 
-  it("applies each of 30 concurrent updates exactly once", async () => {
+  it("update() applies each of 30 concurrent read-modify-write operations on a key exactly once", async () => {
     const counters = server.connect().view("counters/", json<number>());
     await Promise.all(
       Array.from({ length: 30 }, () => counters.update("a", (count) => count + 1, { initial: 0 })),
@@ -141,7 +141,7 @@ forEachServer("Typed views", (server) => {
     assert.equal((await counters.get("a"))?.value, 30);
   });
 
-  it("keeps the key's lease in an update", async () => {
+  it("update() changes a key's value but keeps its lease", async () => {
     const store = server.connect();
     const counters = store.view("", json<number>());
     await counters.put("a", 1, { ttl: 300 });
@@ -150,7 +150,7 @@ forEachServer("Typed views", (server) => {
     assert.equal((await store.get("a"))?.lease, lease);
   });
 
-  it("rejects an update of a missing key unless an initial value is given", async () => {
+  it("update() rejects a missing key unless an initial value is given", async () => {
     await assert.rejects(
       server
         .connect()

@@ -21,7 +21,7 @@ import { replaceOnDisk } from "../../support/harness/replace-on-disk.ts";
 import { skipIf } from "../../support/harness/skip.ts";
 import { Cluster, type ClusterOptions, type Member, retryFor, until } from "./harness/index.ts";
 
-describe("metastore doctor on clusters of processes", function () {
+describe("The diagnostic command 'metastore doctor' on a real cluster", function () {
   this.timeout(300_000);
   const cleanUps: (() => unknown)[] = [];
   before(async () => {
@@ -131,14 +131,14 @@ describe("metastore doctor on clusters of processes", function () {
         await cleared(flags, "no-quorum", "member-down");
       });
 
-      it("reports a missing compaction, and its command clears the finding", async () => {
+      it("reports that the history is not being compacted, and suggests a command that fixes this", async () => {
         const { client, flags } = await start({ kind, size: 1 });
         await writeRevisions(client, 10_000);
         await runFix(await reported(flags, "compaction-missing"));
         await cleared(flags, "compaction-missing");
       });
 
-      it("reports the NOSPACE alarm through one endpoint, and its commands clear the alarm", async () => {
+      it("reports the NOSPACE alarm when given one endpoint, and suggests commands that clear the alarm", async () => {
         const { client, last } = await start({ kind, flags: ["--quota-backend-bytes=4000000"] });
         const flags = { endpoints: [last.endpoint], timeout: "10s" };
         const fill = async (): Promise<never> => {
@@ -152,20 +152,20 @@ describe("metastore doctor on clusters of processes", function () {
     });
   }
 
-  it("reports no missing compaction if automatic compaction is on", async () => {
+  it("does not advise a compaction if automatic compaction is on", async () => {
     const { client, flags } = await start({ size: 1, flags: ["--auto-compaction-retention=1h"] });
     await writeRevisions(client, 10_000);
     await cleared(flags, "compaction-missing");
   });
 
-  it("reports a dead member, and its command replaces the member", async () => {
+  it("reports a dead member, and suggests a command that replaces it", async () => {
     const { client, flags, last } = await start();
     await last.kill();
     await replace(await reported(flags, "member-down", last.name), last, client);
     await cleared(flags, "member-down", "no-fault-tolerance", "too-few-voters");
   });
 
-  it("reports an isolated member and the loss of the quorum, also if they prevent a login", async () => {
+  it("reports an isolated member and the loss of quorum, even if they prevent it from authenticating", async () => {
     const { cluster, client, flags, last } = await start();
     const isolate = (): void => cluster.links.split([last.name], cluster.names, { kind: "reset" });
     isolate();
@@ -182,7 +182,7 @@ describe("metastore doctor on clusters of processes", function () {
     await reported(asRoot, "no-quorum");
   });
 
-  it("reports an even number of voters, and its command promotes the learner", async () => {
+  it("reports an even number of voters, and suggests a command that promotes a learner", async () => {
     const { cluster, flags } = await start({ size: 4 });
     assert.deepEqual(commandsOf(await reported(flags, "even-voters")), []);
     await cluster.add(true, 60_000);
@@ -204,7 +204,7 @@ describe("metastore doctor on clusters of processes", function () {
     await cleared(flags, "member-lagging");
   });
 
-  it("reports a slow disk, and its command moves the leadership away from that member", async () => {
+  it("reports a slow disk, and suggests a command that moves the leadership away from that member", async () => {
     const { cluster, client, flags, last } = await start({ electionTimeoutMs: 3_000 });
     await restartWithFault(last, "slow-disk");
     await retryFor(60_000, () => client.maintenance.moveLeader(last.id!));
@@ -226,7 +226,7 @@ describe("metastore doctor on clusters of processes", function () {
     ["fast-clock", "clock-skew", /member m3 is about (59|6\d) s ahead/],
     ["full-heap", "heap-high", /heap of 537 MB/],
   ] as const) {
-    it(`reports ${id} for the affected member only`, async () => {
+    it(`reports the problem '${id}' for the affected member only`, async () => {
       const { flags, last } = await start();
       await restartWithFault(last, fault);
       const finding = await reported(flags, id, last.name);
@@ -257,7 +257,7 @@ describe("metastore doctor on clusters of processes", function () {
   });
 
   for (const id of ["hash-mismatch", "alarm-corrupt"] as const) {
-    it(`reports ${id} for a member with a changed value, and its commands repair the cluster`, async function () {
+    it(`reports '${id}' for a member with a corrupted value, and suggests commands that repair the cluster`, async function () {
       skipIf(this, rocksSkipReason);
       const checks = id === "alarm-corrupt" ? ["--corrupt-check-time=1s"] : [];
       const { client, flags, last } = await start({ storage: "rocksdb", flags: checks });

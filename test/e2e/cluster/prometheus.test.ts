@@ -172,7 +172,7 @@ describe("Prometheus scraping a three-member cluster under load", function () {
     assert.deepEqual(comparable(scraped), comparable(documented));
   });
 
-  it("shows the loss of the quorum in the health row, and fires the alerts for it", async () => {
+  it("shows the loss of quorum in the dashboard's health panels, and fires the alerts for it", async () => {
     const [down, noLeader, follower, leader] = [0, 1, 2, 3];
     await waitForPanel("Member state", [follower, follower, leader]);
     await waitForPanel("Leader", [1]);

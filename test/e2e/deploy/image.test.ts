@@ -41,7 +41,7 @@ describe("The Compose file", () => {
   });
 });
 
-describe("The image, as user 54321 with a read-only root file system and 256 MiB", function () {
+describe("The container image, run as user 54321 with a read-only root file system and 256 MiB of memory", function () {
   this.timeout(1_800_000);
   let image: Image;
   let folder: string;
@@ -108,7 +108,7 @@ describe("The image, as user 54321 with a read-only root file system and 256 MiB
     });
   }
 
-  it("serves other hosts if it has no arguments, with the quota that follows from the memory limit", async () => {
+  it("accepts clients from other hosts when started without arguments, and derives its storage quota from the memory limit", async () => {
     const { start, address } = await prepare("member", []);
     await healthy(start());
     const metrics = await (await fetch(`http://${address}:2379/metrics`)).text();
@@ -116,7 +116,7 @@ describe("The image, as user 54321 with a read-only root file system and 256 MiB
     assert.equal(Math.floor(quotaBytes / MIB), 18);
   });
 
-  it("runs the command line of etcd's image, and stays healthy with TLS and authentication", async () => {
+  it("can be started as /usr/local/bin/etcd, like etcd's image, and stays healthy with TLS and authentication", async () => {
     const urls = [
       "--listen-client-urls=https://127.0.0.1:2379",
       "--listen-metrics-urls=http://127.0.0.1:2381",

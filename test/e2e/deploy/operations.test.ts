@@ -96,7 +96,7 @@ class Writer {
 }
 
 for (const isSecure of [false, true]) {
-  describe(`A release ${isSecure ? "with TLS, authentication and RocksDB" : "with the default settings"}`, function () {
+  describe(`A cluster deployed from the Helm chart ${isSecure ? "with TLS, authentication and RocksDB" : "with the default settings"}`, function () {
     this.timeout(1_800_000);
     this.bail(true);
     let folder: string;
@@ -188,7 +188,7 @@ for (const isSecure of [false, true]) {
       }
     }
 
-    it("installs three members", async () => {
+    it("starts with three members", async () => {
       await release.upgrade();
       await assertIntact();
       assert.match(await exec(0, "metastore", "cluster", "status", "--once"), /metastore-2/);
@@ -208,7 +208,7 @@ for (const isSecure of [false, true]) {
       assert.equal(quotaBytes / 2 ** 20, isSecure ? 2_048 : 40);
     });
 
-    it("replaces the member of a lost volume under a new id", async () => {
+    it("replaces a member whose volume is lost with a member that has a new id", async () => {
       const before = await memberIds();
       await release.delete([0], "KILL");
       release.deleteVolumes([0]);
@@ -217,7 +217,7 @@ for (const isSecure of [false, true]) {
       assert.notEqual((await memberIds()).get("metastore-0"), before.get("metastore-0"));
     });
 
-    it("creates no second cluster if the first pod starts with an empty volume while the others are down", async () => {
+    it("does not bootstrap a second cluster if the first pod starts with an empty volume while the others are down", async () => {
       await release.delete([0, 1, 2], "KILL");
       release.deleteVolumes([0]);
       await release.create([0]);
@@ -267,7 +267,7 @@ for (const isSecure of [false, true]) {
       await assertIntact();
     });
 
-    it("creates no cluster if a majority of the volumes is empty and the pod with data is down", async () => {
+    it("does not bootstrap again if most volumes are empty and the pod that still has data is down", async () => {
       for (let count = 0; count < 2; count++) await release.runBackup();
       await writer.stop();
       await release.runBackup();
@@ -278,7 +278,7 @@ for (const isSecure of [false, true]) {
       assert.deepEqual(await release.delete([0, 1], "TERM"), [143, 143]);
     });
 
-    it("waits for a restore if all volumes are lost and bootstrap is false, and recovers from the latest backup", async () => {
+    it("waits for a restore if all volumes are lost and the chart sets bootstrap=false, and recovers from the latest backup", async () => {
       const backups = readdirSync(join(folder, "backups")).sort();
       assert.equal(backups.length, 2);
       release.deleteVolumes([0, 1, 2]);

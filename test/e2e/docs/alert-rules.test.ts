@@ -66,7 +66,7 @@ function isFiring(alert: string, now: string, before = now): boolean {
     .some((value) => (operator === ">" ? value > Number(bound) : value === Number(bound)));
 }
 
-describe("The alert rules", () => {
+describe("The Prometheus alert rules", () => {
   it("pass their promtool tests", function () {
     skipIf(this, !findProgram("promtool") && "promtool is not installed");
     this.timeout(60_000);
@@ -100,7 +100,7 @@ describe("The alert rules", () => {
   });
 });
 
-describe("The threshold alert rules on real members", function () {
+describe("The Prometheus alert rules that have thresholds, tested on running members", function () {
   this.timeout(60_000);
   const fired = new Set<string>();
   let folder: string;

@@ -8,7 +8,7 @@ import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { startCli, until } from "../mirror/support.ts";
 import { cleanUp, metastore } from "../support/cli-process.ts";
 
-describe("bench", function () {
+describe("The load generator 'metastore bench'", function () {
   this.timeout(180_000);
   let cluster: TestCluster;
   let client: MetaStoreClient;
@@ -88,7 +88,7 @@ describe("bench", function () {
     assert.deepEqual([succeeded, failed, errors], [6, 4, [{ message: "rejected", count: 4 }]]);
   });
 
-  it("counts a stall against the requests that it delays if a rate is set", async () => {
+  it("includes the time that requests wait behind a stalled request in their latency if a fixed rate is set", async () => {
     const load = { clients: 1, total: 20, durationMs: Infinity, rate: 1_000 };
     const request = async (_: number, index: number) => index === 0 && sleep(100);
     const { latencyMs } = reportRecord(await runLoad(load, request, signal, () => undefined));

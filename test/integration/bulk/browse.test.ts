@@ -17,7 +17,7 @@ import { fromUtf8 } from "../../../src/lib/bytes.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 import { cleanUp, temporaryFolder } from "../support/cli-process.ts";
 
-describe("Browsing and editing", function () {
+describe("The CLI commands for browsing and editing keys", function () {
   this.timeout(60_000);
   let cluster: TestCluster;
   let client: library.MetaStoreClient;
@@ -41,7 +41,7 @@ describe("Browsing and editing", function () {
     return all;
   }
 
-  it("ls skips the keys inside a sub-prefix, and lists one revision", async () => {
+  it("ls does not read every key below a nested prefix, and lists all entries at the same revision", async () => {
     for (let batch = 0; batch < 30; batch++) {
       const puts = Array.from({ length: 100 }, (_, index) =>
         library.op.put(`l/${batch % 3}/${batch}-${index}`, ""),
@@ -68,7 +68,7 @@ describe("Browsing and editing", function () {
     assert.equal((await collect(new Hierarchy(connected, levels("l/", 2)).entries())).length, 3_001);
   });
 
-  it("tree draws a key and a sub-prefix of the same name, and stops at --depth", async () => {
+  it("tree shows both a key and a nested prefix if they have the same name, and stops at --depth", async () => {
     const draw = async (depth: number): Promise<string[]> => {
       const entries: HierarchyEntry[] = await collect(
         new Hierarchy(connected, levels("t/", depth)).entries(),
@@ -89,7 +89,7 @@ describe("Browsing and editing", function () {
     assert.deepEqual(await draw(Number.POSITIVE_INFINITY), whole);
   });
 
-  it("du adds each key to every sub-prefix that contains it", async () => {
+  it("du counts each key towards every prefix that contains it", async () => {
     const rows = await collect(usageOf(client.list(library.prefix("t/")).pages(), levels("t/", 2)));
     const expected = ["t/a/b/ 1 12", "t/a/ 2 22", "t/z/ 1 10", "t/ 5 47"];
     assert.deepEqual(
@@ -119,7 +119,7 @@ describe("Browsing and editing", function () {
     return [report.exitCode, text];
   }
 
-  it("edit keeps the lease, and uses a private file that it removes", async () => {
+  it("edit keeps the key's lease, and removes its temporary file, which only the owner can read", async () => {
     const { id } = await client.leases.grant(600);
     await client.put("e/../app.yaml", "old", { lease: id });
     await edit("e/../app.yaml", 'echo "$(ls -ld "$(dirname "$1")" "$1" | cut -c1-10 | xargs) $1" > "$1"');
@@ -140,7 +140,7 @@ describe("Browsing and editing", function () {
     );
   });
 
-  it("edit keeps the text and the other client's value after a conflict", async () => {
+  it("edit saves the user's text in a file and leaves the key alone if another client changed the key meanwhile", async () => {
     await client.put("e/conflict", "old");
     const get: typeof client.get = (key) => client.get(key).finally(() => client.put(key, "theirs"));
     const racing = { ...connected, client: { get, txn: () => client.txn() } as library.MetaStoreClient };
@@ -148,7 +148,7 @@ describe("Browsing and editing", function () {
     assert.equal((await client.get("e/conflict"))?.string(), "theirs");
   });
 
-  it("edit keeps the text if the editor fails or the server rejects the value", async () => {
+  it("edit saves the user's text in a file if the editor fails or the server rejects the value", async () => {
     assert.deepEqual(await failureOf(edit("e/failed", 'echo mine > "$1"; exit 3')), [1, "mine"]);
     assert.deepEqual(await failureOf(edit("e/failed", 'printf %030000d 0 > "$1"')), [1, "0".repeat(30_000)]);
     assert.equal(await client.get("e/failed"), undefined);

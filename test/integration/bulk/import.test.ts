@@ -15,7 +15,7 @@ import type { PlanOptions, Store } from "../../../src/cli/transfer/plan.ts";
 import * as library from "../../../src/client/index.ts";
 import { startCluster, type TestCluster } from "../../../src/testing/index.ts";
 
-describe("import", function () {
+describe("metastore import (loads keys from a file)", function () {
   this.timeout(60_000);
   let cluster: TestCluster;
   let store: Store;
@@ -88,7 +88,7 @@ describe("import", function () {
     );
   });
 
-  it("sorts an input that is larger than one run, and finds duplicates in different runs", () => {
+  it("sorts an input that is too large for one in-memory batch, and finds duplicate keys across batches", () => {
     const input = new SortedInput(spool, Buffer.alloc(0));
     const keyOf = (index: number): string => String(index).padStart(3, "0").padEnd(100_000);
     const add = (index: number, value: string) =>
@@ -102,20 +102,20 @@ describe("import", function () {
     assert.throws(() => [...input], /^UsageError: line 201: .* in line 1$/);
   });
 
-  it("prunes only under the prefix, and rejects keys outside it", async () => {
+  it("deletes keys with --prune only under the given prefix, and rejects input keys outside that prefix", async () => {
     for (const key of ["p", "p/00", "p/old", "p0"]) await store.client.put(key, "v");
     await apply(await plan(numbered(2), { prunes: true }));
     assert.deepEqual(await keys(), ["p", "p/00", "p/01", "p0"]);
     assert.match(await reportOf(plan([{ key: "q", value: "" }])), /^2 Error: line 1: .* --prefix/);
   });
 
-  it("does not prune by an empty input or by a response that was cut off by --limit", async () => {
+  it("refuses to delete keys with --prune if the input is empty or was truncated by --limit", async () => {
     assert.match(await reportOf(plan("", { prunes: true })), /has no keys/);
     const response = { revision: 5, count: 9, more: true, kvs: numbered(1) };
     assert.match(await reportOf(plan([response], { prunes: true })), /only a part/);
   });
 
-  it("accepts records that promise more and then end only with --partial", async () => {
+  it("accepts an input that is marked as truncated (more: true) only with --partial", async () => {
     const records = [{ key: "p/a", value: "1", more: true }];
     assert.match(await reportOf(plan(records)), /^2 Error: .*only a part/);
     assert.equal((await plan(records, { acceptsPartial: true })).counts.create, 1);
@@ -126,7 +126,7 @@ describe("import", function () {
     ["update", "p/01"],
     ["prune", "p/old"],
   ] as const) {
-    it(`does not ${action} a key that another client wrote after the plan was made`, async () => {
+    it(`does not ${action} a key that another client wrote after the import compared it with the input`, async () => {
       for (const each of ["p/01", "p/old"]) await store.client.put(each, "before");
       const planned = await plan(numbered(2), { prunes: true });
       await store.client.put(key, "theirs");
@@ -145,7 +145,7 @@ describe("import", function () {
     assert.deepEqual(await keys(), [...numbered(16).map(({ key }) => key), "p/20"]);
   });
 
-  it("reports the transaction in flight as unknown if the connection is closed", async () => {
+  it("reports that the transaction in flight may have been applied if the connection is closed", async () => {
     const client = cluster.connect();
     const closeSoon = (): void => void setImmediate(() => client.destroy());
     const report = await reportOf(applyPlan({ client, library }, await plan(numbered(32)), closeSoon));

@@ -26,7 +26,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-describe("The client's commit times with MetaStore", function () {
+describe("The client's lookup of revisions by commit time", function () {
   this.timeout(120_000);
   let cluster: TestCluster;
   let client: MetaStoreClient;
@@ -62,7 +62,7 @@ describe("The client's commit times with MetaStore", function () {
     }
   });
 
-  it("reads keys, lists and views at a time", async () => {
+  it("lets get() and list() read keys as they were at a given time", async () => {
     const at = between;
     const view = client.view("app/", text);
     assert.equal((await client.get("app/colour", { at }))?.string(), "red");
@@ -85,7 +85,7 @@ describe("The client's commit times with MetaStore", function () {
     assert.throws(() => client.list(allKeys, { at: between, revision: 1 }), /cannot be combined/);
   });
 
-  it("names the oldest revision and time if a time is compacted", async () => {
+  it("fails with the oldest available revision and time if the requested time has been compacted", async () => {
     assert.deepEqual(await client.oldest(), { revision: 1, time: undefined });
     await client.kv.compact(second);
     const [firstTime, time] = await client.commitTimes([first, second]);
@@ -108,11 +108,11 @@ describe("The client's commit times with MetaStore", function () {
   });
 });
 
-describe("The client's commit times with etcd", function () {
+describe("The client's lookup of revisions by commit time, against etcd", function () {
   this.timeout(120_000);
   after(cleanUp);
 
-  it("fails with UNIMPLEMENTED, but finds the oldest revision", async function () {
+  it("fails with UNIMPLEMENTED, although oldest() still finds the oldest available revision", async function () {
     if (findProgram("etcd") === undefined) skip(this, "etcd is not on the PATH");
     const server = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
     const client = connect({ endpoints: `127.0.0.1:${server.clientPort}`, timeoutMs: 60_000 });

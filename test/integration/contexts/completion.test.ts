@@ -121,7 +121,7 @@ printf 'ARGS'; printf '«%s»' "$@"; echo END`;
     assert.deepEqual(await candidates("del -- -"), ["--prefix"]);
   });
 
-  it("limits the number of keys without giving them a false common prefix", async () => {
+  it("limits the number of suggested keys, but keeps enough variety that the shell does not complete a wrong common prefix", async () => {
     const found = await candidates("get many/");
     assert.ok(found.length < 700 && found.includes("many/a1000") && found.includes("many/b"));
   });

@@ -11,7 +11,7 @@ import { PseudoTerminal } from "../../unit/tui/pty.ts";
 import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, shell, temporaryFolder } from "../support/cli-process.ts";
 
-describe("Contexts in the CLI", function () {
+describe("CLI contexts (named connection settings)", function () {
   this.timeout(120_000);
   let cluster: TestCluster;
   let env: Record<string, string>;
@@ -32,7 +32,7 @@ describe("Contexts in the CLI", function () {
     await cluster.close();
   });
 
-  it("adds, uses, lists, shows and removes contexts", async () => {
+  it("can be added, selected, listed, shown and removed", async () => {
     const { stdout, stderr } = await shell(
       `metastore batch --keep-going <<END
 context add shop --endpoints $AT --user root --password-command "echo pw" --namespace shop/
@@ -58,7 +58,7 @@ END`,
     assert.equal(statSync(env["METASTORE_CONFIG"]!).mode & 0o777, 0o600);
   });
 
-  it("rejects every change in a read-only context unless --force-write is given", async () => {
+  it("a read-only context rejects every write unless --force-write is given", async () => {
     const client = cluster.connect(root);
     const lease = (await client.leases.grant(600)).id.toString(16);
     const changes = [
@@ -102,7 +102,7 @@ END`,
     assert.deepEqual([await client.get("a"), String((await client.get("forced"))?.value)], [undefined, "1"]);
   });
 
-  it("a readOnly client sends a transaction only if no branch writes", async () => {
+  it("with the readOnly setting, the client sends a transaction only if neither branch writes", async () => {
     const { kv } = cluster.connect({ ...root, readOnly: true });
     await kv.txn().do(op.range("a")).commit();
     await assert.rejects(kv.txn().do(op.range("a")).else(op.put("a", "1")).commit(), {
@@ -111,7 +111,7 @@ END`,
     });
   });
 
-  it("asks for a missing password on a terminal without showing it, and exits with 130 on Ctrl-C", async function () {
+  it("a missing password is prompted for on a terminal without echo, and Ctrl-C exits with 130", async function () {
     skipIf(this, !PseudoTerminal.isPossible && "python3 is not installed");
     const command = [process.execPath, join(await buildCli(), "bin/run.js"), "put", "k", "v", "--user=root"];
     for (const [keys, code] of [
@@ -130,7 +130,7 @@ END`,
     }
   });
 
-  it("loads the YAML parser for get only if there is a config file", async () => {
+  it("'metastore get' loads the YAML parser only if there is a config file", async () => {
     const folder = temporaryFolder();
     // The parser defines its node types as global symbols when it is loaded.
     const probe =

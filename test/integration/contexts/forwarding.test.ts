@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { startServer } from "../../../src/testing/index.ts";
 import { cleanUp, shell, temporaryFolder } from "../support/cli-process.ts";
 
-describe("commands that are run on behalf of another command", function () {
+describe("CLI commands in scripts and pipelines", function () {
   this.timeout(120_000);
   let server: Awaited<ReturnType<typeof startServer>>;
   let env: Record<string, string>;
@@ -24,24 +24,24 @@ describe("commands that are run on behalf of another command", function () {
     cleanUp();
   });
 
-  it("batch -C applies to its lines and to the commands in their hints", async () => {
+  it("'batch' applies its --context (-C) to the commands that it runs and to the commands that its error hints suggest", async () => {
     const { stderr } = await shell("printf 'put k 1\\nput k 2 --if-absent\\n' | metastore -C b batch", env);
     assert.match(stderr, /Try: +metastore get --context b k\n/);
   });
 
-  it("the command of lock receives the context instead of the overridden endpoints", async () => {
+  it("'lock' passes its --context to the child process, and removes the METASTORE_ENDPOINTS variable that the context overrides", async () => {
     const script = `metastore -C b lock l -- sh -c 'echo "$METASTORE_CONTEXT,$METASTORE_ENDPOINTS"'`;
     assert.equal(String((await shell(script, env)).stdout), "b,\n");
   });
 
-  it("import --prune rejects the records of a get that --limit cut short", async () => {
+  it("'import --prune' rejects the output of a 'get' that was truncated by --limit", async () => {
     for (const key of ["p/a", "p/b"]) await server.connect().put(key, "1");
     const script =
       "metastore -C b get p/ --prefix --limit 1 -o jsonl | metastore -C b import - --prefix p/ --prune --yes";
     assert.match((await shell(script, env)).stderr, /only a part of its range/);
   });
 
-  it("elect fails if the cluster is unreachable from the start", async () => {
+  it("'elect' fails if the cluster is unreachable from the start", async () => {
     assert.match((await shell("metastore elect e v -- true", env)).stderr, /cannot reach 127.0.0.1:1/);
   });
 });

@@ -14,7 +14,7 @@ import { buildCli } from "../support/cli-build.ts";
 import { cleanUp, metastore, temporaryFolder } from "../support/cli-process.ts";
 import { cleared, commandsOf, doctor, reported, runFix } from "./doctor-run.ts";
 
-describe("metastore doctor", function () {
+describe("The diagnostic command 'metastore doctor'", function () {
   this.timeout(120_000);
   let cluster: TestCluster | undefined;
   before(buildCli);
@@ -53,7 +53,7 @@ describe("metastore doctor", function () {
     assert.ok(checks.every(({ result }: { result: string }) => result !== "passed"));
   });
 
-  it("reports a nearly full quota and the NOSPACE alarm, and its commands clear both", async () => {
+  it("reports a nearly full quota and the NOSPACE alarm, and suggests commands that fix both", async () => {
     const { cluster, flags } = await start({
       flags: { "quota-backend-bytes": 1_000_000, "quota-auto-clear": false },
     });
@@ -78,7 +78,7 @@ describe("metastore doctor", function () {
     assert.deepEqual(commandsOf(await reported(flags, "quota-high")), []);
   });
 
-  it("exits with 0 for notices, and its commands enable authentication", async () => {
+  it("exits with 0 if all findings are only notices, and suggests working commands to enable authentication", async () => {
     const { flags } = await start();
     const finding = await reported(flags, "auth-disabled");
     assert.deepEqual(
@@ -93,7 +93,7 @@ describe("metastore doctor", function () {
     await assert.rejects(doctor({ ...flags, user: "root:wrong" }), { etcdCode: "authFailed" });
   });
 
-  it("reports a member that never started, and its command removes the member", async () => {
+  it("reports a member that never started, and suggests a command that removes it", async () => {
     const { cluster, flags } = await start();
     await cluster.connect().cluster.memberAdd(["http://127.0.0.1:1"], { learner: true });
     await runFix(await reported(flags, "member-not-started"));
@@ -114,7 +114,7 @@ describe("metastore doctor", function () {
       return { ...flags, cacert: ca, cert: join(folder, "admin.pem"), key: join(folder, "admin.key") };
     }
 
-    it("reports expiring server and client certificates, and its commands renew them", async () => {
+    it("reports expiring server and client certificates, and suggests commands that renew them", async () => {
       const folder = temporaryFolder();
       await makeCertificates([server, admin], { folder, days: 10, isOverwriting: false });
       const flags = await startWithTls(folder);
@@ -152,7 +152,7 @@ describe("metastore doctor", function () {
     });
   });
 
-  it("repeats the connection flags in commands, but never a password", async () => {
+  it("includes the connection flags, but never a password, in the commands that it suggests", async () => {
     const flags = {
       endpoints: ["a:1", "b:2"],
       user: "root:se:cret",
@@ -173,7 +173,7 @@ describe("metastore doctor", function () {
     assert.equal(isSkewed(offsetOf(7_000, 10_000, 10_020), host), true);
   });
 
-  it("documents the id and the severity of every finding", () => {
+  it("has the id and severity of every finding listed in docs/operations/doctor.md", () => {
     const page = readFileSync(join(repositoryRoot, "docs/operations/doctor.md"), "utf8");
     const rows = [...page.matchAll(/^\| `([a-z-]+)` \| (critical|warning|notice) \|/gm)];
     assert.deepEqual(

@@ -7,7 +7,7 @@ import { skipIf } from "../../support/harness/skip.ts";
 import { cleanUp, shell, startTestServer, temporaryFolder } from "../support/cli-process.ts";
 
 for (const kind of ["metastore", "etcd"] as const) {
-  describe(`Commands for past states, against ${kind}`, function () {
+  describe(`The CLI commands for past revisions, against ${kind}`, function () {
     this.timeout(120_000);
     const hasTimes = kind === "metastore";
     let etcd: ServerProcess | undefined;
@@ -61,7 +61,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.match(stdout, new RegExp(`^5\t${time}\tDELETE\n3\t${time}\tPUT\t2\n$`));
     });
 
-    it(`get --at ${hasTimes ? "reads at a time, and exits with 8 before the history" : "says that etcd has no commit times"}`, async () => {
+    it(`get --at ${hasTimes ? "reads as of a time, and exits with 8 if it is too early" : "says that etcd has no commit times"}`, async () => {
       const { stdout, stderr } = await run(
         "metastore get /cfg/b --at 2999-01-01T00:00:00+01:00 && metastore get /cfg/b --at '1d ago'",
         hasTimes ? 8 : 1,
@@ -76,7 +76,7 @@ for (const kind of ["metastore", "etcd"] as const) {
     });
 
     if (hasTimes) {
-      it("diff --since starts at the empty store if the store is younger", async () => {
+      it("diff --since compares with an empty store if the store did not exist yet at that time", async () => {
         assert.equal((await run("metastore diff --since 1d --keys")).stdout, "ADDED\t/cfg/b\n");
       });
     }
@@ -93,7 +93,7 @@ for (const kind of ["metastore", "etcd"] as const) {
       assert.deepEqual([changes, atomic, revision], [expected, true, 6]);
     });
 
-    it("a compacted revision exits with 8 and names the oldest one, and history says that it is incomplete", async () => {
+    it("reading a compacted revision exits with 8 and names the oldest available one, and 'history' warns of missing changes", async () => {
       await client.kv.compact(4);
       const oldest = new RegExp(
         `oldest available revision is 4${hasTimes ? ", committed at \\d{4}-" : "\n"}`,

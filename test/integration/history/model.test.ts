@@ -149,7 +149,7 @@ async function checkRollback(
 forEachServer("Random histories", (server) => {
   let oldest = 1;
   for (let seed = firstSeed; seed < firstSeed + historyCount; seed++) {
-    it(`history, diff and rollback match the model (seed ${seed})`, async () => {
+    it(`key histories, diffs and rollbacks match an in-memory reference model after random writes (seed ${seed})`, async () => {
       const client = server.connect();
       const prng = createPrng(seed);
       const model = new Model(client, prng);

@@ -19,13 +19,13 @@ async function putAll(store: Namespace, keys: Iterable<string>, value: string): 
 
 const contents = async (store: Namespace) => Object.fromEntries(await readAll(store));
 
-forEachServer("rollback", (server) => {
+forEachServer("metastore rollback", (server) => {
   for (const [change, interfere] of Object.entries<(store: Namespace) => Promise<unknown>>({
     changes: (store) => store.put("a", "theirs"),
     deletes: (store) => store.delete("a"),
     creates: (store) => store.put("c", "theirs"),
   })) {
-    it(`an atomic rollback writes nothing if another client ${change} a key while the question is open`, async () => {
+    it(`an atomic rollback writes nothing if another client ${change} a key while the confirmation prompt is shown`, async () => {
       const store = server.connect();
       const to = await putAll(store, "ab", "old");
       await putAll(store, "ab", "new");
@@ -39,7 +39,7 @@ forEachServer("rollback", (server) => {
     });
   }
 
-  it("127 keys are restored in one revision, and 128 keys are announced as not atomic", async () => {
+  it("a rollback restores 127 keys in one revision, and warns that restoring 128 keys is not atomic", async () => {
     const store = server.connect();
     const keys = Array.from({ length: 128 }, (_, index) => `k${index}`);
     const to = await putAll(store, keys, "old");
@@ -56,11 +56,11 @@ forEachServer("rollback", (server) => {
     }
   });
 
-  it("a revision that does not exist yet is rejected", async () => {
+  it("a rollback to a revision that does not exist yet is rejected", async () => {
     await assert.rejects(rollBack(server.connect(), { to: 1e9 }), { name: "UsageError" });
   });
 
-  it("values that do not fit in one request are restored in several transactions", async () => {
+  it("a rollback uses several transactions if the values do not fit in one request", async () => {
     const store = server.connect();
     await store.put("a", "a".repeat(900_000));
     const { revision } = await store.put("b", "b".repeat(900_000));
@@ -91,7 +91,7 @@ forEachServer("rollback", (server) => {
     });
   });
 
-  it("an atomic rollback writes nothing if a lease ends while the question is open", async () => {
+  it("an atomic rollback writes nothing if the lease of a key to restore is revoked while the confirmation prompt is shown", async () => {
     const store = server.connect();
     const { id } = await store.leases.grant(600);
     const { revision } = await store.put("a", "old", { lease: id });
@@ -101,7 +101,7 @@ forEachServer("rollback", (server) => {
     assert.deepEqual(await contents(store), { a: "new", b: "new" });
   });
 
-  it("a lost response is reported as unknown, and resuming keeps what other clients did in between", async () => {
+  it("a rollback whose response is lost reports an unknown outcome, and --resume keeps other clients' later changes", async () => {
     const store = server.connect();
     const to = await putAll(store, "abcde", "old");
     await store.delete("a");

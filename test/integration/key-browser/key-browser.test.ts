@@ -11,7 +11,7 @@ import { lineWidth } from "../../../src/tui/styled-line.ts";
 const flags: Record<string, string> = { "\n": "enter", "\u001b": "escape", "\b": "backspace" };
 const noFlags = { up: false, down: false, enter: false, escape: false, backspace: false, ctrl: false };
 
-describe("The key browser", function () {
+describe("The interactive key browser (metastore browse)", function () {
   this.timeout(60_000);
   let cluster: TestCluster;
   let client: library.MetaStoreClient;
@@ -124,7 +124,7 @@ describe("The key browser", function () {
     await shows(/Stopped searching for "many": 1,000 of/);
   });
 
-  it("steps through changes and a deletion in both directions, and reports a compaction", async () => {
+  it("steps back and forth through a key's history, including a deletion, and reports when the history is compacted", async () => {
     await client.put("past/k", "one");
     await client.delete("past/k");
     await client.put("past/k", "two");
@@ -157,7 +157,7 @@ describe("The key browser", function () {
     }
   });
 
-  it("edits, deletes and restores a key only after yes, and an edit keeps the lease", async () => {
+  it("edits, deletes and restores a key only after the user types 'yes', and keeps the key's lease in an edit", async () => {
     const { id } = await client.leases.grant(600);
     await client.put("write/k", "old", { lease: id });
     open("write/", { canWrite: true });
@@ -179,7 +179,7 @@ describe("The key browser", function () {
     assert.equal((await client.get("write/k"))?.string(), "new");
   });
 
-  it("writes nothing if the key changes during the question, or if the question is not visible", async () => {
+  it("writes nothing if the key changes while the confirmation prompt is shown, or if the prompt does not fit on the screen", async () => {
     await client.put("race/k", "mine");
     open("race/", { canWrite: true });
     await shows(/mine/);

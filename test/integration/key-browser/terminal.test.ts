@@ -73,13 +73,13 @@ describe("metastore browse", function () {
     assert.match(output, /--write is not allowed in a read-only context/);
   });
 
-  it("names the alternatives if there is no terminal", async () => {
+  it("suggests non-interactive commands such as 'metastore ls' if there is no terminal", async () => {
     const { exitCode: code, stderr } = await metastore(["browse"]);
     assert.equal(code, 2);
     assert.match(stderr, /requires a terminal[\s\S]*metastore ls/);
   });
 
-  it("keeps the grace period of a paused member after the client drops its connection", async () => {
+  it("reports a paused member as slow, not unreachable, even after the client drops its connection to that member", async () => {
     const timeouts = { sampleWaitMs: 60_000, timeoutMs: 60_000, graceMs: 600_000 };
     const observer = new ClusterObserver({ library, connect: { endpoints: server.endpoint }, ...timeouts });
     try {

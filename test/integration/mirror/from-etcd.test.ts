@@ -20,7 +20,7 @@ function write(source: MetaStoreClient, index: number): Promise<unknown> {
   return source.put([`${key}/new`, key, "/app/hot"][(index % 4) - 1]!, `write ${index}`);
 }
 
-describe("mirror from etcd", function () {
+describe("metastore mirror (copies keys to another cluster), from etcd to MetaStore", function () {
   this.timeout(600_000);
   const cleanUps: (() => unknown)[] = [];
   after(async () => {
@@ -28,7 +28,7 @@ describe("mirror from etcd", function () {
     cleanUp();
   });
 
-  it(`verifies equal with ${KEYS} keys under ${WRITES_PER_SECOND} writes a second, after kills and compactions`, async function () {
+  it(`leaves both clusters equal with ${KEYS} keys and ${WRITES_PER_SECOND} writes a second, despite kills and compactions`, async function () {
     skipIf(this, findProgram("etcd") === undefined && "etcd is not on the PATH");
     const etcd = await ServerProcess.start({ kind: "etcd", folder: temporaryFolder() });
     cleanUps.push(() => etcd.kill());

@@ -15,7 +15,7 @@ import { startCluster, startServer, type TestCluster } from "../../../src/testin
 import { cleanUp, freePort, metastore, temporaryFolder } from "../support/cli-process.ts";
 import { contents, until } from "./support.ts";
 
-describe("mirror", function () {
+describe("metastore mirror (copies keys to another cluster)", function () {
   this.timeout(180_000);
   let from: TestCluster;
   let to: TestCluster;
@@ -81,7 +81,7 @@ describe("mirror", function () {
     assert.equal((await destination.get("same"))?.version, 1);
   });
 
-  it("keeps each transaction atomic and in order when the destination combines several", async () => {
+  it("keeps the source's transactions atomic and in order when it combines several into one write to the destination", async () => {
     await start();
     const seen: string[][] = [];
     const watcher = destination.watch(prefix(""), { signal: stopped.signal });
@@ -149,14 +149,14 @@ describe("mirror", function () {
     await reaches([]);
   });
 
-  it("stops and keeps the change when another client writes to the destination", async () => {
+  it("stops, without overwriting the change, when another client writes to the destination", async () => {
     const { ended } = await start();
     await destination.put("new", "1");
     assert.match(String(await ended), /another client changed key "new"/);
     assert.deepEqual(await contents(destination, ""), ["new=1"]);
   });
 
-  it("restores the order when the destination applies a timed-out write after a later one", async () => {
+  it("ends up with the newest value even if the destination applies a timed-out write after a later write", async () => {
     const { events } = await start();
     const newTransaction = destination.txn.bind(destination);
     let commitLate = async (): Promise<unknown> => undefined;
@@ -265,7 +265,7 @@ describe("mirror", function () {
     assert.deepEqual(await differences(60_000, () => void catchUp()), []);
   });
 
-  it("the command lists differences, requires --yes to overwrite, and rejects a cluster as its own destination", async () => {
+  it("lists differences, requires --yes to overwrite, and rejects a cluster as its own destination", async () => {
     await Promise.all([
       source.put("a", "1"),
       source.put("b", "1"),

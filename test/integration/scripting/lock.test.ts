@@ -17,7 +17,7 @@ const enter = 'exec 9>>guard; flock -n 9 || echo overlap >>log; echo "$METASTORE
 const stubborn = `${enter}; trap '' TERM; sleep 60 >&- 2>&- & set -m; sleep 60 >&- 2>&- & set +m
 trap 'echo TERM >>signals' TERM; echo running; exec >&- 2>&-; for _ in $(seq 60); do sleep 1 & wait $!; done`;
 
-describe("lock -- COMMAND", function () {
+describe("metastore lock -- COMMAND (runs a command while holding a lock)", function () {
   this.timeout(90_000);
   let cluster: TestCluster;
   let client: MetaStoreClient;
@@ -50,7 +50,7 @@ describe("lock -- COMMAND", function () {
       assert.ok(Number(fence) > Number(log[index - 1] ?? 0), `${log}`);
   }
 
-  it("never overlaps five commands, although the first is partitioned and the others leave processes behind", async () => {
+  it("runs five competing commands one at a time, even if the first holder is partitioned and the others leave child processes", async () => {
     const folder = temporaryFolder();
     const leader = await cluster.leader();
     const follower = cluster.members.find((member) => member !== leader)!;

@@ -8,7 +8,7 @@ import { cleanUp, startTestServer, temporaryFolder } from "../support/cli-proces
 import { Background, cliCommand, killBackground, linesOf, until } from "./support.ts";
 
 for (const kind of ["MetaStore", "etcd"] as const) {
-  describe(`shell pipelines with watch, lock, elect and wait, against ${kind}`, function () {
+  describe(`The CLI commands watch, lock, elect and wait in shell scripts, against ${kind}`, function () {
     this.timeout(60_000);
     let etcd: ServerProcess | undefined;
     let client: MetaStoreClient;
@@ -39,7 +39,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
     const queued = (name: string, count: number) =>
       until(async () => (await client.kv.range(prefix(`${name}/`))).count === count);
 
-    it("feeds the current keys and then the changes to a while-read loop", async () => {
+    it("'watch' feeds the current keys and then the changes to a while-read loop", async () => {
       await put("/cfg/a", "1");
       const loop = sh(
         'metastore watch /cfg/ --prefix --initial -o jsonl | while read -r e; do echo "$e"; done',
@@ -54,7 +54,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       );
     });
 
-    it("runs a debounced command once per burst, and once more for the changes during a run", async () => {
+    it("watch --debounce runs its command once per burst of changes, and once more for changes made while the command runs", async () => {
       writeScript("reload", 'echo "$METASTORE_WATCH_VALUE" >>reloads; until [ -e go ]; do sleep 0.02; done');
       const revision = await put("/app", "1");
       for (const value of ["2", "3"]) await put("/app", value);
@@ -69,7 +69,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       assert.deepEqual(reloads(), ["3", "5"]);
     });
 
-    it("passes binary and large values on stdin, continues after a failed run, and exits with its code", async () => {
+    it("watch passes binary and large values to its command on stdin, continues if the command fails, and exits with that code", async () => {
       const values = [Buffer.from("a\0b"), Buffer.alloc(1_000_000, "x"), Buffer.from("plain")];
       const revisions = [];
       for (const value of values) revisions.push(await put("/blob", value));
@@ -95,7 +95,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       assert.match(watch.stdout, /stopped/);
     });
 
-    it("runs a script under a lock and then as the leader, which elect --listen reports", async () => {
+    it("a script runs under 'lock' and then as the leader under 'elect', and 'elect --listen' reports that leader", async () => {
       writeScript("deploy.sh", "echo deployed");
       writeScript("run-as-leader.sh", 'echo "fence $METASTORE_FENCE"; read -r _');
       const listener = sh("exec metastore elect --listen leader -o jsonl");
@@ -110,7 +110,7 @@ for (const kind of ["MetaStore", "etcd"] as const) {
       await listener.prints(`"fence":${revision}}\n{"type":"vacant"}\n`);
     });
 
-    it("continues after wait only once the key has the value or is absent", async () => {
+    it("'wait' returns only once the key has the expected value or is absent", async () => {
       await put("/ready", "no");
       const line = sh(`metastore wait /ready --value yes --timeout 300ms; echo "exit $?"
 metastore wait /ready --value yes --timeout 30s && echo go; metastore wait /ready --absent -o json`);
@@ -122,7 +122,7 @@ metastore wait /ready --value yes --timeout 30s && echo go; metastore wait /read
       assert.equal(line.stdout, `exit 4\ngo\n{"revision":${header.revision},"kvs":[]}\n`);
     });
 
-    it("takes turns with etcdctl lock", async function () {
+    it("'lock' and 'etcdctl lock' exclude each other", async function () {
       skipIf(this, findProgram("etcdctl") === undefined && "etcdctl is not on the PATH");
       const first = sh("exec metastore lock shared");
       await first.prints("shared/");

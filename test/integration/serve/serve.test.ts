@@ -20,7 +20,7 @@ v8.setFlagsFromString = (flag) => {
 syncBuiltinESMExports();`;
 const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };
 
-describe("serve", function () {
+describe("metastore serve", function () {
   this.timeout(60_000);
   after(cleanUp);
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { splitCommand } from "../../../src/cli/scripting/index.ts";
 import Watch from "../../../src/commands/watch.ts";
 
-describe("splitCommand", () => {
+describe("Splitting CLI arguments at '--' from the external command to run", () => {
   for (const [line, own, command] of [
     ["key -- reload --now -- x", "key", "reload --now -- x"],
     ["--prefix a -- reload", "--prefix a", "reload"],

@@ -4,8 +4,8 @@ import { type MetaStoreClient, parseEndpoints } from "../../../src/client/index.
 import { MemberPoller } from "../../../src/monitor/member-poller.ts";
 import type { MetricsRequester } from "../../../src/monitor/metrics-request.ts";
 
-describe("MemberPoller", () => {
-  it("does not report a member as responding if it pauses between its status and its metrics", async () => {
+describe("MemberPoller (polls one member for the dashboard)", () => {
+  it("does not report a member as responsive if it hangs between the status request and the metrics request", async () => {
     let isPaused = false;
     const status = async () => {
       if (isPaused) throw Object.assign(new Error("too late"), { code: "DEADLINE_EXCEEDED" });

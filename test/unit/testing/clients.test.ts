@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { Clients } from "../../../src/testing/clients.ts";
 
 describe("The clients of a test cluster", () => {
-  it("are destroyed with the cluster, unless they were closed and forgotten before", async () => {
+  it("are destroyed with the cluster, except those that are already closed", async () => {
     const clients = new Clients(["127.0.0.1:1"]);
     const [closed, open] = [clients.connect(), clients.connect()];
     await closed.close();

@@ -10,7 +10,7 @@ import {
   type TestMember,
 } from "../../../src/testing/index.ts";
 
-describe("startCluster", function () {
+describe("The in-process test cluster (startCluster)", function () {
   this.timeout(60_000);
   const clusters: TestCluster[] = [];
   const start = async (options?: ClusterOptions): Promise<TestCluster> => {
@@ -126,7 +126,7 @@ describe("startCluster", function () {
     await assert.rejects(cluster.compact(99), /compact\(99\): .*future revision/);
   });
 
-  it("expires a lease and compacts even if authentication is enabled", async () => {
+  it("can expire a lease and compact the history on request, even if authentication is enabled", async () => {
     const cluster = await start();
     const client = cluster.connect();
     const { id } = await client.leases.grant(600);
@@ -140,7 +140,7 @@ describe("startCluster", function () {
     await assert.rejects(cluster.expireLease(id), /lease not found/);
   });
 
-  it("advances lease time, which also holds for the next leader and not for later grants", async () => {
+  it("can fast-forward lease expiry, with an effect that survives a leader change but does not shorten later leases", async () => {
     const cluster = await start({ members: 3 });
     const leader = await cluster.leader();
     const client = clientOf(cluster, leader);
@@ -212,7 +212,7 @@ describe("startCluster", function () {
     await clientOf(cluster, leader).kv.put("a", "1");
   });
 
-  it("rejects close() with a fatal error if there is no onFatal callback", async () => {
+  it("reports a member's fatal error by rejecting close() if there is no onFatal callback", async () => {
     let isBroken = false;
     const log = (line: string): void => {
       if (isBroken && line.includes("ready to serve")) throw new Error("the log is broken");

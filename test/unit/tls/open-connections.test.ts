@@ -24,7 +24,7 @@ function sourceOf(pair: CertifiedKey) {
   return { rules: { isClientCertRequired: true }, material };
 }
 
-describe("closeRejectedConnections", () => {
+describe("Rechecking open TLS connections after the certificate files are reloaded", () => {
   const changes: readonly (readonly [string, Trust, number])[] = [
     ["closes a connection whose CA was removed", { ca: caFile(newCa) }, 1],
     ["closes a connection whose certificate was revoked", { revoked: serialsOf(oldPair) }, 1],

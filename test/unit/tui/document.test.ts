@@ -14,7 +14,7 @@ const textOf = (line: StyledLine): string => line.map(({ text }) => text).join("
 const rowsOf = (document: Document): string[] =>
   Array.from({ length: document.rowCount }, (_, at) => textOf(document.row(at)));
 
-describe("The key browser's value formats", () => {
+describe("The display formats for values in the interactive key browser", () => {
   it("fit the width and contain no control characters, for any value", () => {
     const value = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }), fc.string({ unit: "grapheme" }));
     fc.assert(
@@ -49,7 +49,7 @@ describe("The key browser's value formats", () => {
   });
 });
 
-describe("wrapLine", () => {
+describe("Wrapping a line of text for the terminal", () => {
   it("keeps every character other than spaces, within the width", () => {
     const words = fc.array(fc.string({ unit: fc.constantFrom("a", "語"), maxLength: 30 }));
     fc.assert(

@@ -73,7 +73,7 @@ describe("The dashboard's Terminal", () => {
     terminal.leave();
   });
 
-  it("does not clear to the end after a line that fills its row, which would erase the last character", () => {
+  it("omits the erase-to-end-of-line code after a full-width line, because the code would erase the last character", () => {
     const { terminal, stdout } = open();
     terminal.enter();
     stdout.take();

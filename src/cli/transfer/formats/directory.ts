@@ -24,7 +24,7 @@ const INCOMPLETE = "%incomplete";
 /** Git's own directory, which an import skips. Some file systems ignore the case of the name. */
 const gitName = /^\.git$/i;
 
-/** Number of files to read between two checks for signals. */
+/** Number of files that `import --dir` reads before it yields to the event loop, so that Ctrl-C is handled. */
 const FILES_PER_BATCH = 256;
 
 /**
@@ -59,7 +59,11 @@ export async function writeDirectory(
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
       if (code === "ENAMETOOLONG") throw unrepresentable(key, "the name is too long for the file system");
-      if (code === "EEXIST") throw unrepresentable(key, "the file system gives another key the same name");
+      if (code === "EEXIST")
+        throw unrepresentable(
+          key,
+          "its file name collides with that of another key, as on a case-insensitive file system",
+        );
       throw error;
     }
     created = names.slice(0, -1);

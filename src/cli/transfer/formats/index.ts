@@ -22,7 +22,10 @@ export function formatOfFile(path: string): TextFormat | undefined {
   return extension === "yml" ? "yaml" : textFormats.find((name) => name === extension);
 }
 
-/** Reads a stream into `sink`. If `name` is undefined, the format is recognized from the content. */
+/**
+ * Parses the input of `import`, and adds each key and value to `sink`. `name` is the format; if it is
+ * undefined, the format is detected from the content.
+ */
 export async function readEntries(
   stream: AsyncIterable<Buffer>,
   name: TextFormat | undefined,

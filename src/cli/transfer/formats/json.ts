@@ -73,7 +73,10 @@ async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promi
       if (kind === "mapping") sink.add(fromMapping(name, value, line));
       else if (name === "more" && value === true) sink.isPartial = true;
       else if (!["header", "revision", "count", "more"].includes(name)) {
-        throw inputError(line, `a range response has no field ${JSON.stringify(name)}`);
+        throw inputError(
+          line,
+          `unexpected field ${JSON.stringify(name)} in input that looks like the JSON output of get`,
+        );
       }
     },
     onElement(text, line) {

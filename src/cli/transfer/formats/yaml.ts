@@ -21,7 +21,7 @@ import { fromMapping, toMappedValue } from "./json.ts";
  */
 const SECTION_LENGTH = 65_536;
 
-/** Matches a line that starts a new key of the top-level mapping. */
+/** Matches a line of YAML input that starts a new key of the top-level mapping. */
 const startsKey = /^(?![\s#]|[:-](\s|$)|---|\.\.\.)./s;
 
 export const yamlMapping: Format = {

@@ -215,7 +215,10 @@ export class Credentials {
   }
 }
 
-/** Returns the change that enables authentication, with a new random key for signing tokens. */
+/**
+ * Returns the change to the replicated auth state that enables authentication. It includes a new random key for signing
+ * tokens.
+ */
 export function enableAuthChange(): AuthChange {
   return authChange("enable", { tokenKey: fromBytes(secretBytes(TOKEN_KEY_BYTES)) });
 }

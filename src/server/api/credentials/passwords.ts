@@ -57,7 +57,7 @@ export type PasswordCall = Pick<CallContext, "peer" | "isCancelled">;
 interface QueuedTask {
   readonly task: PasswordTask;
   /**
-   * The key under which the result of this password comparison is cached. Undefined if the task hashes a new
+   * The cache key for the result of checking this password against a hash. Undefined if the task is to hash a new
    * password.
    */
   readonly digest: string | undefined;

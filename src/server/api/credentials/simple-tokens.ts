@@ -84,7 +84,7 @@ export class SimpleTokens implements Tokens {
     return tokenKey;
   }
 
-  /** Returns a new token. Rejects with `authNotEnabled` if there is no signing key. */
+  /** Issues a new auth token for the user. Rejects with "authentication is not enabled" if there is no signing key. */
   async issue({ user, checkedAt }: Caller): Promise<string> {
     const key = this.#users.tokenKey;
     if (key === EMPTY) throw new RequestError("authNotEnabled");

@@ -26,8 +26,8 @@ export class AuditEntry {
   #startMs: number;
   #request: RequestDescription | undefined;
   /**
-   * Set if the request is a transaction that does not fit in one audit log line. If the transaction is
-   * executed, its operations are logged on further lines.
+   * The transaction, if the request is one and is too long for a single audit log line. It is kept so that its
+   * operations can be logged on additional lines if it is executed.
    */
   #longTxn: { readonly request: TxnRequest; isExecuted?: true; response?: TxnResponse } | undefined;
 
@@ -50,16 +50,16 @@ export class AuditEntry {
   }
 
   /**
-   * Records that the request is being executed. This matters only for a transaction that does not fit in one
-   * audit log line, whose operations are then logged on further lines.
+   * Marks the request as executed in its audit record. The operations of a transaction that is too long for one audit
+   * log line are logged on additional lines only if it has this mark.
    */
   setExecuted(): void {
     if (this.#longTxn !== undefined) this.#longTxn.isExecuted = true;
   }
 
   /**
-   * Waits for the request's Raft proposal. Marks the request as executed in the audit record, and adds the
-   * result once the proposal is applied.
+   * Waits for a request's Raft proposal to be applied and returns its response. Notes in the request's audit record
+   * that it was executed, and its result, such as the new revision.
    */
   async track<T>(proposal: PromiseLike<T>): Promise<T> {
     this.setExecuted();

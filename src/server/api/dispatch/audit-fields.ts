@@ -19,8 +19,8 @@ const REQUEST_BYTES_MAX = limits.auditLineBytesMax / 2;
 const KEY_BYTES_MAX = 512;
 const TEXT_LENGTH_MAX = 256;
 /**
- * Request fields that the audit log omits because they can contain the value of a key. The field `union`
- * holds what a transaction's condition compares against.
+ * Names of the request fields that the audit log omits because they can contain the value of a key. `union` is the
+ * field of a transaction's condition that holds the value to compare with.
  */
 const VALUE_FIELDS: ReadonlySet<string> = new Set(["value", "union"]);
 const KEY_FIELDS: ReadonlySet<string> = new Set(["key", "rangeEnd"]);

@@ -14,13 +14,19 @@ const PERIOD_MS = 100;
 export interface SlowRequestsOptions {
   /** Duration from which a call counts as slow, in milliseconds. */
   readonly slowMs: number;
-  /** Returns whether the method is unary. Streams are long-lived by design and never count as slow. */
+  /**
+   * Returns whether the gRPC method is unary. Only unary calls are logged as slow, because streaming calls are meant to
+   * stay open.
+   */
   readonly isUnary: (path: string) => boolean;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Returns an observer that forwards to `observer` and also logs slow unary calls, at most ten per second. */
+/**
+ * Adds slow-request logging to an observer of gRPC calls. The returned observer passes every event on to `observer`,
+ * and logs at most ten slow unary calls per second.
+ */
 export function withSlowRequestLog(
   observer: TransportObserver,
   { slowMs, isUnary, clock, log }: SlowRequestsOptions,

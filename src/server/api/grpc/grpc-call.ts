@@ -51,7 +51,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   #isHalfClosed = false;
   /** True if this gRPC call discards any further request data from the client. */
   #isDiscardingInput = false;
-  /** Bytes that this call has reserved in the member's memory budget for decompressed requests. */
+  /**
+   * Size of this gRPC call's decompressed request, in bytes, while it counts toward the server's memory limit for
+   * decompression.
+   */
   #decompressedBytes = 0;
   /**
    * Bytes of HTTP/2 DATA frames that arrived while this gRPC call had paused reading. The client gets
@@ -181,8 +184,8 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
   }
 
   /**
-   * Whether the handler keeps the request message in memory until the call ends. If so, the memory reserved
-   * for decompressing the message stays reserved until then.
+   * Whether the RPC handler holds on to the request message until the call ends. If so, a decompressed request counts
+   * toward the server's memory limit for decompression until then.
    */
   protected get keepsRequest(): boolean {
     return false;
@@ -203,7 +206,7 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
   }
 
-  /** Discards all further request data. */
+  /** Stops reading this gRPC call's request messages. Any further data from the client on this call is discarded. */
   protected stopReading(): void {
     this.#isDiscardingInput = true;
     this.#reader?.stop();
@@ -294,7 +297,10 @@ export abstract class GrpcCall extends Http2Stream implements CallContext, Messa
     this.#updatePause();
   }
 
-  /** Releases the memory that this call has reserved for its decompressed request. */
+  /**
+   * Returns the memory that this gRPC call reserved for decompressing its request, so that other compressed requests
+   * can use it.
+   */
   #releaseDecompressed(): void {
     if (this.#decompressedBytes === 0) return;
     decompressionBudgetOf(this.options.clock).release(this.#decompressedBytes);

@@ -30,8 +30,8 @@ import { StreamCall } from "./stream-call.ts";
 import { UnaryCall } from "./unary-call.ts";
 
 /**
- * How long a PING acknowledgement may wait to be written together with other frames. This is the shortest
- * timer delay.
+ * How long an HTTP/2 PING acknowledgement may be delayed so that it shares a socket write with other frames. One
+ * millisecond is the shortest delay that Node's timers support.
  */
 const LATE_FLUSH_MS = 1;
 

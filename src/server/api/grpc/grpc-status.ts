@@ -20,8 +20,8 @@ export function trailersOnly(status: CallStatus): string[] {
 }
 
 /**
- * Returns etcd's response to a content type that starts with `application/grpc` but is not gRPC, such as
- * gRPC-Web.
+ * Returns the response headers (HTTP status 415, as in etcd) that reject a request with an unsupported gRPC content
+ * type, such as gRPC-Web.
  */
 export function invalidContentType(type: string): string[] {
   const text = `invalid gRPC request content-type "${type}"`;

@@ -13,8 +13,8 @@ const msPerUnit: Readonly<Record<string, number>> = {
 const TIMEOUT_MS_MAX = 2_147_483_647;
 
 /**
- * Returns the timeout in milliseconds, undefined if it is too long for a timer, or "malformed" if the syntax
- * is invalid.
+ * Parses a `grpc-timeout` header. Returns the timeout in milliseconds, undefined if it is too long for a timer, or
+ * "malformed" if the syntax is invalid.
  */
 export function timeoutMsOf(text: string): number | undefined | "malformed" {
   const match = format.exec(text);

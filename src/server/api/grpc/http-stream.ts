@@ -30,8 +30,8 @@ const connectionSpecificFields = new Set([
  */
 const bodilessMethods = new Set(["GET", "HEAD"]);
 /**
- * Bytes of a response body that may be queued for the client before reading from the HTTP/1.1 server is
- * paused.
+ * Backpressure threshold for a non-gRPC HTTP/2 response, in bytes. While more than this is waiting to be sent to the
+ * client, no more of the response body is read.
  */
 const QUEUED_BYTES_MAX = 65_536;
 const noBytes = Buffer.alloc(0);
@@ -55,8 +55,8 @@ export class HttpStream extends Http2Stream {
   #response: IncomingMessage | undefined;
   #halves: readonly Duplex[] = [];
   /**
-   * Bytes of an HTTP/2 request body that the internal HTTP/1.1 server has not consumed yet. The client gets
-   * flow-control credit for them once it has.
+   * Bytes of a non-gRPC HTTP/2 request body that have arrived but have not been consumed by the HTTP server yet. The
+   * client gets no flow-control credit for these bytes until they are consumed.
    */
   #withheldCreditBytes = 0;
   /**

@@ -135,8 +135,8 @@ export class MessageReader {
   }
 
   /**
-   * Appends bytes to the buffer. Delivered messages are views of the buffer, so their bytes are never
-   * overwritten.
+   * Appends request bytes to the buffer in which gRPC messages are assembled. Earlier bytes are never overwritten,
+   * because messages that were already delivered may still refer to them.
    */
   #append(source: Buffer, start: number, end: number): void {
     const added = end - start;

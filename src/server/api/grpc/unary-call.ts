@@ -22,7 +22,7 @@ import type { StreamHost } from "./http2/stream.ts";
 export class UnaryCall extends GrpcCall implements PendingListener<MaybePromise<Buffer>> {
   readonly #handle: UnaryHandler;
   #hasRequest = false;
-  /** True while the handler has been called and has not produced a result. */
+  /** True while the RPC handler is working on this call's request. */
   #isRunning = false;
   #isAbandoned = false;
 

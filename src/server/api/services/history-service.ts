@@ -9,7 +9,10 @@ import { headerAt } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport/transport.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
 
-/** Creates the handler of the service's only method. Its reads are linearizable. */
+/**
+ * Creates the handler of the History service's CommitTimes RPC, which converts between revisions and the
+ * times at which they were committed. Its reads are linearizable.
+ */
 export function createHistoryService({ node, guard }: ServiceContext): Record<string, MethodHandler> {
   const commitTimes: UnaryHandler = async (bytes, call) => {
     guard.checkPreconditions(call, false);

@@ -14,8 +14,8 @@ export function isHeaderDebugOn(goDebug: string | undefined): boolean {
 }
 
 /**
- * Formats the pseudo-headers as Go's HTTP/2 package logs them. Operators and etcd's tests search for these
- * lines.
+ * Formats a request's HTTP/2 pseudo-headers exactly like Go's HTTP/2 debug log, because operators and etcd's
+ * tests search for those lines.
  */
 export function headerDebugText({ method, path, scheme, authority }: ShownHead): string {
   const fields = { ":method": method, ":scheme": scheme, ":path": path, ":authority": authority };

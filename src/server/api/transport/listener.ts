@@ -47,11 +47,9 @@ class Listener {
    * connections that start with a TLS handshake.
    */
   readonly #secure: Server | undefined;
-  /**
-   * All open sockets of this listener, by connection number. `#undecided` holds those that have not yet been
-   * identified as HTTP/2 or HTTP/1.1.
-   */
+  /** All open sockets of this listener, keyed by a serial number. */
   readonly #sockets = new IntMap<Socket>();
+  /** The sockets that have not yet been identified as HTTP/2 or HTTP/1.1. */
   readonly #undecided = new IntMap<Socket>();
   #lastNumber = 0;
 

@@ -41,9 +41,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Number of times that a response has been resumed after waiting for memory. A periodic check compares two
-   * readings to learn whether memory was short in between. `isFull` and `hasWaiters` cannot show that, because
-   * they turn false as soon as one stalled client is disconnected.
+   * Number of times that a response has had to wait for memory and was then resumed. If it has grown between
+   * two readings, memory was short at some point in between.
    */
   get resumedCount(): number {
     return this.#resumedCount;
@@ -64,9 +63,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Registers a one-time callback for when memory is available for responses. It runs the next time that the
-   * memory used by unread responses changes and is then below the limit. Registering a callback does not cause
-   * slow clients to be disconnected.
+   * Registers a one-time callback that runs when the memory used by unread responses next changes and is then
+   * below its limit.
    */
   onCapacity(listener: () => void): void {
     this.#listeners.push(listener);

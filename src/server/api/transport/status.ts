@@ -18,8 +18,8 @@ export interface CallStatus {
   readonly code: GrpcCode;
   readonly text: string;
   /**
-   * True if the failed request is known to have changed no data, in cases where the gRPC status code does not
-   * tell the client so.
+   * True if the failed request is known to have changed no data. It is sent to the client in a gRPC trailer,
+   * for errors whose status code leaves that open.
    */
   readonly isUnapplied?: true;
 }

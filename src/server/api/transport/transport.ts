@@ -89,7 +89,8 @@ export interface ServerStream {
 }
 
 /**
- * A bidirectional-streaming call. The handler must register `onMessage` and `onHalfClose` before it returns.
+ * A bidirectional-streaming call. The handler must register its `onMessage` callback, and its `onHalfClose`
+ * callback if it has one, before it returns.
  */
 export interface DuplexStream extends ServerStream {
   onMessage(fn: (message: Buffer) => void): void;
@@ -189,8 +190,8 @@ export interface Transport {
    * Shuts down the gRPC server: sends GOAWAY, waits up to `graceMs` for open calls, and closes all
    * connections.
    *
-   * If `graceMs` is not 0 and connections remain after that time, `GrpcServer` delays closing them. It awaits
-   * `waitForPendingWrites`, and then gives clients up to 5 seconds to read completed responses.
+   * Unless `graceMs` is 0, the production server then also waits for pending writes before it closes them,
+   * and gives clients up to 5 seconds to read completed responses.
    */
   close(graceMs: number, waitForPendingWrites?: WaitForPendingWrites): Promise<void>;
 }

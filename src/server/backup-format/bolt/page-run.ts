@@ -43,12 +43,10 @@ export class PageRun {
   readonly #bytesMin: number;
   #data: Buffer = Buffer.alloc(0);
   #filled = 0;
-  /**
-   * The end offset of each element of this B+ tree node. The next two arrays hold each element's key length,
-   * and its child page id (in a branch) or flags (in a leaf).
-   */
+  /** The offset at which each element of this B+ tree node ends in the node's data buffer. */
   readonly #ends: number[] = [];
   readonly #keyLengths: number[] = [];
+  // Each element's child page id (in a branch) or flags (in a leaf).
   readonly #tags: number[] = [];
   readonly #kind: typeof pageKind.leaf | typeof pageKind.branch;
 

@@ -160,9 +160,9 @@ async function alarmsIn(bolt: BoltReader): Promise<AlarmMember[]> {
 }
 
 /**
- * Returns the cluster version recorded in the backup. A version that is too old to be recognised counts as
- * the oldest supported version. For a version that is too new, returns an unsupported version number, so that
- * the backup is rejected later.
+ * Returns the cluster version recorded in the backup. An unknown older version is treated as the oldest
+ * supported one. An unknown newer version yields a number above all supported ones, which makes a restore
+ * reject the backup.
  */
 async function clusterVersionIn(bolt: BoltReader): Promise<number> {
   const pairs = await pairsIn(bolt, bucketName.cluster);

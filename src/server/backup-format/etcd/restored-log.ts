@@ -70,8 +70,8 @@ class Records {
   }
 
   /**
-   * Consumes the next record and returns its decoded message. Throws DecodeError if its type or checksum is
-   * wrong.
+   * Consumes the next record of etcd's WAL and returns its decoded message. Throws DecodeError if its type or
+   * checksum is wrong.
    */
   take(type: number): Fields {
     const { record, end } = this.#next();

@@ -103,9 +103,12 @@ export const encodeLease = encoder((writer: Writer, { id, ttlSeconds, leftMs }: 
   writer.bigInt64(0x08, id);
 });
 
-/** Protobuf tag of the field that MetaStore adds to a lease for its remaining time: number 1000, varint. */
+/**
+ * Protobuf tag (field number 1000, type varint) of the extra field in which MetaStore's backups store a
+ * lease's remaining time.
+ */
 const leftTag = 8_000;
-/** Maximum size of an encoded lease. */
+/** Maximum size of a protobuf-encoded lease in a backup, in bytes. */
 export const leaseBytesMax = 34;
 
 /**

@@ -43,8 +43,8 @@ export function environmentNames(flag: FlagSpec): readonly string[] {
 }
 
 /**
- * Returns whether the flag lists what is allowed, such as host names. An empty value must not select the default
- * of such a flag, because the default allows everything.
+ * Returns whether the flag is a security allow list, such as --cors or --host-whitelist. An explicitly empty
+ * value for such a flag must not be treated as unset, because the default is permissive.
  */
 export function isAllowList({ group, type }: FlagSpec): boolean {
   return group === "SECURITY" && type === "list";

@@ -64,18 +64,24 @@ const sections: Section = {
   "socket-options": { "reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address" },
 };
 
-/** Keys, in lower case, with which etcd restricts certificates and for which MetaStore has no flag. */
+/**
+ * Config file keys, in lower case, that restrict the accepted certificates in etcd but that MetaStore does not
+ * support.
+ */
 const unsupportedKeys = new Set(["client-transport-security.allowed-cn", "clienttlsinfo", "peertlsinfo"]);
 
 /**
- * Parses a config file. Keys are flag names, except in the sections above. A duration is a string or a
- * number of nanoseconds. A list is a comma-separated string or a YAML sequence. As in etcd, unknown keys are
- * not an error; they produce a warning. Also as in etcd, the file is YAML 1.1 (`yes` is true and 010 is 8),
- * keys ignore case, the last of two equal keys wins, and only the first document is read. A setting in a
- * section takes precedence over the top-level key for the same flag.
+ * Parses a YAML config file in etcd's format.
  *
- * @throws UsageError if the YAML is invalid, a value has the wrong type, or a security setting would not have
- *   the effect that it has in etcd.
+ * - Keys are flag names, except inside nested sections such as `client-transport-security`. A key in a section
+ *   overrides the top-level key for the same flag.
+ * - A duration is a string or a number of nanoseconds. A list is a comma-separated string or a YAML sequence.
+ * - Unknown keys only produce a warning.
+ * - As in etcd, the file is YAML 1.1 (`yes` is true and 010 is 8), keys ignore case, the last of two equal keys wins,
+ *   and only the first document is read.
+ *
+ * @throws UsageError if the YAML is invalid, a value has the wrong type, or a security setting would not have the
+ *   effect that it has in etcd.
  */
 export function parseConfigFile(path: string, text: string, flags: readonly FlagSpec[]): ConfigFile {
   const options = { version: "1.1", customTags: withoutTimes, uniqueKeys: false, intAsBigInt: true } as const;
@@ -122,8 +128,9 @@ export function parseConfigFile(path: string, text: string, flags: readonly Flag
 }
 
 /**
- * Throws UsageError if a top-level key belongs in a security section that the file also uses. etcd ignores such
- * a key. Applying it could admit more than etcd does, and ignoring it could admit more than its author intends.
+ * Throws UsageError if a security setting is at the top level of the config file, although the file also uses the
+ * section in which the setting belongs. etcd ignores such a setting. MetaStore rejects it, because both applying and
+ * ignoring it could grant unintended access.
  */
 function assertSectionUnused(name: string, source: string, nested: ReadonlyMap<string, RawValue>): void {
   for (const key of ["client-transport-security", "peer-transport-security", "discovery-config"]) {
@@ -148,7 +155,10 @@ function assertEmpty(value: unknown, source: string): void {
   );
 }
 
-/** Makes each merge key (<<) override the keys before it, as in etcd. In standard YAML, those keys win. */
+/**
+ * Changes how the config file's YAML merge keys (`<<`) are resolved, to match etcd. A merged value overrides an
+ * earlier key of the same mapping, whereas in standard YAML the earlier key wins.
+ */
 function mergeInOrder(document: Document.Parsed): void {
   visit(document, {
     Scalar(_, key) {

@@ -24,7 +24,12 @@ export class Settings {
   readonly #values: ReadonlyMap<string, RawValue>;
   readonly #warnings: string[];
 
-  /** @param warnings - Receives a message for each value that is replaced by another. */
+  /**
+   * Wraps the unparsed flag values, which are given by flag name.
+   *
+   * @param warnings - Receives a warning whenever an unusable flag value is replaced, for example by the nearest
+   *   allowed value.
+   */
   constructor(values: ReadonlyMap<string, RawValue>, warnings: string[] = []) {
     this.#values = values;
     this.#warnings = warnings;
@@ -75,21 +80,27 @@ export class Settings {
     return used;
   }
 
-  /** Returns a duration. A negative duration counts as 0, with a warning, because etcd accepts it. */
+  /**
+   * Returns the value of a duration flag, in milliseconds. etcd accepts negative durations, so a negative value is
+   * not an error: it is replaced by 0, with a warning.
+   */
   durationMs(name: string): number {
     const durationMs = parseSignedDurationMs(this.raw(name));
     if (durationMs < 0) this.warnReplaced(name, "is negative", 0);
     return Math.max(0, durationMs);
   }
 
-  /** Returns a duration for which 0 selects `defaultMs`. A shorter one than `minMs` is raised, with a warning. */
+  /**
+   * Returns the value of a duration flag in milliseconds, or `defaultMs` if the flag is 0. A value below `minMs` is
+   * raised to `minMs`, with a warning.
+   */
   intervalMs(name: string, defaultMs: number, minMs = 0): number {
     const givenMs = this.durationMs(name) || defaultMs;
     if (givenMs < minMs) this.warnReplaced(name, "is below the minimum", `${minMs}ms`);
     return Math.max(minMs, givenMs);
   }
 
-  /** Records the warning that the flag's value has the given problem, and that `used` applies instead. */
+  /** Records a warning that a flag's value is unusable and that the value `used` replaces it. */
   warnReplaced(name: string, problem: string, used: string | number): void {
     const { text, source } = this.raw(name);
     this.#warnings.push(`${source}: ${JSON.stringify(text)} ${problem}; using ${used}`);

@@ -9,7 +9,10 @@ export type AutoCompaction =
   | { readonly kind: "revision"; readonly retentionRevisions: number };
 
 const hourMs = 3_600_000;
-/** Maximum retention in hours (100 years). A longer retention is reduced to this. */
+/**
+ * Maximum retention for periodic compaction when it is given as a plain number of hours (100 years). A larger number
+ * is reduced to this.
+ */
 const hoursMax = 876_000;
 
 /**

@@ -18,7 +18,10 @@ const suites = new Map([
   ["TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA", "ECDHE-RSA-AES256-SHA"],
 ]);
 
-/** The other suites that etcd accepts. They lack forward secrecy, or Go classifies them as insecure. */
+/**
+ * The cipher suites that etcd accepts but MetaStore does not enable. They lack forward secrecy, or Go classifies them
+ * as insecure.
+ */
 const weakSuites = new Set([
   "TLS_RSA_WITH_AES_128_GCM_SHA256",
   "TLS_RSA_WITH_AES_256_GCM_SHA384",
@@ -37,7 +40,7 @@ const weakSuites = new Set([
 /** The TLS 1.3 cipher suites. As in Go, a list of allowed suites (--cipher-suites) cannot disable them. */
 const tls13Suites = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
-/** The value of Node's `ciphers` option that enables no TLS 1.2 suite. */
+/** A value for Node's `ciphers` TLS option that lists only the TLS 1.3 cipher suites. */
 export const opensslTls13Ciphers = tls13Suites.join(":");
 
 /**

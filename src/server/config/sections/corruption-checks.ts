@@ -28,8 +28,8 @@ export interface CorruptionChecks {
 
 const supportedGates = ["CompactHashCheck", "InitialCorruptCheck"];
 /**
- * The names that etcd accepts in --feature-gates. MetaStore accepts them all, but only CompactHashCheck and
- * InitialCorruptCheck have an effect. AllAlpha sets the default of both.
+ * The names that etcd accepts in --feature-gates. MetaStore accepts them all, but implements only CompactHashCheck
+ * and InitialCorruptCheck. The gate AllAlpha turns on both, unless they are set individually.
  */
 const featureGates = [
   ...supportedGates,

@@ -4,7 +4,7 @@ import { UsageError } from "../../../lib/errors.ts";
 import type { Settings } from "../parse/settings.ts";
 
 export interface LogConfig {
-  /** True if a flag, a variable or the config file selects the format. */
+  /** True if the user chose the log format explicitly, with a flag, an environment variable or the config file. */
   readonly isFormatSet: boolean;
   readonly level: "debug" | "info" | "warn" | "error";
   readonly format: "json" | "console";
@@ -12,7 +12,7 @@ export interface LogConfig {
   readonly outputs: readonly string[];
 }
 
-/** The level that applies for each level name that etcd accepts. */
+/** Maps each --log-level value that etcd accepts to one of MetaStore's four log levels. */
 const levels = new Map<string, LogConfig["level"]>([
   ["debug", "debug"],
   ["info", "info"],
@@ -49,7 +49,10 @@ export function logOf(settings: Settings, isTerminal: boolean): LogConfig {
   };
 }
 
-/** Translates one of etcd's log destinations. systemd connects a service's stderr to the journal. */
+/**
+ * Converts an item of --log-outputs to "stderr", "stdout" or a file path. "systemd/journal" becomes "stderr", because
+ * systemd sends a service's stderr to the journal.
+ */
 function outputOf(name: string): string {
   return name === "default" || name === "systemd/journal"
     ? "stderr"

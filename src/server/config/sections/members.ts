@@ -26,8 +26,8 @@ export interface InitialMembers {
   /** Token from which the member and cluster ids of a new cluster are derived. */
   readonly token: string;
   /**
-   * Set if --initial-cluster does not list this member as its own flags describe it. `self` and `members` then
-   * describe this member alone, and must not be used to create or join a cluster.
+   * Set if --initial-cluster disagrees with this member's --name or advertised peer URLs. The member list then
+   * contains only this member, and must not be used to create or join a cluster.
    */
   readonly mismatch?: Mismatch | undefined;
 }
@@ -38,7 +38,7 @@ export interface InitialMembers {
  */
 export interface Mismatch {
   readonly error: UsageError;
-  /** The membership according to --initial-cluster. Undefined if that flag lacks this member's name. */
+  /** The members that --initial-cluster lists. Undefined if none of them has this member's name. */
   readonly listed: Pick<InitialMembers, "self" | "members"> | undefined;
 }
 
@@ -145,7 +145,10 @@ function membersByName(settings: Settings, name: string): Named {
     : { ...alone, mismatch: { error, listed: { self, members } } };
 }
 
-/** Returns an error that names the peer URLs that are only listed or only advertised, if there are any. */
+/**
+ * Compares this member's peer URLs in --initial-cluster with those in --initial-advertise-peer-urls. Returns an error
+ * that names URLs missing from one of the flags, or undefined if the flags agree.
+ */
 function differenceOf(
   { name, peerUrls }: InitialMember,
   advertised: readonly string[],

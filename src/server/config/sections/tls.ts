@@ -145,8 +145,9 @@ function rulesOf(settings: Settings, flags: Flags): Omit<TlsRules, keyof Protoco
 }
 
 /**
- * Returns a list of allowed certificate names. etcd compares empty names and spaces literally, so a list that has
- * only empty names, or spaces around a name, throws UsageError instead of admitting more certificates.
+ * Returns the certificate names that a flag such as --peer-cert-allowed-cn allows. Throws UsageError if the flag is
+ * set but lists no name, or has spaces around a name. Ignoring these mistakes would accept certificates that etcd
+ * rejects.
  */
 function allowedNamesOf(settings: Settings, flag: string): string[] {
   const { text, source } = settings.raw(flag);

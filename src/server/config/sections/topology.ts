@@ -67,7 +67,10 @@ export function memberHostsOf(topology: Topology): string[] {
   return [...new Set(["localhost", ...named])];
 }
 
-/** Returns the name and URLs that are in effect, by the names of etcd's flags, for the first line of the log. */
+/**
+ * Returns the member's name, URLs and initial cluster state as fields for the startup log message. Each field is
+ * named after the corresponding etcd flag.
+ */
 export function topologyLogFields(topology: Topology): Record<string, unknown> {
   const { name, clientListeners, advertiseClientUrls, peers } = topology;
   const urlsOf = (listeners: readonly ListenAddress[]): string[] =>

@@ -19,15 +19,12 @@ export type RecordPage = readonly VersionedRecord[];
 
 const PAGE_RECORDS = 256;
 /**
- * Number of records to examine in one step when the key history is read without its compacted records.
- * Examining a record takes a fraction of a microsecond.
+ * Number of key versions that a snapshot scans in one step while it skips the versions that a running compaction will
+ * remove.
  */
 const SCANNED_RECORDS = 1_024;
 
-/**
- * Returns a cursor over the same records as `cursor`, but delays the first read until the promise `begun` has
- * resolved.
- */
+/** Wraps a cursor over the key history so that its first read waits until the given promise has resolved. */
 export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCursor {
   let hasBegun = false;
   return {
@@ -41,19 +38,21 @@ export function cursorFrom(begun: Promise<void>, cursor: RecordCursor): RecordCu
 }
 
 /**
- * Other versions of the keys in a batch of history records, loaded from disk so that they can be read
- * synchronously. Only the first `count` records of the batch are covered. `view` is undefined if nothing had
- * to be loaded.
+ * Holds other versions of the keys that appear in a batch of key changes, such as their previous values. They are
+ * loaded from disk in advance so that they can be read synchronously.
  */
 export interface PageView {
+  /** The key versions that were loaded from disk, or undefined if none had to be loaded. */
   readonly view: EngineView | undefined;
+  /** Number of key changes, from the start of the batch, for which the needed versions are available. */
   readonly count: number;
 }
 
 /**
- * For each record in a batch of key history, loads another version of the same key from disk. The callback
- * `lookupRevision` chooses the revision, or returns undefined to skip the record. To limit memory use,
- * loading may stop early, but never before the first record is covered.
+ * Loads from disk another version of each key in a batch of key changes, such as the key's previous value. To limit
+ * memory use, it may cover only the first part of the batch, but always at least one change.
+ *
+ * @param lookupRevision - Returns the revision at which to read a change's key, or undefined to skip that change.
  */
 export function viewOf(
   loader: EngineLoader,
@@ -90,7 +89,7 @@ export class PageReader {
 
   /** Returns the next batch of up to about `countMax` history records, or an empty batch at the end. */
   next(countMax: number): MaybePromise<RecordPage> {
-    assert(!this.#isClosed, "a paginated range read was continued after it had been closed");
+    assert(!this.#isClosed, "the key history was read through a reader that is already closed");
     const page = this.#cursor.next(countMax);
     if (page instanceof Promise) {
       this.#isReading = true;

@@ -11,15 +11,14 @@ import { headerAt } from "../revision.ts";
 import { isReordered, sortRecords } from "./sort.ts";
 
 /**
- * Executes a Range request in the same steps as etcd: fetch, filter, sort, apply the limit, and drop values
- * for keys_only.
+ * Executes a Range request in the same steps as etcd: fetch, filter, sort, apply the limit, and drop values for
+ * keys_only.
  *
- * The caller must have checked the requested revision (assertReadable) and must keep it from being compacted
- * (Compactor.pin).
+ * The caller must have checked that the requested revision is readable, and must keep it from being compacted during
+ * the read.
  *
- * @param currentRevision - The revision to read if the request names none. It also goes into the response
- *   header.
- * @param isCounted - See KvReader.range.
+ * @param currentRevision - The revision to read if the request specifies none. It also goes into the response header.
+ * @param isCounted - False if the caller does not need the total number of keys in the range.
  */
 export function* readRange(
   engine: EngineView,

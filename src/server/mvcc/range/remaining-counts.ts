@@ -10,7 +10,10 @@ import { type ByteString, EMPTY, keyAfter } from "../../../lib/bytes.ts";
 import { fetchLimit } from "./range-read.ts";
 import { isReordered } from "./sort.ts";
 
-/** Maximum number of remembered counts. The oldest is dropped first. */
+/**
+ * Maximum number of entries in the cache of key counts for paginated Range requests. The oldest entry is dropped
+ * first.
+ */
 const COUNTS_MAX = 512;
 /** Maximum size of a cache key, which holds a range's start, end and revision, in bytes. */
 const NAME_BYTES_MAX = 2_048;
@@ -23,10 +26,11 @@ export class RemainingCounts {
   readonly #counts = new Map<string, number>();
 
   /**
-   * Runs a Range request through `read`, which skips counting the keys if their number is known.
+   * Executes a Range request by calling `read`. If the previous page of the same list already revealed how many keys
+   * remain in the range, `read` is instructed not to count them again.
    *
-   * @param currentRevision - The revision that `read` uses if the request names none.
-   * @param isCounted - False if the caller does not need the count.
+   * @param currentRevision - The revision to read if the request specifies none.
+   * @param isCounted - False if the caller does not need the number of keys in the range.
    */
   read(
     request: RangeRequest,

@@ -122,8 +122,8 @@ export class TxnPrefetcher {
 }
 
 /**
- * Collects the keys of consecutive put operations, from index `at` of a transaction's operation list. Stops
- * at the number of keys that can always be loaded from disk in one batch.
+ * Returns the keys of the consecutive puts that start at index `at` of a transaction's operations, so that the keys
+ * can be loaded from disk together. Returns at most one batch of keys.
  */
 function keysOfPuts(operations: readonly Operation[], at: number): ByteString[] {
   const keys: ByteString[] = [];

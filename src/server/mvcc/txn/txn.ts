@@ -17,8 +17,8 @@ import type { TxnPrefetcher } from "./txn-prefetch.ts";
 import { assertPuttable, type WriteSteps, type WriteTransaction } from "./write-transaction.ts";
 
 /**
- * A transaction may examine this many times as many keys as a Range request before it yields to the event
- * loop, because it does less work per key.
+ * Factor by which a transaction may examine more keys than a Range request before it yields to the event loop. A
+ * transaction does less work per key.
  */
 const VISITS_PER_READ = 2;
 /**

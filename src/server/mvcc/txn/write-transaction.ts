@@ -76,8 +76,8 @@ export class WriteTransaction {
   }
 
   /**
-   * The key versions that this transaction has written so far, in order. Undefined if the transaction had to
-   * load its data from disk in batches, because they are then not all kept in memory.
+   * The key versions that this transaction has written so far, in order. Undefined if the transaction is so large
+   * that it paused to load more keys from disk.
    */
   get records(): readonly VersionedRecord[] | undefined {
     return this.#records;
@@ -222,8 +222,8 @@ export class WriteTransaction {
   }
 
   /**
-   * Prepares a long write for a pause in which more keys are loaded. With on-disk storage, it drops the list
-   * of key versions written so far, because they do not all stay in memory.
+   * Prepares a long write for a pause, and returns the list of keys to load during the pause. With the disk engine,
+   * it also discards the in-memory list of the key versions written so far.
    */
   #endSlice(readSet: readonly PrefetchRequest[]): readonly PrefetchRequest[] {
     if (this.#engine.loader !== undefined) this.#records = undefined;

@@ -1,6 +1,6 @@
 /**
- * Puts the wall-clock time into the log, so that every member records the same commit times
- * (`state/commit-times.ts`). See `docs/internals/adr/0012-commit-times.md`.
+ * Writes the leader's wall-clock time to the Raft log, so that all members agree on when each revision was committed.
+ * See `docs/internals/adr/0012-commit-times.md`.
  */
 
 import type { Clock } from "../../../lib/clock.ts";
@@ -11,12 +11,15 @@ import { clusterVersionCommitTimes, encodeCommand, type StateMachine } from "../
 const POLL_INTERVAL_MS = 10_000;
 /** Timeout of a reading of a peer's clock, and the interval between attempts after a failure. */
 const POLL_TIMEOUT_MS = 1_000;
-/** The leader uses the median of the voters' clocks if its own clock differs from it by more than this. */
+/**
+ * Maximum tolerated skew of the leader's clock from the median of the voters' clocks, in milliseconds. Beyond this,
+ * the leader timestamps writes with the median instead of its own time.
+ */
 const SKEW_MS_MAX = 2_000;
 
 /**
- * The id of every `commitTime` command. No caller waits for the command and it is never proposed again, so it
- * needs no id of its own.
+ * Placeholder id for the commands that record the current time in the Raft log. They need no unique id, because they
+ * are never retried and no caller waits for their result.
  */
 const noId = { proposer: 0n, incarnationId: 0, sequence: 0 };
 
@@ -32,30 +35,36 @@ export interface CommitTimeProposerOptions {
 }
 
 interface PeerClock {
-  /** The peer's wall-clock time minus this member's monotonic time, or undefined before the first reading. */
+  /**
+   * The offset to add to this member's monotonic clock to estimate the peer's wall-clock time, in milliseconds.
+   * Undefined until the peer has reported its time.
+   */
   offsetMs: number | undefined;
   /** The monotonic time at which this member next asks the peer for its wall-clock time. */
   dueMs: number;
 }
 
 /**
- * On the leader, appends a `commitTime` command before the first write of each second. The command shares that
- * write's WAL write and messages, and an idle cluster appends none once it has recorded its first time.
+ * Records wall-clock times in the Raft log, so that all members agree on when each revision was written. The leader
+ * appends the current time before the first write of each second.
  *
- * With three or more voters, followers also read the voters' clocks, so that a new leader can correct for a skew of
+ * With three or more voters, each member also polls the voters' clocks, so that a leader can correct for a skew of
  * its own clock as soon as it is elected.
  */
 export class CommitTimeProposer {
   readonly #options: CommitTimeProposerOptions;
   readonly #peers = new Map<bigint, PeerClock>();
-  /** This member's wall-clock time minus its monotonic time, as of the last tick. */
+  /**
+   * The difference between this member's wall clock and its monotonic clock when last checked, in milliseconds. A
+   * sudden change shows that the wall clock was set or the host was suspended.
+   */
   #ownOffsetMs = 0;
   /**
-   * The correction that this member added to its own wall-clock time when it last chose a commit time, in
-   * milliseconds. It compensates for a clock that is far from those of the other voters.
+   * Milliseconds that the leader last added to its own wall-clock time when it wrote a timestamp to the Raft log. The
+   * correction compensates for a clock that is far from those of the other voters.
    */
   #correctionMs = 0;
-  /** The Raft term and the wall-clock second in which this member last appended a commit time to the log. */
+  /** The Raft term in which this member, as leader, last appended the current time to the Raft log. */
   #term = 0;
   #second = 0;
 
@@ -63,7 +72,10 @@ export class CommitTimeProposer {
     this.#options = options;
   }
 
-  /** Call this before passing a write to Raft. Does nothing on a follower. */
+  /**
+   * On the leader, appends the current time to the Raft log, unless it has already done so in this second. Call this
+   * before passing a write to Raft, so that the write's revision gets a timestamp.
+   */
   beforeWrite(): void {
     const { raw, clock, state, wake } = this.#options;
     if (!raw.isLeader) return;
@@ -80,8 +92,8 @@ export class CommitTimeProposer {
   }
 
   /**
-   * On the leader, appends the current time to the Raft log if no commit time is recorded yet, so that reads
-   * by time work before the next write.
+   * On the leader, appends the current time to the Raft log if the cluster has not recorded any time yet. Clients can
+   * then read keys as of a point in time without waiting for the next write.
    */
   afterApply(): void {
     if (this.#options.state.commitTimes.size === 0) this.beforeWrite();
@@ -130,9 +142,9 @@ export class CommitTimeProposer {
   }
 
   /**
-   * Chooses the commit time to record. Returns this member's wall-clock time `wallMs`, unless most of the
-   * voters' known clocks are far ahead of it or far behind it. In that case, returns the median of the
-   * clocks.
+   * Returns the wall-clock time that the leader writes to the Raft log as the timestamp of new writes. This is its
+   * own time `wallMs`, unless that is more than two seconds from the median of the voters' known clocks. The median
+   * is then used instead.
    */
   #agreedTimeMs(wallMs: number): number {
     const nowMs = this.#options.clock.nowMs();

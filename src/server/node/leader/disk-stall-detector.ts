@@ -6,13 +6,13 @@
 import type { RawNode } from "../../raft/index.ts";
 
 /**
- * Followers count as fast if they commit a log entry within the election timeout divided by this number. A
- * leader with a stalled disk steps down sooner if its followers are fast.
+ * The leader considers its followers responsive if a log entry commits within the election timeout divided by this
+ * number. A leader whose own disk has stalled steps down sooner in that case.
  */
 const FAST_COMMIT_DIVISOR = 3;
 /**
- * Minimum number of election timeouts for which a member must have been leader before it steps down because
- * its disk has stalled. This keeps occasional stalls from causing constant leader changes.
+ * A leader with a stalled disk steps down only if it has been leader for at least this many election timeouts. This
+ * keeps occasional stalls from causing constant leader changes.
  */
 const TIMEOUTS_LED_MIN = 5;
 /**
@@ -31,17 +31,13 @@ const TIMEOUTS_HUNG = 5;
 export class DiskStallDetector {
   readonly #raw: Pick<RawNode, "isLeader" | "committed" | "stableIndex" | "lastIndex">;
   readonly #electionTicks: number;
-  /**
-   * The index of a log entry that the leader uses to measure the speed of its followers, by timing how long
-   * the entry takes to commit.
-   */
+  /** Index of the log entry whose commit the leader is currently timing, to find out whether its followers are slow. */
   #awaitedIndex = 0;
   #lateTicks = 0;
   #ledTicks = 0;
   /**
-   * How long the leader's disk has been stalled, in Raft ticks. A stall is a period in which writes are
-   * pending but none completes. While the followers are slow too, this stays 0 until the stall has lasted
-   * several election timeouts.
+   * Number of Raft ticks for which the leader's disk has been stalled, meaning that writes are pending but none
+   * completes. A short stall is not counted if the followers are slow too.
    */
   #stalledTicks = 0;
 

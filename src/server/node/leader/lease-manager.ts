@@ -18,9 +18,8 @@ const EXPIRY_SCAN_MS = 500;
 const TICK_MS = 1_000;
 const REVOKES_IN_FLIGHT_MAX = 16;
 /**
- * The leader periodically proposes a command that stores lease deadlines. If the proposal fails with one of
- * these errors, the command is certain never to take effect. After `leaderChanged` it may still reach the
- * Raft log, but the state machine skips it (see `Proposer.beginIncarnation`).
+ * The errors that prove that a failed proposal of lease expiry times will never take effect. After any other error,
+ * such as a timeout, the proposal may still be applied.
  */
 const DEFINITE_REJECTIONS: ReadonlySet<ErrorName> = new Set([
   "tooManyRequests",
@@ -41,8 +40,8 @@ const LEASE_IN_COMMAND_BYTES = 25;
 const TAKEOVER_BATCH_SIZE = 2_000;
 
 /**
- * A batch of leases that clients want to renew, but whose old deadlines are stored in the Raft log. One
- * command clears all of those deadlines, and the renewals wait until it is applied.
+ * A batch of leases whose renewals wait for one Raft command. That command clears the old expiry times that all
+ * members have stored for these leases.
  */
 interface FloatBatch {
   readonly ids: Set<bigint>;
@@ -265,9 +264,8 @@ export class LeaseManager {
   }
 
   /**
-   * Renews a lease again just before the keep-alive response is sent, because the client counts the TTL from
-   * that response. Time may have passed since the first renewal, while a quorum confirmed this member's
-   * leadership. If an outdated deadline was written to the Raft log in that time, it is cleared.
+   * Restarts a lease's TTL once more just before the keep-alive response is sent. Confirming leadership has delayed
+   * the response, and the client counts the TTL from the moment it receives the response.
    * @returns false if the lease was not renewed, for example because it has expired or was revoked.
    */
   async #renewAgain(id: bigint): Promise<boolean> {
@@ -459,9 +457,9 @@ export class LeaseManager {
   }
 
   /**
-   * Schedules a retry of a failed lease revocation. The retry waits until the log is applied up to
-   * `loggedIndex`, because the first attempt may still take effect until then. Otherwise the retry could
-   * revoke a new lease with the same id.
+   * Schedules a retry of a failed lease revocation. The failed proposal may still be in the Raft log, so the retry
+   * waits until the log is applied up to `loggedIndex`. If both attempts took effect, the second could revoke a new
+   * lease with the same id.
    */
   #retryRevokeLater(id: bigint, epoch: LeadershipEpoch, loggedIndex: number): void {
     this.#clock.after(this.#timeoutMs, () => {
@@ -484,8 +482,7 @@ export class LeaseManager {
         if (epoch !== this.#epoch) return;
         if (error instanceof RequestError && DEFINITE_REJECTIONS.has(error.code))
           this.#lessor.tickFailed(tick);
-        else
-          this.#log.warn("failed to replicate the lease clock and lease deadlines", { error: error.message });
+        else this.#log.warn("failed to replicate the remaining time of leases", { error: error.message });
       })
       .finally(() => {
         epoch.isTicking = false;

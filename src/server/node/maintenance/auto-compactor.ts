@@ -25,8 +25,9 @@ const COMPACTIONS_PER_RETENTION = 5;
 /** Interval between automatic compactions in revision mode (the same as etcd's). */
 const REVISION_COMPACT_MS = 300_000;
 /**
- * With --auto-compaction-mode=revision, compaction runs early once the history exceeds the configured
- * retention by this many revisions. If a fifth of the retention is larger, that is used instead.
+ * Number of surplus revisions at which automatic compaction in revision mode runs without waiting for its timer.
+ * Surplus revisions are those beyond the configured retention. The threshold is this value or a fifth of the
+ * retention, whichever is larger.
  */
 const REVISIONS_BEYOND_MIN = 10_000;
 const REVISION_POLL_MS = 1_000;

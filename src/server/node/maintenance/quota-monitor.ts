@@ -37,7 +37,10 @@ type MonitoredNode = Pick<
   | "propose"
 > & { onQuotaRejected: () => void; onGrown: () => void; isRemoved(id: bigint): boolean };
 
-/** A flag that survives restarts and records whether the storage quota was full or nearly full. */
+/**
+ * Remembers across restarts whether this member's storage quota was full or nearly full. A NOSPACE alarm is cleared
+ * automatically only if it was.
+ */
 export interface QuotaMemory {
   readonly wasSet: boolean;
   set(isFull: boolean): void;
@@ -61,8 +64,7 @@ export class QuotaMonitor {
   #timer: Timer | undefined;
   #wasFull: boolean;
   /**
-   * The count of requests rejected for exceeding the storage quota, as of the previous quota check. An
-   * increase shows that the quota was full in between.
+   * Total number of requests that had been rejected for exceeding the storage quota when the quota was last checked.
    */
   #rejectionsSeen = 0;
   /**
@@ -71,8 +73,8 @@ export class QuotaMonitor {
    */
   #checksBelowThreshold = 0;
   /**
-   * Counts the periodic quota checks during which this member has waited for the NOSPACE alarm to become
-   * active after hitting its storage quota.
+   * Number of consecutive quota checks that found enough free space and no NOSPACE alarm, after the storage quota had
+   * been full or nearly full.
    */
   #checksAwaitingAlarm = 0;
   #isWarned = false;

@@ -16,7 +16,10 @@ interface StartedMember {
   readonly peerUrls: readonly string[];
 }
 
-/** Returns the error with which `member` exits for the given reason. */
+/**
+ * Returns the fatal error to show to the operator when this member must exit, for example because it was removed from
+ * the cluster or has lost its data.
+ */
 export function stopError(
   reason: Exclude<StopReason, { kind: "suspended" }>,
   member: StartedMember,

@@ -38,9 +38,8 @@ export class IdentityChecks implements IdentityInfo {
   readonly #options: Omit<IdentityChecksOptions, "recovered">;
   readonly #snapshotIndex: number;
   /**
-   * The cluster's fingerprint, as found in the committed log at startup. A fingerprint is derived from a
-   * cluster's first command, and distinguishes clusters that have the same ids. This copy is used until the
-   * state machine has applied that command.
+   * The value that distinguishes this cluster from others with the same ids, as computed at startup from the first
+   * committed command in the log. It is used until the state machine has applied that command.
    */
   readonly #recoveredFingerprint: string;
   readonly #startedInLog: ReadonlySet<bigint>;

@@ -34,17 +34,17 @@ const DECODED_MAX = 4_096;
 const DECODED_BYTES_MAX = 16_777_216;
 
 /**
- * A forwarded proposal carries the start time of the process that proposed it. This is how far that time may
- * be ahead of this member's clock, in milliseconds. The limit guards against forged values, and is generous
+ * Each proposal carries the start time of the process that made it. This is how far that time may be ahead of the
+ * local clock in a forwarded proposal, in milliseconds. The limit guards against forged values, and is generous
  * because the local clock may have been reset to 1970.
  *
- * A later time is still accepted if it is close to the one in the proposer's last applied command.
+ * A start time beyond the limit is still accepted if it is close to that in the same member's last applied command.
  */
 const INCARNATION_AHEAD_MS_MAX = 2 ** 42;
 /**
- * Limits the random increase of a run id, the number that identifies one run of a member's process. The id is
- * normally the process's start time, so it can be too low after the system clock is set back. The member then
- * takes the run id of its last applied command and adds a random amount from 1 to this limit.
+ * Maximum random amount that a member adds when it must choose a higher id for its process. The id tags the member's
+ * proposals and must increase at every restart. It is normally the process's start time, so it can be too low after
+ * the system clock is set back.
  */
 export const INCARNATION_JUMP_MAX = 1_000_000;
 
@@ -55,7 +55,10 @@ export interface ForwardedProposalsOptions {
   readonly isLeader: () => boolean;
   /** Returns whether the id belongs to a member of the cluster, according to the applied log. */
   readonly isMember: (id: bigint) => boolean;
-  /** Returns the id of the member's newest incarnation (process lifetime) that has had a command applied. */
+  /**
+   * Returns the id of the process that proposed the given member's latest applied command. A member's process takes a
+   * new id, normally its start time, at every restart.
+   */
   readonly incarnationOf: (member: bigint) => number;
   /**
    * Returns whether this member has a pending proposal with that id. A former leader may forward such a

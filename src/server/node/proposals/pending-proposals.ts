@@ -92,8 +92,8 @@ export class PendingProposals {
    */
   #completedSendOrder = 0;
   /**
-   * The unanswered proposal that was most recently resent, to test whether the leader is just slow or has
-   * lost proposals. If this proposal is applied before older ones, the older ones were probably lost.
+   * The overdue proposal that this follower last resent to the leader as a test. If it is applied while older
+   * proposals are still pending, those were probably lost and are resent too.
    */
   #probe = { sequence: 0, term: 0, sinceMs: Number.NEGATIVE_INFINITY };
   /**
@@ -121,8 +121,8 @@ export class PendingProposals {
   }
 
   /**
-   * The sequence number for the next proposal. It advances only when a proposal is registered, so a command
-   * that is rejected earlier does not use up a number.
+   * The sequence number that this member's next Raft proposal will get. Reading this value does not increment it;
+   * registering a proposal does.
    */
   get nextSequence(): number {
     return this.#sequenceLast + 1;

@@ -48,8 +48,8 @@ export interface ProposerOptions {
   readonly requestSizeBytesMax: number;
   readonly appliedIndex: () => number;
   /**
-   * Returns the sequence number of the last applied command from one process, or 0 if there is none. The
-   * argument identifies the process by its member id and an id that changes at every restart.
+   * Returns the sequence number of the last applied command that the given process has proposed. Returns 0 if there is
+   * none, if a command from a later process of that member has been applied, or if the member was removed.
    */
   readonly lastAppliedSequence: (incarnation: Omit<CommandId, "sequence">) => number;
   /** Returns whether authentication is enabled. Commands then carry the user who issued them. */
@@ -182,8 +182,8 @@ export class Proposer {
   }
 
   /**
-   * Changes the id with which this process tags the commands that it proposes. All pending proposals are
-   * rejected, because commands with the old id will not be applied.
+   * Switches to a new process id for this member's proposals, because the state machine skips commands with the old
+   * id as outdated. All pending proposals carry the old id and are therefore rejected.
    */
   beginIncarnation(incarnation: Omit<CommandId, "sequence">): void {
     this.#incarnation = incarnation;

@@ -14,8 +14,8 @@ import type { ContinuableSnapshot, StateExtent, StateSnapshot } from "../../stat
 import { ReusableChunks } from "./reusable-chunks.ts";
 
 /**
- * Storage for snapshot files. For a RocksDB member's own snapshots, `write` only makes the database durable
- * and returns 0.
+ * Writes, reads and removes snapshot files. A member that stores its data in RocksDB needs no file for a
+ * snapshot of its own state; in that case `write` only syncs the database and returns 0.
  */
 export interface SnapshotStore {
   /**
@@ -152,13 +152,14 @@ export class Snapshotter {
     readonly entriesMin: number;
     readonly logBytesMin: number;
     /**
-     * Snapshots are normally a minimum number of log entries apart. That minimum is waived once the log has
-     * grown by this many bytes since the last snapshot.
+     * Once the log has grown by this many bytes since the last snapshot, the next snapshot no longer waits
+     * for the minimum number of log entries.
      */
     readonly appliedLogBytesMax: number;
     /**
-     * Once the log has grown by this many bytes since the last snapshot, a large state no longer delays the
-     * next snapshot. This limits how much log a restart must read into memory.
+     * Normally, the larger the last snapshot, the more the log must grow before the next one is taken. This
+     * is the upper limit on that required growth, in bytes. It bounds how much log a restart must read into
+     * memory.
      */
     readonly logBytesMax?: number | undefined;
     /**

@@ -29,8 +29,8 @@ export async function* validateChunks(
   let last: RecordPosition | undefined;
   const leases = new Set<bigint>();
   /**
-   * Keys that are attached to a lease that the snapshot does not contain. A key is taken off this list when a
-   * newer version of it no longer has such a lease. The snapshot is invalid if any key remains at the end.
+   * Keys whose latest version so far refers to a lease that has not been seen in the snapshot. The snapshot
+   * is invalid if such a lease is still missing at the end.
    */
   const unleased = new Map<ByteString, bigint>();
   for await (const bytes of chunks) {

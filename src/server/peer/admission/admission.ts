@@ -27,8 +27,8 @@ export interface Rejection {
   readonly status: number;
   readonly message: string;
   /**
-   * The reason why this member must shut down or stop serving for a while, if the peer's handshake revealed
-   * one.
+   * Set if the peer's handshake revealed a problem with this member itself, such as lost data. It says why
+   * this member must shut down or pause serving.
    */
   readonly stop: StopReason | undefined;
 }
@@ -37,8 +37,8 @@ export interface Acceptance {
   readonly isAdmitted: true;
   readonly peer: bigint;
   /**
-   * True if the peer has restarted. The connections that are still open to its previous process must then be
-   * closed.
+   * True if the handshake comes from a new process of the peer, which means that the peer has restarted. Any
+   * connections to its previous process must then be closed.
    */
   readonly replacesProcess: boolean;
   /** Peer URLs from the peer's handshake that this member may dial. */
@@ -60,8 +60,9 @@ export interface AdmissionOptions {
   readonly ownUrls: readonly string[];
   readonly hasPeerTls: boolean;
   /**
-   * True if this member's id equals the id that its --initial-* flags would generate. Such a member might
-   * have lost its disk and been set up again under the same id.
+   * True if this member's id is the one that its --initial-* flags would generate for a new cluster. If such
+   * a member loses its disk and restarts, it gets the same id again, so its id alone does not reveal the
+   * loss.
    */
   readonly isIdFromFlags: boolean;
   readonly clock: Pick<Clock, "nowMs">;
@@ -86,15 +87,16 @@ interface Context {
    */
   readonly isKnown: boolean;
   /**
-   * True if this member is in contact with a leader and the peer's current process is not connected yet. The
-   * peer is then accepted only if it is a known member. If certificates are checked, its certificate must
-   * also match that member.
+   * True if the strict checks apply to the connecting peer: it must be a known member and, if certificates
+   * are checked, present that member's certificate. They apply while this member is in contact with a leader,
+   * unless the same peer process is already connected.
    */
   readonly isSettled: boolean;
   readonly provisionalPeers: number;
   /**
-   * The random id of the process that is already connected as the member named in the handshake. Undefined if
-   * no such process is connected, or if it has been silent for too long.
+   * If a process with the connecting peer's member id is already connected and has sent data recently, the
+   * random id that this process chose at startup. It is used to detect two processes that run as the same
+   * member.
    */
   readonly liveProcess: string | undefined;
 }
@@ -391,15 +393,18 @@ export class Admission {
 }
 
 /**
- * How a peer's handshake arrived: in the peer's own request, in a response from a URL that is listed in the
- * cluster membership, or in a response from an unlisted URL.
+ * Where a peer's handshake came from.
+ *
+ * - `request`: the peer connected to this member.
+ * - `memberUrl`: this member connected to one of the peer's URLs in the member list.
+ * - `otherUrl`: this member connected to some other URL, which may no longer belong to the peer.
  */
 type Source = "request" | "memberUrl" | "otherUrl";
 
 /**
- * Returns true if a peer's handshake shows that this member's data was lost or rolled back. The main sign is
- * that this member believes it is the only voter and has never heard of the peer. With intact data that is
- * impossible: a sole voter takes part in adding every new member.
+ * Returns true if a peer's handshake suggests that this member's data was lost or rolled back. The main sign
+ * is a contradiction: the peer knows this member, but this member's log says that it is the only voter and
+ * never added that peer.
  */
 function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Context): boolean {
   if (isKnown || !peer.hasReceiverStarted || peer.fingerprint === "") return false;
@@ -415,11 +420,10 @@ function isSuperseded({ peer, isKnown, options, status: { identityInfo } }: Cont
 
 /**
  * Decides how this member reacts when an unknown peer claims that this member's data is outdated. The claim
- * cannot be verified, so this member normally just stops serving for a while. It exits only if both of these
- * hold:
+ * cannot be verified, so this member normally just stops serving for a while.
  *
- * - It has applied its whole log and has never stored a key.
- * - It does not check the names in peer certificates on this connection.
+ * It exits instead only if it has never stored a key, and so has nothing to lose, and does not check the
+ * names in peer certificates.
  */
 function supersededStopReason({ credential, options, status }: Context): StopReason {
   if (credential === "member" && status.identityInfo.isEmpty) return { kind: "superseded" };
@@ -427,11 +431,11 @@ function supersededStopReason({ credential, options, status }: Context): StopRea
 }
 
 /**
- * Decides whether this member must shut down when it has no data, but a peer reports that this member has run
- * before. That would mean that the data was lost.
+ * Decides whether this member must shut down because it has lost its data. It is called when the member's
+ * data directory is empty, but a peer reports that the member has run before.
  *
- * The peer is trusted only if it is a known member or is in contact with a leader. If certificates are
- * checked, the peer must also pass that check.
+ * The report is believed only if the peer is a known member or is in contact with a leader. If certificates
+ * are checked, the peer must also pass that check.
  */
 function dataLostStopReason({ credential, isKnown, peer }: Context): StopReason | undefined {
   return credential === "member" && (isKnown || peer.hasLeaderContact) ? { kind: "dataLost" } : undefined;

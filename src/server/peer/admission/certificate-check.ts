@@ -7,7 +7,10 @@ import type { Credential } from "./admission.ts";
 
 const SERVER_AUTH_OID = "1.3.6.1.5.5.7.3.1";
 
-/** The member name and peer URLs that a member's certificate may be issued for. */
+/**
+ * The name and peer URLs of a member. A TLS certificate counts as that member's if it was issued for the name
+ * or for the host of one of the URLs.
+ */
 export interface CertificateOwner {
   readonly name: string;
   readonly peerUrls: readonly string[];

@@ -49,9 +49,9 @@ export interface Handshake {
   /** Random id of the sender's process, which changes at every restart. */
   readonly process: string;
   /**
-   * The id of the process that the sender is already connected to under the receiver's member id, or "" if it
-   * reports none. If this is not the receiver's own process id, two processes may be running as the same
-   * member.
+   * Lets the receiver detect a second process that uses its member id. Every process picks a random id at
+   * startup. If the sender already has a live connection to the receiver's member, it can report the id of
+   * the process at the other end here. Otherwise this is empty.
    */
   readonly connectedProcess: string;
 }

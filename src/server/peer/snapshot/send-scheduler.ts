@@ -46,10 +46,10 @@ export class SendScheduler {
 
   /**
    * Starts sending a snapshot to a peer. If the transfer cannot start, closes the snapshot and reports a
-   * failure. If a retry delay from an earlier failed transfer is still running, the failure is reported when
-   * that delay ends.
-   * @param contentBytes approximate lower bound for the snapshot's size.
-   * @param urls the peer's URLs. If undefined, the transfer fails regardless of any retry delay.
+   * failure. While the peer is in backoff after an earlier failed transfer, nothing is sent, and the failure
+   * is reported when the backoff ends.
+   * @param contentBytes - Approximate lower bound for the snapshot's size.
+   * @param urls - The peer's URLs. If undefined, the failure is reported without waiting for any backoff.
    */
   send(
     message: Message,

@@ -31,10 +31,7 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   readonly #reader: FrameReader;
   readonly #body: AsyncIterator<Buffer>;
-  /**
-   * Queue of the incoming snapshot's records that have been received but not yet decoded. `#next` is the
-   * index of the first unprocessed one.
-   */
+  /** The records of the incoming snapshot that have arrived and are waiting to be decoded. */
   #payloads: Buffer[] = [];
   #next = 0;
   readonly #digest: Digest = createDigest();

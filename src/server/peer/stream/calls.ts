@@ -46,8 +46,8 @@ export class Calls {
   }
 
   /**
-   * Calls `method` on the peer and resolves with the response body. See `PeerNetwork.callPeer` for the
-   * errors.
+   * Makes a remote procedure call to the peer, and resolves with the response body. Rejects with a
+   * RequestError if the call fails or times out.
    */
   call(method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
     const { clock, limits } = this.#options;

@@ -55,7 +55,10 @@ export class FrameReader {
     }
   }
 
-  /** Copies the bytes of `chunk` that belong to the incomplete frame, and returns how many it consumed. */
+  /**
+   * Appends bytes from the newly received `chunk` to the buffer of the partly received frame, and returns how
+   * many bytes it used.
+   */
   #gather(chunk: Buffer, at: number): number {
     if (this.#filled < FRAME_HEADER_BYTES) {
       const taken = Math.min(FRAME_HEADER_BYTES - this.#filled, chunk.length - at);

@@ -99,7 +99,10 @@ export class MessageReader {
     this.#entriesLeft = entriesMax;
   }
 
-  /** Decodes one message. Long: it needs a variable and a case for each field. */
+  /**
+   * Decodes one Raft message.
+   * Long: this function exceeds the usual length limit because it has one `case` for each protobuf field.
+   */
   readonly read = (reader: Reader): Message => {
     let type: number = messageType.hup;
     let to = 0n;

@@ -85,7 +85,10 @@ export class Changer {
   }
 }
 
-/** A mutable copy of a membership, to which changes are applied. */
+/**
+ * A mutable working copy of the Raft configuration and the members' replication progress, used while a
+ * configuration change is computed.
+ */
 class Draft {
   readonly incoming: Set<bigint>;
   outgoing: Set<bigint>;

@@ -228,8 +228,8 @@ export class RaftLog {
   }
 
   /**
-   * Records that the entries up to `index` are applied. `bytes` is their size according to `entriesBytes`, or
-   * 0 for a snapshot.
+   * Records that the log entries up to `index` are applied. `bytes` is the total size of the newly applied
+   * entries, or 0 if a snapshot was applied instead.
    */
   appliedTo(index: number, bytes: number): void {
     assert(

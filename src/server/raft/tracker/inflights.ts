@@ -6,8 +6,8 @@
 import { assert } from "../../../lib/assert.ts";
 
 /**
- * The leader tracks unacknowledged append messages in arrays, and each acknowledged message leaves an unused
- * slot at the front. The arrays are shrunk only once at least this many slots are unused.
+ * Minimum number of acknowledged append messages before the arrays that track in-flight appends are copied to
+ * drop them.
  */
 const DROPPED_MIN = 64;
 

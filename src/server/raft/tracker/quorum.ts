@@ -36,7 +36,10 @@ export function jointIndex(
   );
 }
 
-/** Returns the outcome of a majority vote. `votes` returns undefined for a voter that has not voted yet. */
+/**
+ * Returns whether a majority vote is won, lost or still pending. The `votes` callback returns each voter's
+ * vote, or undefined if it has not voted yet.
+ */
 export function majorityVote(
   voters: readonly bigint[],
   votes: (id: bigint) => boolean | undefined,

@@ -32,7 +32,7 @@ export const emptyTrackerConfig: TrackerConfig = {
   autoLeave: false,
 };
 
-/** A configuration and the progress of each of its members. */
+/** A Raft configuration (voters and learners), together with the replication progress of each member. */
 export interface Membership {
   readonly config: TrackerConfig;
   readonly progress: ReadonlyMap<bigint, Progress>;

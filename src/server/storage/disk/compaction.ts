@@ -13,10 +13,7 @@ const NUL = Buffer.alloc(1);
 
 /** One batch of records that a compaction removes from the database. */
 export interface GarbageBatch {
-  /**
-   * The database deletes for one batch of a compaction. They remove old key versions, and also remove those
-   * versions from the index that lists what can be compacted. The last delete, if any, is for that index.
-   */
+  /** The database deletes that remove this batch of old key versions, together with their index entries. */
   readonly operations: readonly DiskOperation[];
   readonly records: number;
   /**

@@ -62,7 +62,7 @@ export interface DiskPair {
   readonly value: Buffer;
 }
 
-/** A put, or a delete if `value` is undefined. */
+/** One write to the database: a put of a key, or a delete if `value` is undefined. */
 export interface DiskOperation {
   readonly key: Uint8Array;
   readonly value: Uint8Array | undefined;
@@ -71,8 +71,8 @@ export interface DiskOperation {
 export interface DiskDatabaseOptions {
   readonly path: string;
   /**
-   * Requested size of the block cache, in bytes. The RocksDB implementation cannot resize its cache. It has
-   * no cache if this is 0 or `isMemoryLow` is set, and otherwise uses the default size.
+   * Requested size of the block cache, in bytes. The RocksDB binding cannot set this size, so any value above
+   * 0 gives a cache of the default size. A value of 0, or low-memory mode, disables the cache.
    */
   readonly cacheSizeBytes: number;
   /**

@@ -42,8 +42,8 @@ import { undoAfter } from "./undo.ts";
  */
 const REWRITE_SHARE = 0.3;
 /**
- * Defragmentation rewrites the database files if they have grown by more than this fraction since they were
- * last rewritten. It also rewrites them if any records have been removed.
+ * Defragmentation rewrites the database files only if, since they were last rewritten, they have grown by
+ * more than this fraction or any records have been removed.
  */
 const GROWTH_SHARE = 0.1;
 /**
@@ -54,12 +54,12 @@ const REPLACEMENT_BATCH_RECORDS = 8_192;
 const FIRST_GENERATION = 1;
 
 /**
- * A put or delete of a named database entry in which the state machine keeps data other than users' keys and
- * values.
+ * A put or delete of an auxiliary database entry. Auxiliary entries hold state other than users' keys and
+ * values, such as leases.
  */
 export interface SideChange {
   readonly name: Uint8Array;
-  /** The value to store under this name in the database, or undefined to delete the stored value. */
+  /** The new value of the database entry, or undefined to delete the entry. */
   readonly value: Uint8Array | undefined;
 }
 
@@ -70,8 +70,8 @@ export interface SideChange {
 export interface EngineCheckpoint {
   readonly meta: Uint8Array;
   /**
-   * Changes to the named database entries in which the state machine keeps data other than keys and values.
-   * Only changes since the last save are listed.
+   * The puts and deletes that save the state machine's auxiliary data, such as its leases. Only changes since
+   * the last save are listed.
    */
   readonly changes: readonly SideChange[];
 }
@@ -114,11 +114,11 @@ export interface DiskEngineOptions {
 }
 
 /**
- * The storage engine that keeps records on disk and only the working set in memory (see DESIGN.md in this
- * folder).
+ * The storage engine that keeps key-value records on disk, and only recently used data in memory (see
+ * DESIGN.md in this folder).
  *
- * The write-ahead log provides durability, not this engine. After a crash, the engine recovers a consistent
- * but possibly older state, whose checkpoint names the log index from which to replay.
+ * Durability comes from the Raft write-ahead log. After a crash, the engine recovers a consistent but
+ * possibly older state together with its applied index, and the member replays the log from there.
  */
 export class DiskEngine implements Engine {
   readonly keysPerSlice = keysPerSliceMax;
@@ -147,8 +147,8 @@ export class DiskEngine implements Engine {
   #clearing: Promise<void> = Promise.resolve();
   #hasFailed = false;
   /**
-   * True once close() has been called. A running compaction may still finish its batch, but must not start
-   * rewriting the database files.
+   * True once the storage engine has started to close. From then on, finishing a compaction no longer
+   * triggers a rewrite of the database files.
    */
   #isClosing = false;
 
@@ -343,8 +343,8 @@ export class DiskEngine implements Engine {
   }
 
   /**
-   * Deletes the old data after a snapshot has been installed, once no read uses that data any more. Each
-   * installed snapshot is stored under a higher number, and `generation` is the number of the one to keep.
+   * Deletes the data that an installed snapshot has replaced, once no read uses that data any more. Each copy
+   * of the data in the database has a generation number, and all copies before `generation` are deleted.
    */
   #clearBefore(generation: number): void {
     this.#clearing = this.#retired

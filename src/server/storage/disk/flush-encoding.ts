@@ -14,14 +14,15 @@ import { type ReadPoint, scanKeys } from "./scan.ts";
 const ENCODE_RECORDS = 256;
 
 /**
- * Additional state machine data that is saved atomically with a batch of key-value records. It reflects the
- * state at the end of that batch.
+ * The state machine's metadata, such as its applied index, as of the end of a batch of key-value records. The
+ * metadata and the batch are written to the database atomically.
  */
 export interface Checkpoint {
   readonly operations: readonly DiskOperation[];
   /**
-   * Returns the write that updates the database's top-level metadata record. Returns undefined if the data
-   * being written is not yet in use by the member, for example while a snapshot is still being loaded.
+   * Returns the database write that stores the state machine's metadata and marks this copy of the data as
+   * the current one. Returns undefined while the copy is not the current one, for example while it is still
+   * being loaded from a snapshot.
    */
   root(totals: StoreTotals, format: RootFormat): DiskOperation | undefined;
 }
@@ -48,7 +49,8 @@ export async function encodeLayer(
 }
 
 /**
- * Appends database writes that update the stored number of keys in each key range whose count has changed.
+ * The database stores a key count for each range of the key space, to make counting fast. This function adds
+ * a write to `operations` for each count that has changed.
  */
 export function encodeCountChanges(counts: KeyCounts, layout: DiskLayout, operations: DiskOperation[]): void {
   for (const { start, count } of counts.takeChanges())

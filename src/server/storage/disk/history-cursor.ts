@@ -48,10 +48,7 @@ export interface History {
 export class HistoryCursor implements RecordCursor {
   readonly #history: History;
   readonly #toRevision: number;
-  /**
-   * The position of this cursor in the key history, as a revision and sub-revision. The next read starts
-   * after this position.
-   */
+  /** The revision and sub-revision up to which this cursor has read the key history. */
   #after: RecordPosition;
   /**
    * The open RocksDB iterator. `upTo` identifies the newest key change that was in the database when the

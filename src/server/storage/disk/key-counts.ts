@@ -52,7 +52,10 @@ export class KeyCounts {
   readonly #changed = new Set<Bucket>();
   /** The key ranges that have grown beyond the maximum number of keys and are candidates for splitting. */
   readonly #full = new Set<Bucket>();
-  /** The key ranges that hold few keys and are candidates for merging with a neighbouring range. */
+  /**
+   * The index of key counts keeps one count per key range. These are its ranges with few keys, which may be
+   * merged with a neighbour.
+   */
   readonly #sparse = new Set<Bucket>();
   #total = 0;
 
@@ -75,7 +78,7 @@ export class KeyCounts {
     this.#total = this.#buckets.reduce((sum, { count }) => sum + count, 0);
   }
 
-  /** Records that `key` was created (1) or deleted (-1). */
+  /** Updates the key counts after `key` was created (`change` is 1) or deleted (`change` is -1). */
   change(key: ByteString, change: 1 | -1): void {
     const bucket = this.#buckets[this.#indexOf(key)] as Bucket;
     this.#count(bucket, change);
@@ -158,9 +161,8 @@ export class KeyCounts {
   }
 
   /**
-   * Starts splitting a key range that holds too many keys. Returns that range, or undefined if there is none.
-   * The caller must scan the range and pass its keys to endSplit(). Keys created or deleted in the meantime
-   * are tracked, so the counts stay exact.
+   * Begins to split one of the counted key ranges that has grown too large. Returns that range, or undefined if
+   * none is too large. The caller must scan the range and pass its keys to endSplit().
    */
   beginSplit(): Uncounted | undefined {
     for (const bucket of this.#full) {

@@ -341,8 +341,8 @@ export function decodeCount(bytes: Buffer): number {
 }
 
 /**
- * The format numbers of the RocksDB database. `whole` is the normal format. `inParts` means that the changes
- * of one large Raft log entry are only partly written, so crash recovery must roll them back.
+ * The format numbers that are stored in the database's metadata. `whole` is the normal value. `inParts` is
+ * stored while a large Raft command is only partly written, and makes crash recovery roll that command back.
  */
 export const rootFormat = { whole: 1, inParts: 2 } as const;
 export type RootFormat = (typeof rootFormat)[keyof typeof rootFormat];
@@ -385,8 +385,8 @@ export interface DiskRoot {
 }
 
 /**
- * The JSON form of the metadata that describes the whole RocksDB database. The field that is called
- * `last.modRevision` in memory is stored as `last.main`.
+ * The database's metadata as it is stored in JSON. It differs from `DiskRoot` only in one field name:
+ * `last.modRevision` is stored as `last.main`.
  */
 interface StoredRoot extends Omit<DiskRoot, "last"> {
   readonly last: { readonly main: number; readonly sub: number };

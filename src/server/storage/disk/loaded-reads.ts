@@ -33,7 +33,7 @@ interface Change {
  */
 export class LoadedReads implements EngineView {
   readonly keysPerSlice = keysPerSliceMax;
-  /** The store's newest revision when this data was prefetched. */
+  /** The store's newest revision at the time when these keys were prefetched from disk. */
   readonly revision: number;
   /**
    * Maps each key that was prefetched from disk to its newest version. That version can be a tombstone

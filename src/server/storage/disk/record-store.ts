@@ -52,9 +52,9 @@ const LAYER_BYTES_MAX = 32 * 1_048_576;
  */
 const LAYER_SHARE = 1 / 16;
 /**
- * Approximate limit on the data that is loaded from disk for one batch of commands or keys, as a multiple of
- * the `partBytesMax` option (4 MiB by default). A lower limit applies if little memory is available for
- * reads.
+ * Memory limit for the data that is prefetched from disk for one batch of commands or keys. It is a multiple of
+ * the `partBytesMax` option, and comes to 16 MiB by default. A lower limit applies if little memory is
+ * available.
  */
 const LOADED_PARTS_MAX = 4;
 /**
@@ -91,19 +91,17 @@ export interface RecordStoreOptions {
 }
 
 /**
- * Holds the disk engine's key-value records. They are either in the database or in in-memory write buffers,
- * called layers. Restoring a snapshot creates a new instance.
+ * Holds the disk engine's key versions, which are either in RocksDB or in in-memory write buffers (layers).
+ * Restoring a snapshot creates a new instance.
  *
- * A read of keys sees the state at the time of the call. A cursor that iterates over revisions also sees
- * later changes.
+ * A read of keys sees the state at the time of the call. A cursor over the history also sees later changes.
  *
  * Invariants:
- * - I1: A record stays in memory until it has been written to the database, so no read can miss it.
- * - I2: Only one database write is in flight at a time. Each write also updates the database's metadata,
- *   except while a snapshot is being loaded.
- * - I3: The state machine's own data is captured only between two commands, so it covers whole revisions. A
- *   command that may not fit in memory is written in parts. The metadata marks such a command as incomplete
- *   until its last part, so that crash recovery can roll it back.
+ * - I1: A key version stays in memory until it has been written to RocksDB, so no read can miss it.
+ * - I2: Only one RocksDB write is in flight at a time. Each write also updates the database's metadata, except
+ *   while a snapshot is being loaded.
+ * - I3: State machine data, such as the applied index, is saved only as of the end of a Raft command. A very
+ *   large command is written in parts, and crash recovery rolls it back if the last part is missing.
  * - I4: Compaction waits for running reads of keys at older revisions. It does not wait for cursors.
  */
 export class RecordStore {
@@ -132,7 +130,7 @@ export class RecordStore {
    */
   #written: RecordPosition;
   /**
-   * Number of large commands that are currently being applied in several steps. A flush to the database waits
+   * Number of large Raft commands that have been only partly applied so far. A flush of the write buffer waits
    * until this is zero.
    */
   #incrementalWrites = 0;
@@ -483,8 +481,8 @@ export class RecordStore {
   }
 
   /**
-   * Writes the records that a large, unfinished command has appended so far. The database's metadata still
-   * describes the state before that command, so that recovery can roll the command back.
+   * Writes to RocksDB the changes that a large, unfinished Raft command has made so far. They are marked as
+   * incomplete, so that recovery rolls them back if the process crashes before the command finishes.
    */
   async #writePart(): Promise<void> {
     const { last } = this.#totals;

@@ -35,8 +35,8 @@ const PAGE_BYTES = 1_048_576;
 const UNSIZED_KEYS_MAX = 16;
 
 /**
- * The disk engine's state when a read began: the revision, and the batches of records that were still in
- * memory. The database itself may have received newer records since.
+ * The state of the disk engine at the start of a read: its revision, and the writes that had not reached
+ * RocksDB yet. It lets the read return a consistent result while later writes continue.
  */
 export interface ReadPoint {
   readonly database: DiskDatabase;
@@ -145,9 +145,8 @@ export interface ScanOptions {
 }
 
 /**
- * Calls `visit` for the keys in a range that existed at the requested revision. `point` is the storage
- * engine's state, captured with no write between the capture and this call. The promise may resolve before
- * the database iterators have closed.
+ * Calls `visit` for each key that existed in a range at the requested revision, in key order. `point` must
+ * describe the storage engine's current state, so capture it immediately before this call.
  */
 export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   if (isEmpty(options.interval)) return Promise.resolve();
@@ -165,8 +164,8 @@ export interface KeyScan {
 }
 
 /**
- * Prepares a scan of the keys in a range that existed at `revision`. `point` is the storage engine's state,
- * captured with no write between the capture and this call.
+ * Prepares a scan of the keys that existed in a range at `revision`. `point` must describe the storage engine's
+ * current state, so capture it immediately before this call.
  */
 export function scanKeys(point: ReadPoint, interval: KeyInterval, revision: number): KeyScan {
   const drop = (): void => {};
@@ -281,8 +280,8 @@ interface Candidate {
 }
 
 /**
- * The inputs of a scan at a past revision, each in key order: the database's current records, its old
- * versions, and the records still in memory.
+ * The three sorted sources that a range read at a past revision merges: the latest key versions in RocksDB, the
+ * older versions in RocksDB, and the writes that are still in memory.
  */
 interface Sources {
   readonly newest: Pages;

@@ -1,7 +1,7 @@
 /**
- * Finds the previous records of changed keys, for watch events with `prev_kv`. The compaction index (`G`
- * in layout.ts) lists each superseded record under the position of its successor. Two batched lookups
- * therefore serve many keys, whereas searching the old versions takes one iterator per key.
+ * Looks up in RocksDB the previous values of many changed keys at once, for watch events with `prev_kv`. It
+ * uses the index of obsolete versions that exists for compaction (`G` in layout.ts), which maps each write to
+ * the version that it replaced. That is much faster than opening one iterator per key.
  */
 
 import type { KeyPrefetchRequest, VersionedRecord } from "../engine.ts";
@@ -9,9 +9,9 @@ import { decodeGarbage, decodeRecord, garbageKind, type RecordPosition } from ".
 import type { ReadPoint } from "./scan.ts";
 
 /**
- * Reads previous versions of keys from RocksDB, for the requests that give the revision and sub-revision
- * (`nextSub`) of the write that replaced the version. The caller must look up the other requests by key,
- * including those whose replacing write is not in the database yet or has been compacted.
+ * Reads from RocksDB the key versions that given writes replaced. Only requests that identify the replacing
+ * write (with `nextSub`) can be served. The caller must look up any request that is missing from the result by
+ * its key.
  */
 export async function readSuperseded(
   { database, layout }: ReadPoint,

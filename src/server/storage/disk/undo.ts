@@ -97,10 +97,7 @@ async function undo(
   );
   const operations: DiskOperation[] = [];
   const remove = (key: Buffer): void => void operations.push({ key, value: undefined });
-  /**
-   * Maps each key that the rollback has processed to the version that the key had before the interrupted
-   * command.
-   */
+  /** The keys that crash recovery has already rolled back in this batch, each with its restored version. */
   const settled = new Map<string, VersionedRecord | undefined>();
   let next = 0;
   for (const [i, { record, before }] of steps.entries()) {

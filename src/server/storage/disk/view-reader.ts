@@ -32,8 +32,9 @@ const LOOKUP_KEYS_MAX = 128;
  */
 const PAGE_BYTES_MAX = 1_048_576;
 /**
- * Maximum number of recent creations and deletions that a count at a past revision examines, per key in its
- * range. With more, it scans the range instead, which does not block the event loop.
+ * Chooses between two ways to count the keys of a range at a past revision. The count is derived from the
+ * current count if at most about this many keys were created or deleted since then, per key in the range.
+ * Otherwise the range is scanned.
  */
 const CHANGES_PER_KEY = 16;
 
@@ -60,13 +61,13 @@ export class ViewReader {
   }
 
   /**
-   * Loads the keys and key ranges listed in `readSet` into memory, and stores them in `loaded`. The returned
-   * `count` is the number of leading list items that were loaded.
+   * Prefetches the keys and key ranges in `readSet` into `loaded`. The returned `count` says how many items
+   * were loaded, counted from the start of the list.
    *
-   * @param point - The state of the store to read from. The store must not be written between capturing that
-   *   state and calling this method.
-   * @param isForCommands - True if the data is for Raft commands, which may write keys before reading them.
-   * @param areKeysBounded - True if the memory limit applies to single keys as well as to ranges.
+   * @param point - The storage engine's current state, captured immediately before this call.
+   * @param isForCommands - True if the data is for applying Raft commands, false if it is for a read-only
+   *   request.
+   * @param areKeysBounded - True if single keys count towards the memory limit. Ranges always do.
    */
   async read(
     point: ReadPoint,
@@ -98,9 +99,9 @@ export class ViewReader {
   }
 
   /**
-   * Loads the key ranges that a Raft command accesses in full, with no key limit. Returns the maximum number
-   * of keys that the command could delete. The caller loads that many extra keys for each range read that has
-   * a limit, so that enough keys remain after the deletions.
+   * Prefetches the key ranges that a Raft command reads or deletes without a limit. Returns an upper bound on
+   * the number of keys that the command can delete. Range reads with a limit prefetch that many extra keys, in
+   * case the command deletes keys before it reads.
    */
   async #readUnlimitedRanges(
     point: ReadPoint,
@@ -253,12 +254,11 @@ export class ViewReader {
   }
 
   /**
-   * Starts counting the keys in a range at `revision`. The caller must call one of the two returned
-   * functions: `end` to get the total, or `drop` to cancel. `end` accepts the first records of the range, if
-   * already loaded, to avoid scanning them again.
+   * Prepares to count the keys in a range at `revision`. The caller must then call either `end` on the result
+   * to get the count, or `drop` to cancel. Keys from the start of the range that are already loaded can be
+   * passed to `end`, which may save a scan.
    *
-   * @param point - The state of the store to read from. The store must not be written between capturing that
-   *   state and calling this method.
+   * @param point - The storage engine's current state, captured immediately before this call.
    */
   #beginCount(point: ReadPoint, interval: KeyInterval, revision: number) {
     const isNewest = revision >= point.revision;

@@ -134,7 +134,7 @@ export function encodeFooter(checksum: number, chunkCount: number, dataBytes: nu
   return bytes;
 }
 
-/** Decodes the chunk count and the total data size from a footer. */
+/** Decodes the number of data chunks and their total size from the footer of a snapshot file. */
 export function decodeFooterCounts(footer: Buffer): { chunkCount: number; dataBytes: number } {
   return { chunkCount: readUint64(footer, 8), dataBytes: readUint64(footer, 16) };
 }

@@ -181,7 +181,7 @@ async function checkFooter(
  */
 class SnapshotReader {
   readonly digest: Digest = createDigest();
-  /** Number of bytes consumed so far. */
+  /** Number of bytes that have been read from the snapshot so far. */
   position = 0;
   readonly #blocks: AsyncIterator<Uint8Array>;
   readonly #name: string;
@@ -193,7 +193,7 @@ class SnapshotReader {
   }
 
   /**
-   * Reads the given number of bytes from the snapshot and adds them to the running checksum. Throws
+   * Reads the given number of bytes from the snapshot and adds them to its SHA-256 digest. Throws
    * StorageFailure if the snapshot ends too early.
    */
   async take(bytes: number, what: string): Promise<Buffer> {

@@ -21,16 +21,22 @@ import { Wal } from "./wal.ts";
 /** An open write-ahead log, together with the Raft state and entries that were read from it at startup. */
 export interface OpenedWal {
   readonly wal: Wal;
-  /** The last hard state in the log. All fields are zero if none was ever written. */
+  /** The latest Raft hard state in the write-ahead log. All fields are zero if none was ever written. */
   readonly hardState: HardState;
   /**
    * The Raft log entries after the newest snapshot, or all entries if there is no snapshot. Their data is not
    * copied: it shares memory with the buffers into which the log files were read.
    */
   readonly entries: readonly Entry[];
-  /** The newest snapshot that the log records. Its file must exist. */
+  /**
+   * The metadata of the newest snapshot that the write-ahead log refers to, if any. The member needs that
+   * snapshot's file to start.
+   */
   readonly snapshotRecord: SnapshotMetadata | undefined;
-  /** Describes the torn write that was discarded, if there was one. That write was never acknowledged. */
+  /**
+   * Describes the incomplete write, if any, that was discarded from the end of the write-ahead log when it was
+   * opened. That write was never acknowledged.
+   */
   readonly repaired: string | undefined;
 }
 
@@ -62,10 +68,11 @@ export async function createWal(options: WalOptions, salt = secretUint32()): Pro
 }
 
 /**
- * Reads and validates the log, discards a torn final write, and makes everything that was read durable.
+ * Opens an existing write-ahead log for appending. Reads and validates the log, discards an incomplete final
+ * write, and makes everything that was read durable.
  *
- * @throws StorageFailure on an I/O error, or if the log is corrupt or incomplete, belongs to another member,
- *   or has a newer format.
+ * @throws StorageFailure on an I/O error, or if the log is corrupt or incomplete, belongs to another member, or
+ *   has a newer format.
  */
 export async function openWal(options: WalOptions): Promise<OpenedWal> {
   const recovered = await recoverLog(options, LogReplay);

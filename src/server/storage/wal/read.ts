@@ -5,8 +5,8 @@ import { type RecoveryOptions, recoverLog } from "./recovery.ts";
 import { LogReplay } from "./replay.ts";
 
 /**
- * The last hard state, the entries and the snapshot records in the segment files of a log. Entries that were
- * overwritten are left out.
+ * Everything that a write-ahead log contains: the latest Raft hard state, the entries and the references to
+ * snapshots. Entries that a later leader overwrote are left out.
  */
 export interface WalContents {
   readonly hardState: HardState;
@@ -20,8 +20,8 @@ export interface WalContents {
 }
 
 /**
- * Reads and validates a log without changing any file. Throws StorageFailure if the log cannot be read or is
- * invalid.
+ * Reads and validates a write-ahead log without changing any file. Throws StorageFailure if the log cannot be
+ * read or is invalid.
  */
 export async function readWal(options: RecoveryOptions): Promise<WalContents> {
   const { replay } = await recoverLog({ ...options, keepsTempFiles: true }, RetainingReplay);

@@ -11,7 +11,7 @@ export interface WalOptions {
   readonly fs: Fs;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The directory of the segment files, which must exist. */
+  /** The directory that holds the write-ahead log's files. It must already exist. */
   readonly directory: string;
   readonly clusterId: bigint;
   readonly memberId: bigint;
@@ -33,7 +33,9 @@ export interface WalOptions {
   readonly assertHeld?: () => Promise<void>;
   /** Called each time the write-ahead log has written a batch of records and synced it to disk. */
   readonly onSync?: (sync: WalSync) => void;
-  /** Called once if the log fails. No write is acknowledged afterwards. */
+  /**
+   * Called once if the write-ahead log fails, for example on a disk error. No write is acknowledged afterwards.
+   */
   readonly onFailure: (failure: StorageFailure) => void;
 }
 
@@ -44,8 +46,7 @@ export interface WalSync {
 }
 
 /**
- * Statistics of the batches of records written since the log was opened, and the log's current number of
- * segments.
+ * Totals for the writes to the write-ahead log since it was opened, and its current number of segment files.
  */
 export interface WalStats {
   readonly syncs: number;

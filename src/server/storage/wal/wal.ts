@@ -394,7 +394,9 @@ export class Wal {
     }
   }
 
-  /** Resolves when no write is in flight and the queue is empty or the log has failed. */
+  /**
+   * Resolves when the write-ahead log has finished all queued writes, or has failed and has no write in flight.
+   */
   #drained(): Promise<void> {
     if (!this.#isBusy && (this.#queue.length === 0 || this.#failure !== undefined)) return Promise.resolve();
     return new Promise((resolve) => this.#drainWaiters.push(resolve));
@@ -426,8 +428,8 @@ export class Wal {
   }
 
   /**
-   * Fails the log permanently. The disk's state is unknown after a failed write or sync, so nothing is
-   * retried or acknowledged.
+   * Puts the write-ahead log into a permanent failed state. The disk's contents are unknown after a failed
+   * write or sync, so nothing is retried or acknowledged.
    */
   #fail(error: unknown): StorageFailure {
     if (this.#failure === undefined) {

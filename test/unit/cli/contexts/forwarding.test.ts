@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { childEnvironment, withConnectionFlags } from "../../../../src/cli/contexts/forwarding.ts";
 
-describe("forwarding of connection flags", () => {
-  it("adds the flags, without the password, to each suggested command that connects", () => {
+describe("Passing on the CLI's connection flags", () => {
+  it("adds the flags, without the password, to each command in an error hint that connects to a server", () => {
     const hint = `run "metastore member list", metastore serve or metastore get 'a metastore get b'`;
     assert.equal(
       withConnectionFlags(hint, { context: "b", user: "u:secret" }, {}),
@@ -13,14 +13,14 @@ describe("forwarding of connection flags", () => {
     );
   });
 
-  it("gives a child the endpoints and absolute paths, but no password", () => {
+  it("gives a child process the endpoints and absolute certificate paths in environment variables, but no password", () => {
     assert.deepEqual(childEnvironment({ endpoints: ["a:1", "b:1"], cacert: "ca", user: "u:secret" }, {}), {
       METASTORE_ENDPOINTS: "a:1,b:1",
       METASTORE_CACERT: resolve("ca"),
     });
   });
 
-  it("removes the variables of another cluster if a context is selected", () => {
+  it("removes another cluster's endpoints and password from a child process's environment if --context is given", () => {
     const variables = { ETCDCTL_ENDPOINTS: "a:1", METASTORE_PASSWORD: "secret", HOME: "/h" };
     assert.deepEqual(childEnvironment({ context: "b" }, variables), { HOME: "/h", METASTORE_CONTEXT: "b" });
   });

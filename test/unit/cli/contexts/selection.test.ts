@@ -28,7 +28,7 @@ contexts:
     timeout: 9s
 `;
 
-describe("Contexts", () => {
+describe("CLI contexts (named connection settings)", () => {
   let folder: string;
   let path: string;
   const variables = (extra = {}) => ({ HOME: fixtures, METASTORE_CONFIG: path, ...extra });
@@ -42,7 +42,7 @@ describe("Contexts", () => {
   });
   afterEach(() => fs.rmSync(folder, { recursive: true }));
 
-  it("supply every setting of the current context", async () => {
+  it("supply the endpoints, user, namespace, timeout and TLS settings if no flag is given", async () => {
     const { endpoints, user, namespace, readOnly, timeoutMs, tls } = await resolve({});
     assert.deepEqual(
       [endpoints, user, namespace, readOnly, timeoutMs],
@@ -52,7 +52,7 @@ describe("Contexts", () => {
     assert.equal((await resolve({ "force-write": true })).readOnly, undefined);
   });
 
-  it("rank below variables, which rank below flags", async () => {
+  it("have lower precedence than environment variables, which have lower precedence than flags", async () => {
     const [named, listed] = [{ METASTORE_CONTEXT: "dev" }, { ETCDCTL_ENDPOINTS: "variable:1" }];
     assert.equal((await resolve({}, named)).endpoints, "dev:1");
     assert.equal((await resolve({}, { ...named, ...listed })).endpoints, "variable:1");
@@ -65,7 +65,7 @@ describe("Contexts", () => {
     assert.equal((await resolve({ "insecure-skip-tls-verify": false })).tls?.insecureSkipVerify, false);
   });
 
-  it("never give their credentials to endpoints from a flag or a variable", async () => {
+  it("never send their credentials to endpoints that come from a flag or an environment variable", async () => {
     const [flag, variable] = [{ endpoints: ["x:1"] }, { METASTORE_ENDPOINTS: "x:1" }];
     for (const { user, tls, namespace } of [await resolve(flag), await resolve({}, variable)])
       assert.deepEqual([user, tls, namespace], [undefined, undefined, undefined]);
@@ -86,13 +86,13 @@ describe("Contexts", () => {
       await assert.rejects(toConnectOptions(flags, variables(), noInput, unattended), /no password for user/);
   });
 
-  it("do not get the credentials that variables hold for other endpoints", async () => {
+  it("do not use credentials from environment variables that also name other endpoints", async () => {
     const other = { ETCDCTL_ENDPOINTS: "x:1", ETCDCTL_USER: "a:b", ETCDCTL_INSECURE_SKIP_TLS_VERIFY: "1" };
     const { endpoints, user, tls } = await resolve({ context: "dev" }, other);
     assert.deepEqual([endpoints, user, tls], ["dev:1", undefined, undefined]);
   });
 
-  it("are distinguished from endpoints by toConnectOptionsFor, and keep their own credentials", async () => {
+  it("are distinguished from endpoint lists in an argument that accepts both, and use their own credentials", async () => {
     const of = (cluster: string) =>
       toConnectOptionsFor(cluster, { user: "a:b" }, variables({ METASTORE_CONTEXT: "prod" }), noInput);
     assert.deepEqual([(await of("prod")).user?.name, (await of("dev")).user], ["ops", undefined]);
@@ -103,13 +103,13 @@ describe("Contexts", () => {
     await assert.rejects(of("prdo"), /no context named "prdo"/);
   });
 
-  it("are an error if the name is unknown or empty, or if --config names a missing file", async () => {
+  it("cause an error if the context name is unknown or empty, or if --config names a missing file", async () => {
     for (const context of ["none", "", "constructor"])
       await assert.rejects(resolve({ context }), /there is no context named/);
     await assert.rejects(resolve({ config: join(folder, "none") }), /does not exist/);
   });
 
-  it("are rejected if the file is accessible to other users or invalid", async () => {
+  it("are rejected if their config file is invalid or accessible to other users", async () => {
     for (const [content, problem] of [
       [contexts.replace("readOnly", "readonly"), /prod\.readonly is unknown/],
       [contexts.replace("readOnly: true", "readOnly: yes"), /prod\.readOnly must be true or false/],
@@ -140,7 +140,7 @@ describe("Contexts", () => {
     assert.deepEqual([fs.readFileSync(path, "utf8"), fs.readdirSync(folder)], [contexts, ["config.yaml"]]);
   });
 
-  it("keep the change of another process that holds the lock", async () => {
+  it("are updated without losing a concurrent change by another process that holds the config file's lock", async () => {
     fs.writeFileSync(`${path}.lock`, contexts.replace("dev:1", "new:1"), { mode: 0o600 });
     const updated = updateConfig(path, (document) => document.set("current", "dev"));
     fs.renameSync(`${path}.lock`, path);
@@ -149,13 +149,13 @@ describe("Contexts", () => {
     assert.deepEqual([current, all.get("dev")?.endpoints], ["dev", ["new:1"]]);
   });
 
-  it("report a password command that fails, prints nothing or prints without end", async () => {
+  it("report an error if their password command fails, prints nothing or never stops printing", async () => {
     await assert.rejects(runPasswordCommand("echo secret; exit 3"), /command exited with code 3$/);
     await assert.rejects(runPasswordCommand("true"), /printed no password/);
     await assert.rejects(runPasswordCommand("exec yes 2>/dev/null"), /printed more than/);
   });
 
-  it("of the developer are hidden from the tests", () => {
+  it("in the developer's own config file are not visible to the tests", () => {
     const hidden = configPathOf(undefined, { ...process.env, XDG_CONFIG_HOME: folder })!;
     assert.ok(!hidden.startsWith(folder) && !fs.existsSync(hidden));
     assert.equal(configPathOf(undefined, { HOME: "/h" }), "/h/.config/metastore/config.yaml");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { groupCommands } from "../../../../src/cli/dispatch/command-groups.ts";
 import { commands } from "../../../../src/program.ts";
 
-describe("The groups of the top-level help", () => {
+describe("The command groups in the CLI's top-level help", () => {
   const names = [...new Set(Object.keys(commands).map((name) => name.split(" ")[0]!))];
 
   it("contain every command exactly once", () => {
@@ -15,7 +15,7 @@ describe("The groups of the top-level help", () => {
     assert.deepEqual(groups.flatMap(([, members]) => members).sort(), names.sort());
   });
 
-  it("list a command that has no group under OTHER", () => {
+  it("put a command that belongs to no group under the heading OTHER", () => {
     assert.deepEqual(groupCommands(["novel", "get"]), [
       ["READ AND WRITE KEYS", ["get"]],
       ["OTHER", ["novel"]],

@@ -14,7 +14,7 @@ const pem = (name: string): string =>
 const cert = pem("localhost.cert");
 const key = pem("localhost.key");
 
-describe("readCaFile and readPair", () => {
+describe("The functions that read TLS certificate and key files", () => {
   const folder = mkdtempSync(join(tmpdir(), "metastore-pem-"));
   after(() => rmSync(folder, { recursive: true }));
 
@@ -39,7 +39,7 @@ describe("readCaFile and readPair", () => {
     );
   });
 
-  it("name the proxy's flags for the files of its listener", async () => {
+  it("name the gRPC proxy's own flag, such as --cert-file, in the error for an invalid file", async () => {
     const valid = {
       "cert-file": cert,
       "key-file": key,
@@ -51,7 +51,7 @@ describe("readCaFile and readPair", () => {
     await assert.rejects(tlsOf({ ...valid, "trusted-ca-file": key }), /: --trusted-ca-file: /);
   });
 
-  it("name the discovery flags for the files of the discovery service", async () => {
+  it("name the discovery flag, such as --discovery-cacert, in the error for an invalid file", async () => {
     // The files are read before any other argument is used.
     const discover = (tls: object): Promise<unknown> =>
       Reflect.apply(findMembers, undefined, [{ token: "t", endpoints: ["127.0.0.1:1"], tls }, {}]);

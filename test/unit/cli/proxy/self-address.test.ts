@@ -7,7 +7,7 @@ import { parseEndpoint } from "../../../../src/client/transport/endpoint.ts";
 const owns = (listen: string, endpoint: string) =>
   isSelfEndpoint(parseEndpoint(endpoint), parseListenAddress(listen));
 
-describe("isSelfEndpoint", () => {
+describe("The check whether a proxy's endpoint is the proxy itself", () => {
   it("recognises the listen address in different spellings (CVE-2020-15114)", async () => {
     const local = Object.values(networkInterfaces())
       .flat()

@@ -95,7 +95,7 @@ const representable = {
 };
 const manyPairs: Pairs = Array.from({ length: 300 }, (_, index) => [`p/K${index}`, 'a "\\\n'.repeat(100)]);
 
-describe("export and import formats", function () {
+describe("The file formats of the CLI's export and import commands", function () {
   this.timeout(60_000);
   let folder: string;
   beforeEach(() => {
@@ -111,7 +111,7 @@ describe("export and import formats", function () {
       await roundTrip(manyPairs);
     });
 
-    it(`${format} output is rejected if the export failed`, async () => {
+    it(`the ${format} output of a failed export cannot be imported`, async () => {
       for (const pairs of [[], manyPairs]) {
         await assert.rejects(
           imported((await exported(format, pairs, new Error("lost"))).join("")),
@@ -120,7 +120,7 @@ describe("export and import formats", function () {
       }
     });
 
-    it(`${format} output that is cut off at any byte is rejected or has no keys`, async () => {
+    it(`importing ${format} output that is truncated at any byte fails or yields no keys`, async () => {
       const pairs: Pairs = ["A", "B", "C"].map((name) => [
         `p/${name}`,
         name === "B" ? "x\n# End of export\n" : "value",
@@ -131,7 +131,7 @@ describe("export and import formats", function () {
     });
   }
 
-  it("fails on a key or value that the format cannot represent", async () => {
+  it("export fails on a key or value that the format cannot represent", async () => {
     await assert.rejects(exported("json", [["\xff", ""]]), /key "\\xff": the key is not valid UTF-8/);
     await assert.rejects(exported("yaml", [["\xff", ""]]), /not valid UTF-8/);
     await assert.rejects(exported("env", [["p/a/b", ""]]), /not a valid name/);
@@ -139,13 +139,13 @@ describe("export and import formats", function () {
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([[`p/${"a".repeat(300)}`, ""]])), /too long/);
   });
 
-  it("writes env values that a shell reads without expanding them", async () => {
+  it("the env format quotes values so that a shell reads them without expanding them", async () => {
     const value = 'it\'s $(echo x) `y` \\ "z"\n';
     const script = `${(await exported("env", [["p/A", value]])).join("")}printf %s "$A"`;
     assert.equal(execFileSync("sh", ["-c", script], { encoding: "utf8" }), value);
   });
 
-  it("reads hand-written env and YAML files as written", async () => {
+  it("import reads hand-written env and YAML files as written", async () => {
     const env = '\ufeff# note\nexport A=a b # note\r\nB="x\\n\\"$y" # note\nC=\n';
     assert.deepEqual(await imported(env), [
       ["p/A", "a b"],
@@ -180,10 +180,10 @@ describe("export and import formats", function () {
     ["an unclosed quote in env", "A=1\nB='x\nC=2\n", /line 2: .*closing quote/],
   ];
   for (const [name, input, message] of invalid) {
-    it(`names the line of ${name}`, () => assert.rejects(imported(input), message));
+    it(`report the line number when importing ${name}`, () => assert.rejects(imported(input), message));
   }
 
-  it("leaves an existing file unchanged if the export fails", async () => {
+  it("a failed export leaves an existing file unchanged", async () => {
     const path = join(folder, "out");
     writeFileSync(path, "before");
     await assert.rejects(
@@ -194,7 +194,7 @@ describe("export and import formats", function () {
     assert.deepEqual(await imported(readFileSync(path)), sorted(manyPairs));
   });
 
-  it("a directory preserves any keys, and nothing is written outside it", async () => {
+  it("the directory format preserves arbitrary keys, and writes nothing outside the directory", async () => {
     const dir = join(folder, "out");
     const roundTrip = async (pairs: Pairs): Promise<void> => {
       rmSync(dir, { recursive: true, force: true });
@@ -206,26 +206,26 @@ describe("export and import formats", function () {
     await fc.assert(fc.asyncProperty(pairsOf(prefixed(anyBytes), anyBytes), roundTrip));
   });
 
-  it("neither reads nor writes through a symbolic link", async () => {
+  it("the directory format neither reads nor writes through a symbolic link", async () => {
     symlinkSync(tmpdir(), join(folder, "link"));
     await assert.rejects(imported({ dir: folder }), /link: symbolic links/);
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/link/x", ""]])), /not empty/);
   });
 
-  it("rejects a prefix for a directory that does not end with a slash", async () => {
+  it("the directory format rejects a key prefix that does not end with a slash", async () => {
     const sink = { prefix: Buffer.from("p"), isPartial: false, add: () => undefined };
     await assert.rejects(readDirectory(folder, sink), { hint: "use --prefix p/" });
     await assert.rejects(writeDirectory(folder, sink.prefix, kvsOf([])), { hint: "use --prefix p/" });
   });
 
-  it("skips .git in a directory, and preserves a key with that name", async () => {
+  it("the directory format ignores a .git directory on import, but preserves a key with that name", async () => {
     await writeDirectory(folder, prefix, kvsOf([["p/.git/config", "key"]]));
     mkdirSync(join(folder, ".git"));
     writeFileSync(join(folder, ".git/HEAD"), "ref");
     assert.deepEqual(await imported({ dir: folder }), [["p/.git/config", "key"]]);
   });
 
-  it("rejects a directory whose export failed", async () => {
+  it("the directory written by a failed export cannot be imported", async () => {
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([["p/a", ""]], new Error("lost"))));
     await assert.rejects(imported({ dir: folder }), /did not finish/);
   });

@@ -14,8 +14,8 @@ const onWindows = (parent: string, ...files: string[]): string =>
     exists: (path) => files.some((file) => path === `${parent}\\${file}`),
   });
 
-describe("installCommand", () => {
-  it("names the project of a local installation, even if its folder is called lib", () => {
+describe("The suggested npm command for installing an optional dependency", () => {
+  it("passes the project directory as --prefix for a local installation, even if that directory is called lib", () => {
     assert.equal(
       onLinux("/app/lib", "package.json", "node_modules/.bin"),
       "npm install --prefix /app/lib a@1",
@@ -26,12 +26,12 @@ describe("installCommand", () => {
     );
   });
 
-  it("names the prefix of a global installation", () => {
+  it("uses --global and npm's global prefix if MetaStore is installed globally", () => {
     assert.equal(onLinux("/usr/local/lib"), "npm install --global --prefix /usr/local a@1");
     assert.equal(onWindows("C:\\npm", "metastore.cmd"), "npm install --global --prefix C:\\npm a@1");
   });
 
-  it("does not take a global folder with a stray package.json for a project", () => {
+  it("still uses --global if npm's global directory contains a stray package.json", () => {
     assert.equal(onLinux("/usr/lib", "package.json"), "npm install --global --prefix /usr a@1");
   });
 
@@ -40,7 +40,7 @@ describe("installCommand", () => {
     assert.equal(onWindows("C:\\My npm", "metastore.cmd"), 'npm install --global --prefix "C:\\My npm" a@1');
   });
 
-  it("names no folder if another package manager has installed MetaStore", () => {
+  it("has no --prefix if MetaStore was installed by a package manager other than npm", () => {
     assert.equal(onLinux("/app/node_modules/.pnpm/metastore-kv@0.1.0"), "npm install a@1");
   });
 });

@@ -4,14 +4,14 @@ import { responseYieldQueueOf } from "../../../../src/server/api/http/io/yield-q
 import { responseBudgetOf } from "../../../../src/server/api/transport/response-budget.ts";
 import { SimClock } from "../../../simulation/environment/clock.ts";
 
-describe("The state of members that share a process", () => {
-  it("has a separate response budget for each member", () => {
+describe("Running several members in one process", () => {
+  it("gives each member its own memory limit for unread responses", () => {
     const [busy, idle] = [new SystemClock(), new SystemClock()];
     responseBudgetOf(busy).add(Number.MAX_SAFE_INTEGER);
     assert.deepEqual([responseBudgetOf(busy).isFull, responseBudgetOf(idle).isFull], [true, false]);
   });
 
-  it("does not make a member wait in the queue of a paused member", async () => {
+  it("does not delay one member's responses while another member is paused", async () => {
     const [paused, running] = [new SimClock(), new SystemClock()];
     const first = await Promise.race([
       responseYieldQueueOf(paused)

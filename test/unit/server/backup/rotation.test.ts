@@ -15,7 +15,7 @@ const nameOf = (sequence: number): string =>
   `metastore-${String(sequence).padStart(6, "0")}-20260301T140000Z.snap`;
 const pathOf = (sequence: number): string => join(directory, nameOf(sequence));
 
-describe("saveAndRotate", () => {
+describe("Saving a backup and removing old ones (saveAndRotate)", () => {
   let bytes: Buffer;
   before(async () => {
     bytes = await backupOf(busyState(1, 30));
@@ -54,7 +54,7 @@ describe("saveAndRotate", () => {
     );
   });
 
-  it("never removes the backups of a lost cluster, even after a new one with the same id has overtaken it", async () => {
+  it("never removes a lost cluster's backups, even after a new cluster with the same id has reached a higher log index", async () => {
     const fs = await withTwoBackups();
     for (const commands of [0, 100, 200, 300, 400]) {
       const { protectedFiles } = await save(
@@ -70,7 +70,7 @@ describe("saveAndRotate", () => {
     assert.deepEqual(removed, [pathOf(3)]);
   });
 
-  it("removes no backup with another cluster id, or with a higher log term or index", async () => {
+  it("removes no old backup that has another cluster id, or a higher Raft term or index than the new backup", async () => {
     for (const other of [
       { ...header, clusterId: 0xc2n },
       { ...header, metadata: { ...header.metadata, term: 4 } },
@@ -137,7 +137,7 @@ describe("saveAndRotate", () => {
       assert.deepEqual(await fs.readDirectory(directory), [nameOf(1), nameOf(2)]);
   });
 
-  it("leaves the new backup or both old ones after a disk error or a power failure at any operation", async () => {
+  it("leaves either the new backup or all old backups intact after a disk error or a power failure at any point", async () => {
     const whole = await withTwoBackups();
     await save(whole);
     for (let operation = 1; operation <= whole.operations; operation++) {
@@ -194,7 +194,7 @@ describe("saveAndRotate", () => {
     }
   });
 
-  it("keeps a backup if two hosts save concurrently because the lock does not exclude them", async () => {
+  it("keeps both new backups if two hosts save concurrently and file locking does not work between them", async () => {
     const fs = await withTwoBackups();
     fs.lock = async () => ({ isHeld: async () => true, release: async () => {} });
     const results = await Promise.all([save(fs), save(fs, { now: new Date(0) })]);

@@ -170,7 +170,7 @@ describe("loadConfig", () => {
     assert.deepEqual([config.hostWhitelist, config.corsOrigins], [[], []]);
   });
 
-  it("rejects an empty list of allowed certificate names as a flag, but ignores an empty variable", () => {
+  it("rejects an empty list of allowed certificate names in a flag, but ignores an empty environment variable", () => {
     const secure = {
       ...{ "listen-client-urls": "https://localhost:1", "listen-peer-urls": "https://localhost:2" },
       ...{ "cert-file": "c", "key-file": "k", "trusted-ca-file": "ca" },
@@ -225,7 +225,7 @@ describe("loadConfig", () => {
     assert.equal(load({ flags: { metrics: "some" } }).isMetricsExtensive, false);
   });
 
-  it("gives zero, other bases and other spellings the meaning that they have in etcd", () => {
+  it("interprets numeric flags as etcd does, including the value 0 and octal, hexadecimal and binary notation", () => {
     const of = (name: string, value: string) => load({ flags: { [name]: value } });
     assert.deepEqual(
       ["0", "010", "0x10", "0b11", "1_000"].map((text) => of("snapshot-count", text).snapshotCount),
@@ -252,7 +252,7 @@ describe("loadConfig", () => {
     );
   });
 
-  it("replaces a value that etcd accepts and MetaStore cannot use, with one warning", () => {
+  it("warns and substitutes a usable value if a flag has a value that etcd accepts but MetaStore cannot use", () => {
     const cases: [string, string, (config: ReturnType<typeof load>) => unknown, number][] = [
       ["watch-progress-notify-interval", "10ms", (config) => config.watchProgressIntervalMs, 100],
       ["grpc-keepalive-interval", "1ms", (config) => config.keepalive.intervalMs, 1_000],

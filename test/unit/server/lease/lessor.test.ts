@@ -343,7 +343,7 @@ describe("The periodic Raft log entry that records the deadlines of idle leases"
     assert.equal(next.nextWakeMs(), 10_000);
   });
 
-  it("keeps forcing a listed lease's renewals through the Raft log even after an older renewal of that lease is applied", () => {
+  it("keeps a listed lease's renewals going through the Raft log, even if an earlier renewal is applied before the entry", () => {
     const lessor = createFloating();
     const tick = lessor.nextTick(5_000)!;
     lessor.float([1n]);

@@ -67,7 +67,7 @@ describe("A member whose member list is out of date", () => {
     );
   });
 
-  it("shuts down if it has never stored a key and believes it is the only voter, but a member with a later state contacts it", async () => {
+  it("shuts down if it has never stored a key and believes it is the only voter, but a member that was added later contacts it", async () => {
     let markerWrites = 0;
     const rolledBack = await fixture.member(1n, { markSuperseded: async () => void markerWrites++ });
     const added = await fixture.member(2n);

@@ -24,8 +24,8 @@ class Fixture {
   }
 }
 
-describe("The table of commit times", () => {
-  it("gives each revision the time that was recorded last before it", () => {
+describe("The table that maps revisions to their commit times", () => {
+  it("gives each revision the last timestamp that was recorded before the revision was written", () => {
     const fixture = new Fixture();
     fixture.write(1_000, 0);
     fixture.write(2_000, 2);
@@ -56,7 +56,7 @@ describe("The table of commit times", () => {
     assert.equal(fixture.table.revisionAt(5_500), 2);
   });
 
-  it("recovers the true times once a time far in the future is compacted", () => {
+  it("returns correct times again once a revision with a wrong, far-future timestamp has been compacted", () => {
     const fixture = new Fixture();
     for (const timeMs of [1_000, 9e12, 3_000, 4_000]) fixture.write(timeMs);
     assert.deepEqual(fixture.timesOf(4, 5), [9e12, 9e12]);

@@ -6,8 +6,8 @@ import { CountHistory } from "../../../../src/server/storage/count-history.ts";
 const key = fc.constantFrom(..."abcdef") as fc.Arbitrary<ByteString>;
 const everything = { start: OPEN_END, end: OPEN_END };
 
-describe("CountHistory", () => {
-  it("returns the exact growth of a range or nothing, also after dropping part of a revision", () => {
+describe("CountHistory (a list of recent key creations and deletions)", () => {
+  it("returns the exact change in a range's key count since a revision, or undefined if it has dropped the entries needed", () => {
     const revisions = fc.array(fc.array(key, { maxLength: 5 }), { maxLength: 30 });
     const end = fc.oneof(key, fc.constant(OPEN_END));
     fc.assert(
@@ -39,7 +39,7 @@ describe("CountHistory", () => {
     );
   });
 
-  it("returns nothing before its base revision, beyond its memory limit or beyond changesMax", () => {
+  it("returns undefined if the requested revision is older than its entries, or if too many entries would have to be scanned", () => {
     const history = new CountHistory(10, 1_000);
     assert.equal(history.growthSince(everything, 9, 1_000), undefined);
     for (let revision = 11; revision <= 100; revision++) history.add("k" as ByteString, revision, 1);

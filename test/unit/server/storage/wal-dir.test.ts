@@ -48,7 +48,7 @@ async function copy(fs: SimFs, from: string, to: string): Promise<void> {
   }
 }
 
-describe("A separate WAL directory", () => {
+describe("A separate WAL directory (--wal-dir)", () => {
   let fs: SimFs;
 
   beforeEach(() => {
@@ -84,7 +84,7 @@ describe("A separate WAL directory", () => {
     assert.equal(await run(fs, "/wal"), 1);
   });
 
-  it("is rejected if it or the data directory was copied before the last shutdown", async () => {
+  it("is rejected if it or the data directory is an outdated copy, made before the last shutdown", async () => {
     await run(fs, "/wal");
     await copy(fs, "/data", "/old-data");
     const storage = await open(fs, "/wal");
@@ -107,7 +107,7 @@ describe("A separate WAL directory", () => {
     assert.deepEqual(await fs.readDirectory("/data/member/snap"), [newer]);
   });
 
-  it("is rejected at first use if it holds a hidden file or one that resembles a lock", async () => {
+  it("is rejected as not empty at first use, even if its only file is hidden or is named like a lock file", async () => {
     for (const [i, name] of [".notes.tmp", ".bashrc", "lock.txt"].entries()) {
       await fs.createDirectory(`/wal${i}`);
       fs.place(`/wal${i}/${name}`, Buffer.from("mine"));
@@ -116,7 +116,7 @@ describe("A separate WAL directory", () => {
     }
   });
 
-  it("keeps a hidden temporary file when it is emptied", async () => {
+  it("keeps a hidden temporary file that the server did not create when the server deletes its own files", async () => {
     const storage = await open(fs, "/wal");
     fs.place("/wal/.notes.tmp", Buffer.from("mine"));
     storage.discardOnClose();
@@ -124,7 +124,7 @@ describe("A separate WAL directory", () => {
     assert.deepEqual(await fs.readDirectory("/wal"), [".notes.tmp"]);
   });
 
-  it("is not used if the path leads to the member's own log through a symbolic link", async function () {
+  it("is treated as the default WAL directory if its path leads there through a symbolic link", async function () {
     this.timeout(60_000);
     const root = mkdtempSync(join(tmpdir(), "wal-dir-"));
     try {
@@ -137,7 +137,7 @@ describe("A separate WAL directory", () => {
     }
   });
 
-  it("can be read again as the hint's section describes, after a start with an outdated copy", async () => {
+  it("can be recovered by following the deployment guide after the member was started with an outdated copy of it", async () => {
     const storage = await open(fs, "/wal");
     await copy(fs, "/wal", "/stale");
     await append(storage);
@@ -152,21 +152,21 @@ describe("A separate WAL directory", () => {
     assert.equal(await run(fs, "/wal-copy", "/data-copy"), 1);
   });
 
-  it("is locked against a copy of its data directory", async () => {
+  it("cannot be opened from a copy of the data directory while the original member is using it", async () => {
     const storage = await open(fs, "/wal");
     await copy(fs, "/data", "/copy");
     await assert.rejects(open(fs, "/wal", "/copy"), usageError(/WAL directory \/wal is in use/));
     await storage.close();
   });
 
-  it("is emptied together with a data directory that is discarded", async () => {
+  it("is emptied if the member discards its data directory", async () => {
     const storage = await open(fs, "/wal");
     storage.discardOnClose();
     await storage.close();
     assert.equal(await run(fs, "/wal"), 0);
   });
 
-  it("loses no entry if the power fails at any point of the move, the start or the shutdown", async function () {
+  it("loses no entry if the power fails while an existing log is being moved into it, or during startup or shutdown", async function () {
     this.timeout(60_000);
     for (let i = 0; i < 3; i++) await run(fs, undefined);
     const move = async (disk: SimFs): Promise<void> => (await open(disk, "/wal")).close();

@@ -54,8 +54,8 @@ export class HeaderList {
    */
   readonly isTooLarge: boolean;
   /**
-   * Cache for the result of parsing these HTTP/2 headers. The caller fills it in, so that later requests with
-   * identical headers need no parsing.
+   * The parsed request headers (method, path, metadata and so on). They are stored here on first use, so that later
+   * requests with identical headers need no parsing.
    */
   parsed: unknown = undefined;
 
@@ -89,8 +89,8 @@ export class HpackDecoder {
   #fields = noFields;
   #sizeBytes = 0;
   /**
-   * True once the header list being decoded has exceeded its size or field limit. No later field is added
-   * either, because the size and count only grow.
+   * True once the HTTP/2 headers being decoded have exceeded the limit on their total size or number. The remaining
+   * headers are then not stored.
    */
   #isTooLarge = false;
   /** Decoded length of the last HPACK string literal that was read or skipped, in bytes. */
@@ -136,8 +136,8 @@ export class HpackDecoder {
   }
 
   /**
-   * Applies the dynamic table size updates at the start of a block (RFC 7541 section 6.3). Returns true if
-   * there were none.
+   * Applies any HPACK dynamic table size updates at the start of a header block (RFC 7541 section 6.3). Returns true if
+   * the block has no such update.
    */
   #updateTableSize(source: Buffer, end: number): boolean {
     let count = 0;

@@ -57,7 +57,7 @@ export function huffmanDecodedLength(source: Buffer, start: number, end: number)
   return decodeInto(target, source, start, end);
 }
 
-/** Encodes a latin1 string. Not optimized for speed. */
+/** Encodes a latin1 string with HPACK's Huffman code. Not optimized for speed. */
 export function huffmanEncode(text: string): Buffer {
   const bytes: number[] = [];
   let byte = 0;

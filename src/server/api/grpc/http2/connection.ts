@@ -52,8 +52,8 @@ export interface ConnectionOptions {
 }
 
 /**
- * A DATA frame below this size that leaves its message incomplete counts as tiny. It costs as much to process
- * as a full frame (compare the "data dribble" attack, CVE-2019-9511).
+ * An HTTP/2 DATA frame below this size that does not complete its gRPC message counts as tiny. A connection that sends
+ * too many tiny frames in a row is closed, because they waste CPU time (compare CVE-2019-9511).
  */
 const TINY_FRAME_BYTES_MAX = 64;
 
@@ -76,9 +76,9 @@ export interface ConnectionHooks extends StreamFactory {
   requestLateFlush(connection: Connection): void;
   onClosed(connection: Connection): void;
   /**
-   * Adds `bytes` to the server's count of memory held by partially received gRPC messages. A negative value
-   * lowers the count. Returns false if the count exceeds its limit and this connection holds the largest
-   * share.
+   * Updates the server-wide count of bytes buffered for partially received gRPC messages; `bytes` may be negative. If
+   * the total exceeds its limit, the connection that buffers the most is closed. If that is the calling connection, it
+   * stays open and the result is false, so that it rejects the message.
    */
   trackPartialBytes(connection: Connection, bytes: number): boolean;
 }
@@ -191,8 +191,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * Whether so many response bytes are queued for the client that its requests should be paused. While the
-   * member's memory budget for unread responses is exhausted, the threshold drops to zero.
+   * Whether the client has left so many response bytes unread that the server should stop reading its requests. While
+   * the server is at its overall memory limit for unread responses, even a small backlog is enough.
    */
   get hasBackpressure(): boolean {
     return this.#unreadBytes > (this.#output.budget.isFull ? 0 : limits.http2QueuedBytesMax);
@@ -212,7 +212,10 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     return this.#shutdown.isGoingAway;
   }
 
-  /** Whether the frames that wait to be flushed include the end of a response. */
+  /**
+   * Whether a response was completed on this HTTP/2 connection since its last socket write. The server writes to such
+   * connections first.
+   */
   get hasResponse(): boolean {
     return this.#hasResponse;
   }
@@ -291,7 +294,7 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
     this.#shutdown.stopServing();
   }
 
-  /** Bytes buffered for partially received messages. */
+  /** Bytes that this HTTP/2 connection has buffered for gRPC request messages that have not arrived completely. */
   get partialMessageBytes(): number {
     return this.#partialMessageBytes;
   }
@@ -513,8 +516,8 @@ export class Connection implements StreamHost, FrameSink, ControlFrameHost, Shut
   }
 
   /**
-   * If the server has reached its memory limit for responses that clients have not read, registers a callback
-   * for when memory is freed. The callback lets this connection's paused streams resume.
+   * Arranges for this connection's paused streams to resume once memory is freed. Does nothing unless the server is at
+   * its memory limit for responses that clients have not read.
    */
   #awaitBudget(): void {
     if (this.#isBudgetAwaited || !this.#output.budget.isFull) return;

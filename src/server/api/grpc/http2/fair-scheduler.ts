@@ -26,8 +26,8 @@ export class FairScheduler {
   #spentMs = 0;
   #isEndScheduled = false;
   /**
-   * A counter that identifies the current event-loop iteration. It advances only after an iteration in which
-   * a connection measured its processing time or was paused.
+   * A number that identifies the current event-loop iteration, so that a connection can detect when to reset its measured
+   * processing time. Iterations in which no connection uses this scheduler are not counted.
    */
   iteration = 0;
 
@@ -104,16 +104,16 @@ export class ConnectionShare {
   }
 
   /**
-   * Resets the count of HTTP/2 frames that the connection has processed. Called when new data arrives on the
-   * socket, so that frames from earlier event-loop iterations are not counted.
+   * Restarts the count of HTTP/2 frames that determines when this connection next checks its processing time. Called
+   * whenever new data arrives on the socket.
    */
   begin(): void {
     this.#frames = 0;
   }
 
   /**
-   * Adds to the count of HTTP/2 frames that the connection has processed, to account for unusually expensive
-   * work. The connection then checks sooner whether it must yield to other connections.
+   * Counts unusually expensive work as if the connection had processed this many more HTTP/2 frames. The connection
+   * then checks sooner whether it must yield to other connections.
    */
   add(frames: number): void {
     this.#frames += frames;

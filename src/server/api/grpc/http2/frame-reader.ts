@@ -45,10 +45,7 @@ export class FrameReader {
     this.#sink = sink;
   }
 
-  /**
-   * Whether frame parsing is paused. If so, `resume` must be called before more socket data is passed to
-   * `push`.
-   */
+  /** Whether the parsing of HTTP/2 frames is paused. The parser accepts no more socket data until it is resumed. */
   get isPaused(): boolean {
     return this.#isPaused;
   }

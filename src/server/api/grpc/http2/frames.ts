@@ -65,7 +65,10 @@ export class ConnectionError extends Error {
   }
 }
 
-/** Throws a ConnectionError. */
+/**
+ * Reports an HTTP/2 connection error by throwing ConnectionError. The connection then sends GOAWAY with `code` and
+ * closes.
+ */
 export function failConnection(code: Http2ErrorCode, message: string): never {
   throw new ConnectionError(code, message);
 }

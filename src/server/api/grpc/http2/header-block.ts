@@ -16,7 +16,10 @@ const FRAMES_MAX = 64;
 export interface BlockStart {
   readonly streamId: number;
   readonly isEnd: boolean;
-  /** Whether the frame's priority fields make the stream depend on itself, which is a stream error. */
+  /**
+   * Whether the priority fields of the HTTP/2 HEADERS frame name the stream as its own dependency. Such a stream is
+   * reset with PROTOCOL_ERROR.
+   */
   readonly isSelfDependent: boolean;
 }
 

@@ -163,8 +163,8 @@ export class HeaderFrames {
   }
 
   /**
-   * Returns the HTTP/2 error code with which to reject a new stream, for example because too many streams are
-   * open. Returns undefined if the stream may have its header fields validated.
+   * Checks whether a new HTTP/2 stream must be rejected, for example because too many streams are open or its headers
+   * are too large. Returns the HTTP/2 error code for the rejection, or undefined if there is no such reason.
    */
   #rejectionCode(block: BlockStart, isTooLarge: boolean): Http2ErrorCode | undefined {
     if (this.#shutdown.isGoingAway) return http2Error.refusedStream;

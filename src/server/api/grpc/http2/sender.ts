@@ -41,8 +41,8 @@ interface Piece {
   readonly bytes: Buffer;
   position: number;
   /**
-   * The length of the whole gRPC message or non-gRPC body chunk, if this queued buffer is the last part of
-   * one. Otherwise undefined.
+   * A response message can be queued as several buffers. The last of them carries the message's length here, so that
+   * the stream can be notified when the whole message has been sent. Undefined for the other buffers.
    */
   readonly messageBytes: number | undefined;
 }
@@ -375,8 +375,8 @@ export class Sender {
   }
 
   /**
-   * Writes one DATA frame from the stream's queue, and ends the stream if the queue is now empty and an end
-   * is pending.
+   * Writes one HTTP/2 DATA frame with the stream's queued response data. If that was the last data of a finished
+   * response, also ends the stream.
    */
   #writePieces(state: SendState): void {
     const pieces = state.pieces as Piece[];
@@ -474,12 +474,11 @@ export class Sender {
   }
 
   /**
-   * Writes an HTTP/2 frame header into the write buffer and returns the offset at which the payload starts.
+   * Writes an HTTP/2 frame header into the write buffer and returns the offset at which the payload starts. Space for
+   * the whole payload is reserved only for control frames, such as PING.
    *
-   * It also reserves buffer space for the payload of a control frame. Data and header frames get space only
-   * for a 5-byte gRPC message prefix and for `copied` bytes.
-   * @param copied - Number of payload bytes to be copied into the buffer. Ignored if the payload is too large
-   *   to copy.
+   * @param copied - Size of the response data that the caller will copy into the buffer after the header. Space is
+   *   reserved for it unless it is large enough to be sent without copying.
    */
   #beginFrame(payloadBytes: number, type: number, flags: number, streamId: number, copied = 0): number {
     const reservedBytes =

@@ -121,7 +121,7 @@ export class Shutdown {
     this.#linger();
   }
 
-  /** Closes all streams and ignores further frames. The socket is left as it is. */
+  /** Closes all streams of the HTTP/2 connection and ignores further frames. Does not close the socket. */
   stopServing(): void {
     if (this.isClosed) return;
     this.isClosed = true;

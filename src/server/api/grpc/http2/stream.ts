@@ -15,7 +15,10 @@ export interface StreamHost {
   /** Common name of the client's verified TLS certificate, if any. */
   readonly commonName: string | undefined;
   readonly isTls: boolean;
-  /** Records that the client on this connection has authenticated. See `CallContext.markAuthenticated`. */
+  /**
+   * Records that the client on this connection has presented valid credentials. When the server reaches its limit on
+   * open streams, it normally closes anonymous connections first.
+   */
   markAuthenticated(): void;
   /**
    * Reports that `bytes` of DATA have been processed, so that the client gets flow-control credit for them.
@@ -25,16 +28,22 @@ export interface StreamHost {
   abort(stream: Http2Stream, code: Http2ErrorCode): void;
   /** Tells the connection that the stream has written the last frame of its response (END_STREAM). */
   sendEnded(stream: Http2Stream): void;
-  /** Number of unary calls whose stream has closed while their handler is still running. */
+  /**
+   * Number of unary calls on this connection that were cancelled or timed out, but whose handler is still running. They
+   * still count toward the connection's limit on concurrent streams.
+   */
   abandonedCalls: number;
-  /** Number of open requests that are not gRPC. */
+  /** Number of plain HTTP (non-gRPC) requests in progress on this HTTP/2 connection. */
   plainRequests: number;
   /**
-   * Whether calls should stop reading requests because the client has too many unread response bytes. See
-   * `waitUntilWritable`.
+   * Whether the gRPC calls on this connection should stop reading requests, because the client has left too many
+   * response bytes unread.
    */
   readonly hasBackpressure: boolean;
-  /** Calls the stream's `onWritable` when the backpressure has ended, unless the stream closes first. */
+  /**
+   * Registers a stream that was paused because the client has too many unread responses. The stream's `onWritable` is
+   * called once the client has read enough of them, unless the stream closes first.
+   */
   waitUntilWritable(stream: Http2Stream): void;
   /**
    * Adds `bytes` to the count of memory held by partly received gRPC messages. A negative number subtracts.
@@ -95,10 +104,10 @@ export abstract class Http2Stream extends SendState {
   /** Called once the HTTP/2 stream has been opened. From then on, it may send its response. */
   abstract onOpen(): void;
   /**
-   * Receives the payload of an HTTP/2 DATA frame: the bytes of `source` from `start` to `end`. The stream may
-   * keep them without copying.
+   * Receives the data of an HTTP/2 DATA frame: the bytes of `source` from `start` to `end`. The stream may keep them
+   * without copying.
    *
-   * `frameBytes` is the frame's size including padding. After processing the payload, the stream must pass
+   * `frameBytes` is the size of the frame's payload including padding. After processing the data, the stream must pass
    * that size to `host.consumed`, so that the client gets flow-control credit.
    */
   abstract onData(source: Buffer, start: number, end: number, frameBytes: number): void;

@@ -37,8 +37,7 @@ export class WriteBuffer {
 
   readonly #socket: Duplex;
   /**
-   * Offset in the current write buffer at which the newest frames begin. The bytes before it have already
-   * been written to the socket or queued for writing.
+   * Offset in the current write buffer of the first byte that has not yet been handed over for writing to the socket.
    */
   #start = 0;
   #parts: Buffer[] | undefined;
@@ -59,8 +58,8 @@ export class WriteBuffer {
   }
 
   /**
-   * Frees capacity for `bytes` contiguous bytes (at most 16 KiB) in the current write buffer, and returns the
-   * offset at which to write them.
+   * Ensures that the write buffer has space for `bytes` contiguous bytes (at most 16 KiB), switching to a new buffer if
+   * necessary. Returns the offset at which to write them.
    */
   reserve(bytes: number): number {
     if (this.chunk.length - this.offset < bytes) this.#nextChunk();
@@ -135,9 +134,9 @@ export class WriteBuffer {
   }
 
   /**
-   * Measures the socket's write queue and charges its size to the member's memory budget for unread
-   * responses. A queue below the socket's high-water mark counts as empty. Must also be called when the
-   * socket drains or closes.
+   * Measures how many bytes wait in the socket's write queue, and counts them toward the server's memory limit for
+   * responses that clients have not read. A queue below the socket's high-water mark counts as empty. Call this also
+   * when the socket drains or closes.
    */
   countHeld(): void {
     const { writableLength, writableHighWaterMark, closed } = this.#socket;

@@ -21,8 +21,8 @@ export function isCrossOrigin({ headers, socket }: IncomingMessage): boolean {
 }
 
 /**
- * Returns the common name of the client certificate. A request over HTTP/2 arrives on an in-memory stream
- * that carries the name from its connection.
+ * Returns the common name of the client certificate of an HTTP request, whether the request arrived over
+ * HTTP/1.1 or HTTP/2.
  */
 export function commonNameOf({ socket }: IncomingMessage): string | undefined {
   return verifiedCommonName(socket) ?? (socket as { commonName?: string }).commonName;

@@ -30,7 +30,10 @@ export interface GatewayCallOptions {
   /** Path of the gRPC method, such as "/etcdserverpb.KV/Range". */
   readonly path: string;
   readonly timeoutMs: number | undefined;
-  /** The common name of the client certificate, if it may identify the user. */
+  /**
+   * The common name of the client certificate. Undefined if there is none, or if the JSON gateway must not
+   * use it as the user name.
+   */
   readonly commonName: string | undefined;
   readonly observer: TransportObserver;
   readonly clock: Clock;
@@ -43,7 +46,10 @@ export class GatewayCall implements CallContext {
   readonly peer: string;
   readonly commonName: string | undefined;
   isCancelled = false;
-  /** Sends the error when the client's deadline (`grpc-timeout`) passes. A streaming call replaces it. */
+  /**
+   * Called when the client's deadline (`grpc-timeout`) passes, to send the "deadline exceeded" error.
+   * Streaming calls set their own callback.
+   */
   onTimeout: () => void;
   #isFinished = false;
   readonly #path: string;
@@ -53,7 +59,7 @@ export class GatewayCall implements CallContext {
   readonly #startMs: number;
   readonly #listeners: (() => void)[] = [];
 
-  /** Creates the call context of an HTTP request, and counts the call as started. */
+  /** Creates the gRPC call context for a JSON gateway request, and records the start of the call in the metrics. */
   constructor(req: IncomingMessage, res: ServerResponse, options: GatewayCallOptions) {
     const { path, timeoutMs, observer, clock } = options;
     this.metadata = metadataOf(req);
@@ -118,18 +124,21 @@ export class GatewayCall implements CallContext {
     markAuthenticated(this.#socket);
   }
 
-  /** Counts a request message in its protobuf size, and returns it. */
+  /** Records a received request message and its protobuf size in the gRPC metrics. Returns the message unchanged. */
   countReceived(message: Buffer): Buffer {
     this.#observer.received(this.#path, message.length);
     return message;
   }
 
-  /** Counts a response message in its protobuf size. */
+  /** Records a sent response message and its protobuf size in the gRPC metrics. */
   countSent(message: Buffer): void {
     this.#observer.sent(this.#path, message.length);
   }
 
-  /** Counts the call as handled with `code`. Only the first outcome counts. */
+  /**
+   * Records the call's status code and duration in the gRPC metrics. Does nothing if they have already been
+   * recorded.
+   */
   finish(code: GrpcCode): void {
     if (this.#isFinished) return;
     this.#isFinished = true;

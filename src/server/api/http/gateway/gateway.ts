@@ -38,11 +38,14 @@ export interface GatewayOptions {
   /** Returns whether the server currently identifies gRPC users by their client certificates. */
   isCertificateUser(): boolean;
   /**
-   * Whether the gateway identifies users that way too (--gateway-cert-auth). It is off by default, because a
-   * certificate may belong to a proxy that serves many users.
+   * Whether the JSON gateway may identify a user by the client certificate (--gateway-cert-auth). It is off
+   * by default, because a certificate may belong to a proxy that serves many users.
    */
   readonly acceptsCertificateUser: boolean;
-  /** The observer of the gRPC server, so that both count in the same metrics. */
+  /**
+   * Records gateway calls in the metrics. It is shared with the gRPC server, so that both kinds of call
+   * appear in the same metrics.
+   */
   readonly observer: TransportObserver;
   readonly clock: Clock;
   readonly log: Logger;

@@ -27,11 +27,9 @@ export class JsonSplitter {
    * The bytes of a JSON object that began in an earlier chunk of the request body and is still incomplete.
    */
   #partial: PartialBody | undefined;
-  /**
-   * The chunk of the request body that is being scanned for JSON objects. `#at` is the offset of the next
-   * byte to scan, and `#from` is the offset at which the current object starts.
-   */
+  /** The chunk of the request body that is being scanned for JSON objects. */
   #chunk: Buffer = NOTHING;
+  // Offsets in the chunk: of the next byte to scan, and of the start of the current object.
   #at = 0;
   #from = 0;
   #depth = 0;

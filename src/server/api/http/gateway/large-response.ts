@@ -7,8 +7,8 @@ import { jsonBatches } from "../io/chunked-json.ts";
 import { markResultKnown } from "../io/in-flight-responses.ts";
 
 /**
- * Interval between checks of how fast a client reads. It is short because only a few large responses fit in
- * memory, so a queued request waits one interval for every few stalled clients ahead of it.
+ * Interval between checks of how fast a client reads a large JSON response. It is short because a stalled
+ * client holds memory that other requests may be waiting for.
  */
 const CHECK_INTERVAL_MS = 2_000;
 /**
@@ -57,12 +57,9 @@ export async function sendLargeResponse(res: ServerResponse, response: LargeResp
 }
 
 /**
- * Writes one batch at a time, and disconnects a slow client if another response has had to wait for memory
- * since the last check.
- *
- * A client is slow if it reads less than `READ_FRACTION_MIN` of the message's size between two checks, and the
- * writer spent most of that time waiting for the client. The second condition protects the clients of a busy
- * server.
+ * Writes a large HTTP response in batches, and disconnects a client that reads too slowly while other
+ * responses are waiting for memory. A client counts as slow only if the server spends most of its time
+ * waiting for that client, so a busy server does not blame its clients.
  */
 class PacedWriter {
   readonly #res: ServerResponse;

@@ -51,7 +51,7 @@ export interface NdjsonWriterOptions {
   readonly type: string;
   /** Called when all queued messages have been written to the connection. */
   readonly onDrain: () => void;
-  /** Called if a queued message cannot be converted or written. */
+  /** Called if a queued response message cannot be converted to JSON or written to the connection. */
   readonly onError: (error: Error) => void;
   /** Called just before the connection is closed because the client is not reading. */
   readonly onStalled: () => void;

@@ -11,7 +11,7 @@ import { requestBodyBudgetOf } from "../io/body-budget.ts";
 const NORMAL_CLOSURE = 1000;
 /** Size of the smallest header of a frame from a client, in bytes. */
 const FRAME_HEADER_BYTES = 6;
-/** Estimated memory of a chunk from the socket in addition to its data, in bytes. */
+/** Estimated memory overhead of each chunk that is read from a WebSocket's connection, in bytes. */
 const CHUNK_OVERHEAD_BYTES = 256;
 /** Maximum number of frames in one message. Each frame takes memory, however small it is. */
 const FRAGMENTS_MAX = 1_024;
@@ -56,7 +56,7 @@ class WebSocketBody extends Duplex {
   /** Number of chunks read from the WebSocket's connection since the last complete message, ping or pong. */
   #chunkCount = 0;
   #lastChunkBytes = 0;
-  /** Size of the complete messages that the reader has not finished with, in bytes. */
+  /** Total size of the WebSocket messages that have been received completely but not yet processed, in bytes. */
   #unprocessedBytes = 0;
   #release: (() => void) | undefined;
 

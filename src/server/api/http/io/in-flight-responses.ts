@@ -15,8 +15,8 @@ import { responseBodyBudgetOf } from "./body-budget.ts";
 const knownResults = new WeakSet<ServerResponse>();
 
 /**
- * Records that only the sending of this response remains. Shutdown then treats the response as finished,
- * because it may acknowledge a write.
+ * Marks an HTTP response whose result is known and only has to be sent. A graceful shutdown gives such a
+ * response extra time, because it may acknowledge a write.
  */
 export function markResultKnown(res: ServerResponse): void {
   knownResults.add(res);

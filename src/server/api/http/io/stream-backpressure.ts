@@ -31,8 +31,8 @@ export class StreamBackpressure {
   #bytes = 0;
   #messages = 0;
   /**
-   * Peak number of unread response bytes since the last periodic check of the client's reading speed. The
-   * client counts as stalled if it reads less than a tenth of this amount by the next check.
+   * Size of the unsent response data, in bytes, against which the client's reading speed is measured. The
+   * client counts as stalled if it reads less than a tenth of this amount between two periodic checks.
    */
   #baselineBytes = 0;
   /**

@@ -12,12 +12,12 @@ import type { Socket } from "node:net";
 const handshakes = new WeakSet<IncomingMessage>();
 
 /**
- * A request that Node treats as a protocol upgrade only if it asks for a WebSocket on a path of the gateway, or
- * if its method is CONNECT.
+ * An HTTP request class that makes Node honour the Upgrade header only for WebSocket handshakes on JSON
+ * gateway paths. CONNECT requests keep Node's default handling.
  *
- * Once a server listens for "upgrade", Node stops parsing every request that has an Upgrade header. That would
- * lose the body of a POST from a client that merely offers HTTP/2, as Java's does. Node 20 has no option to
- * decide per request, but its parser sets and then reads the `upgrade` property.
+ * Otherwise Node would stop parsing every request that has an Upgrade header, and lose the body of a POST
+ * from a client that merely offers HTTP/2. Node 20 has no option for this, so the class overrides the
+ * `upgrade` property that Node's parser reads.
  */
 export class SelectiveUpgradeRequest extends IncomingMessage {
   declare isUpgradeOffered: boolean | null;
@@ -35,9 +35,8 @@ export class SelectiveUpgradeRequest extends IncomingMessage {
 }
 
 /**
- * Creates the response object for a WebSocket handshake. Ending the response rejects the handshake and closes
- * the connection. If the handshake is accepted, the response stays open and emits "close" with the connection,
- * so the request limit and shutdown treat the WebSocket like any other stream.
+ * Creates an HTTP response object for a WebSocket handshake, so that the handshake can be routed like any
+ * other request. Ending the response rejects the handshake and closes the connection.
  *
  * @param head - The bytes that followed the handshake on the connection.
  */

@@ -7,7 +7,10 @@ import { decodePercent } from "../io/request-target.ts";
 const optionsHelp =
   'GET accepts prefix, keysOnly, limit, after, revision and serializable; POST accepts learner; PUT and DELETE accept no options. If "?" or "&" is part of the key, encode it as %3F or %26';
 
-/** Throws a 400 error if an option is not in `known`, so that a misspelled option is not silently ignored. */
+/**
+ * Throws a 400 error if a query parameter is not in `known`, so that a misspelled parameter is not silently
+ * ignored.
+ */
 export function assertKnownOptions(
   options: ReadonlyMap<string, string>,
   known: readonly string[],
@@ -20,7 +23,7 @@ export function assertKnownOptions(
   }
 }
 
-/** Returns the value of a boolean option. "?name", "?name=true" and "?name=1" all mean true. */
+/** Returns the value of a boolean query parameter. "?name", "?name=true" and "?name=1" all mean true. */
 export function booleanOption(options: ReadonlyMap<string, string>, name: string): boolean {
   const value = options.get(name);
   if (value === undefined || value === "false" || value === "0") return false;
@@ -32,8 +35,8 @@ export function booleanOption(options: ReadonlyMap<string, string>, name: string
 }
 
 /**
- * Returns the value of an integer option that must be at least `min`, or `defaultValue` if the option is
- * absent.
+ * Returns the value of an integer query parameter, or `defaultValue` if it is absent. Throws a 400 error
+ * unless the value is an integer of at least `min`.
  */
 export function integerOption(
   options: ReadonlyMap<string, string>,
@@ -53,7 +56,7 @@ export function integerOption(
   return number;
 }
 
-/** Returns the percent-decoded value of an option that holds a key, or undefined if the option is absent. */
+/** Returns the percent-decoded value of a query parameter that holds a key, or undefined if the parameter is absent. */
 export function keyOption(options: ReadonlyMap<string, string>, name: string): ByteString | undefined {
   const value = options.get(name);
   if (value === undefined) return undefined;

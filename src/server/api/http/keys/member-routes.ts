@@ -148,8 +148,9 @@ function assertAllowedOrigin({ headers: { origin } }: Request, corsOrigins: read
 }
 
 /**
- * Returns the 404 error for a DELETE that names no known member. The error lists the ids of members that have
- * never started, because their names (`--id`) are unknown until they start.
+ * Returns the 404 error for an HTTP request `DELETE /N` if no member has the number N. The error lists the
+ * ids of members that were added but never started, because the cluster learns a member's number only when it
+ * starts.
  */
 function notStarted(text: string, unstarted: readonly Member[]): HttpError {
   const ids = unstarted.map(({ id, peerUrls }) => `${hex(id)} (${peerUrls.join(",")})`);

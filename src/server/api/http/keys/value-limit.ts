@@ -12,7 +12,10 @@ export function valueBytesMax(requestBytesMax: number, key: ByteString, conditio
   return requestBytesMax - limits.httpWriteOverheadBytes - key.length * (1 + conditions);
 }
 
-/** Allowed ratio of JSON size to protobuf size, which covers base64 and the field names. */
+/**
+ * Factor by which a JSON gateway request may exceed the size limit of a gRPC request. JSON is larger than
+ * protobuf because of base64 and field names.
+ */
 const JSON_SIZE_FACTOR = 1.5;
 
 /** Returns the maximum size of a JSON gateway request body, given the maximum size of a protobuf message. */

@@ -136,9 +136,9 @@ class Observer {
   }
 
   /**
-   * Sends an Observe client the leader that the election had at `revision`, if any, followed by each new
-   * value that this leader proclaims. Returns the revision at which the leader changes. If the history has
-   * been compacted, returns 0 or throws a "compacted" error. The caller then resumes at the current revision.
+   * Streams one leader's tenure to an Observe client: the election's leader at `revision`, if any, and each
+   * value that it proclaims. Returns the revision at which the leader changes. If the history has been
+   * compacted, returns 0 (the current revision) or throws a "compacted" error.
    */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
     const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);

@@ -56,8 +56,8 @@ export interface Acquisition extends Waiter {
   /** Response header of the transaction that put the client's key in the queue of the lock or election. */
   readonly enqueueHeader: ResponseHeader | undefined;
   /**
-   * Response header of the request which confirmed that the client now holds the lock or has won the
-   * election.
+   * The etcd response header from the moment at which the client was found to hold the lock or to have won
+   * the election.
    */
   readonly header: ResponseHeader | undefined;
 }

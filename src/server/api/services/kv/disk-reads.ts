@@ -15,14 +15,14 @@ import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
 /**
- * Number of key-value pairs that a range read may load from disk before it can check how much memory they
- * take.
+ * Number of values for which a multi-key range read reserves memory before it reads from disk. The read may
+ * load this many before it can check their actual size.
  */
 const LIST_KEYS_UNSEEN = 16;
 
 /**
- * A member's memory budgets for reads in progress. They are separate so that single-key reads do not wait
- * behind range reads.
+ * A member's two memory budgets for disk reads in progress: one for single-key reads and one for larger
+ * reads. Single-key reads thus do not wait behind range reads.
  */
 const budgetsOf = perMember(() => ({
   forKey: new ByteSemaphore(limits.loadedResponseBytesMax),
@@ -31,8 +31,8 @@ const budgetsOf = perMember(() => ({
 
 interface DiskRead<T> {
   /**
-   * Number of values that this read may load from disk before it can check their size. The read reserves
-   * enough memory for that many values of the maximum size.
+   * Number of values for which this disk read reserves memory in advance. A value's size is unknown until it
+   * is loaded, so the maximum size is assumed for each.
    */
   readonly keyCount: number;
   /** Maximum size of a value, in bytes. */
@@ -44,8 +44,8 @@ interface DiskRead<T> {
 interface DiskResponse<T> extends DiskRead<T> {
   encode(response: T): MaybePromise<Buffer>;
   /**
-   * Repeats a read whose result was too large to load alongside other reads. Such reads are queued and run
-   * one at a time, and only the storage engine's own size limit applies to them.
+   * Retries a disk read whose result was too large to hold in memory together with those of concurrent reads.
+   * Retries are queued and run one at a time.
    */
   readAlone(): Promise<Buffer>;
 }
@@ -60,8 +60,8 @@ export async function respondFromDisk<T>(clock: Clock, diskRead: DiskResponse<T>
 }
 
 /**
- * Reserves memory for a disk read, waiting until enough is available, and then performs the read. Returns
- * undefined if the data is too large to hold in memory while other reads are running.
+ * Reads from disk after reserving memory for the result, and waits if too little is available. Returns
+ * undefined if the result exceeds the size limit for concurrent reads.
  */
 export async function readFromDisk<T>(
   clock: Clock,
@@ -90,17 +90,16 @@ export async function readFromDisk<T>(
 }
 
 /**
- * Returns how many values a range request may load from disk before their total size can be checked. Memory
- * must be reserved for that many.
+ * Returns the number of values for which a range request must reserve memory before it reads from disk: 1 for
+ * a single key, and a fixed number for a range of keys.
  */
 export function unseenKeys({ rangeEnd }: RangeRequest): number {
   return rangeEnd === EMPTY ? 1 : LIST_KEYS_UNSEEN;
 }
 
 /**
- * Returns how many values a read-only transaction may load from disk before it can check their size, so that
- * memory can be reserved for them. The count covers the comparisons and both the success and failure
- * branches.
+ * Returns the number of values for which a read-only transaction must reserve memory before it reads from
+ * disk. The count covers the comparisons and both the success and failure branches.
  */
 export function unseenKeysOfTxn({ compare, success, failure }: TxnRequest): number {
   let count = compare.length;

@@ -18,9 +18,8 @@ import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
 
 /**
- * Maximum number of keys that a range request reads on its first attempt. If the result has more keys, the
- * read is repeated in a queue. No more keys than this fit in the mebibyte that a first attempt may load
- * from disk.
+ * Maximum number of keys that a Range request returns without being queued. A request with a larger result is
+ * read again in a queue, which limits how many large results are in memory.
  */
 const IMMEDIATE_KEYS_MAX = 4_096;
 
@@ -64,9 +63,8 @@ export class KvReads {
   }
 
   /**
-   * Reads a range that is too large for an immediate response. A list in key order first tries the queue for
-   * medium responses. Sorted and filtered lists do not, because they read the whole range whatever the size
-   * of their result.
+   * Serves a Range request whose result is too large to build immediately. The request waits in a queue, so
+   * that few large results are in memory at a time.
    */
   async #readQueued(request: RangeRequest, call: CallContext): Promise<Buffer> {
     const isCapped = request.limit <= 0 || request.limit > MEDIUM_KEYS_MAX;
@@ -77,6 +75,8 @@ export class KvReads {
         throw new RequestError("responseTooLarge");
       return response;
     };
+    // A list in key order first tries the queue for medium-sized responses. Sorted and filtered lists do not,
+    // because they read the whole range whatever the size of their result.
     // A failed attempt is cheap in memory, but wastes a long read on disk. There, only pages are tried.
     if (isPage(page) && (this.#node.kv.isInMemory || !isCapped)) {
       try {

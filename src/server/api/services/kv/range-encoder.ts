@@ -29,8 +29,9 @@ import {
 import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
 /**
- * Encodes the gRPC responses that can contain many keys. Large responses are normally queued and encoded one
- * at a time, so that they do not block the event loop. Range responses of medium size have a second queue.
+ * Encodes the gRPC responses that can contain many keys. Large responses are queued and encoded
+ * incrementally, so that they do not block the event loop. Range responses of up to 16 MiB and 10,000 keys
+ * have their own queue, so that they do not wait behind larger ones.
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;
@@ -71,21 +72,25 @@ export class RangeEncoder {
   }
 
   /**
-   * Queues a range read of many keys and resolves with the encoded response. The read itself waits in the
-   * queue, because hundreds of results waiting to be encoded would exhaust memory.
+   * Queues a range read of many keys and resolves with the encoded response. The store is read only when the
+   * request reaches the front of the queue, so that large results do not pile up in memory.
    */
   readAndEncode(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
     return this.#queue.enqueue(async () => partsOfRange(await read()), call);
   }
 
-  /** Like readAndEncode, but uses the queue for medium responses. `read` must throw if its result is larger. */
+  /**
+   * Queues a range read and resolves with the encoded response. It uses a separate queue for results of up to
+   * 16 MiB and 10,000 keys, so that these do not wait behind larger ones. `read` must throw if its result
+   * exceeds those limits.
+   */
   readAndEncodeMedium(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
     return this.#mediumQueue.enqueue(async () => partsOfRange(await read()), call);
   }
 
   /**
-   * Queues a large read-only transaction and resolves with the encoded response. The read itself waits in the
-   * queue, so that results do not pile up in memory before they are encoded.
+   * Queues a large read-only transaction and resolves with the encoded response. The store is read only when
+   * the request reaches the front of the queue, so that large results do not pile up in memory.
    */
   readAndEncodeTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
     return this.#queue.enqueue(async () => partsOfTxn(await read()), call);

@@ -114,8 +114,8 @@ async function sendChunks(
 }
 
 /**
- * Reads the keys for one message of a streamed range response, up to the request's key limit. Returns
- * undefined if loading that many keys from disk would use too much memory.
+ * Reads the keys for one message of a RangeStream response. Returns undefined if loading the requested number
+ * of keys from disk would use too much memory.
  */
 function readChunk(
   request: RangeRequest,

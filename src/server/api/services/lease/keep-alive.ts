@@ -30,8 +30,8 @@ export class KeepAliveCall {
   readonly #context: ServiceContext;
   readonly #pending: PendingRenewal[] = [];
   /**
-   * Number of pending lease renewals over all LeaseKeepAlive calls. A renewal of a closed call counts until
-   * it settles.
+   * Number of lease renewals in progress on all of this member's LeaseKeepAlive streams. A renewal counts
+   * until it finishes, even if its stream has closed.
    */
   readonly #total: { pendingCount: number };
   /** True once a lease renewal on this stream has passed the permission check. */
@@ -131,9 +131,9 @@ export class KeepAliveCall {
   }
 
   /**
-   * Returns whether this LeaseKeepAlive stream may read another renewal request. Pending renewals are limited
-   * per stream and across all streams. A stream may have only one until a renewal has passed the permission
-   * check. A stream with none pending may always read, so that busy streams cannot starve it.
+   * Returns whether the server may read another request from this LeaseKeepAlive stream. It always may if the
+   * stream has no renewal in progress. Otherwise the stream must have passed a permission check, and the
+   * renewals in progress must be below the per-stream and per-member limits.
    */
   #canRead(): boolean {
     if (this.#pending.length === 0) return true;

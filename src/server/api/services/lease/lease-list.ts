@@ -50,9 +50,8 @@ export class LeaseListEncoder {
 }
 
 /**
- * A generator that yields once and then returns the given buffers unchanged. When many clients request a
- * large list of leases at once, the yield spreads the copying of their responses over several event-loop
- * iterations.
+ * Wraps an already encoded response in a generator that pauses once. The pause lets the event loop run before
+ * the response's buffers are copied into one.
  */
 function* afterYield(parts: Buffer[]): ResponseParts {
   yield;

@@ -19,8 +19,8 @@ const MEMORY_BYTES = 1 << 20;
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
 /**
- * Throttles the writing of a backup to a temporary file. After each write, the writer pauses for the time
- * that it has just worked, multiplied by this factor. The pause is capped at `PAUSE_MS_MAX` milliseconds.
+ * Ratio of pause time to work time while a backup is written to a temporary file. With a ratio of 1, the
+ * writer pauses for as long as it has just worked, up to a fixed maximum.
  */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;

@@ -40,7 +40,7 @@ import { createSnapshotStream } from "./snapshot-stream.ts";
  */
 export const EMPTY_STORE_BYTES = 4_096;
 
-/** Creates the handlers of the Maintenance service. Long: it lists eight RPCs of a few lines each. */
+/** Creates the handlers of the Maintenance service. Long: the function defines a short handler for each RPC. */
 export function createMaintenanceService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations } = context;
   const currentHeader = () => headerAt(node.kv.currentRevision, node);
@@ -89,7 +89,10 @@ export function createMaintenanceService(context: ServiceContext): Record<string
       .then((read) => encodeHashKvResponse({ header: currentHeader(), ...read }));
   };
 
-  /** Only the leader can transfer leadership. A follower rejects the request instead of forwarding it. */
+  /**
+   * Handles the MoveLeader RPC, which transfers leadership. A follower rejects the request instead of
+   * forwarding it to the leader.
+   */
   const moveLeader: UnaryHandler = (bytes, call) => {
     const request = recorded(decodeMoveLeaderRequest(bytes), call);
     guard.checkPreconditions(call, false);

@@ -33,9 +33,8 @@ const COPIED_BYTES = 16 << 20;
 /** Estimated size that each key-value pair adds to a response beyond the bytes of its key and value. */
 const KEY_OVERHEAD_BYTES = 64;
 /**
- * A response of at least this many bytes counts as large. Large range, delete, transaction and watch
- * responses are delayed while memory for unread responses is exhausted. Smaller responses are cheap enough to
- * leave unread on thousands of connections.
+ * Size from which a response counts as large, in bytes. The server delays large responses while too much
+ * memory is held by responses that clients have not read yet.
  */
 export const LARGE_BYTES = 1 << 16;
 
@@ -44,13 +43,13 @@ export const LARGE_BYTES = 1 << 16;
  * have their own queue, so that they do not wait for larger ones.
  */
 export const MEDIUM_BYTES_MAX = 16 << 20;
-/** Maximum number of keys in a medium range response. */
+/**
+ * Maximum number of keys in a Range response that may use the queue for medium-sized responses. That queue
+ * keeps them from waiting behind very large ones.
+ */
 export const MEDIUM_KEYS_MAX = 10_000;
 
-/**
- * Protobuf tags of the fields that this file encodes by hand: the range in a RangeStream message, the results
- * in a TxnResponse, and each kind of result in a ResponseOp.
- */
+/** Protobuf field tags that are needed to assemble RangeStream and Txn responses from separately encoded parts. */
 const rangeResponseTag = 0x0a;
 const responsesTag = 0x1a;
 const operationTags = { range: 0x0a, deleteRange: 0x1a, txn: 0x22 } as const;
@@ -120,7 +119,10 @@ export function isLong(kvs: readonly KeyValue[]): boolean {
   return batchEnd(kvs, 0, bytesOf) < kvs.length;
 }
 
-/** Returns whether the key-value pairs are within the limits of a medium response. */
+/**
+ * Returns whether a Range result is small enough (16 MiB and 10,000 keys) for the queue that keeps
+ * medium-sized responses from waiting behind very large ones.
+ */
 export function fitsMedium(kvs: readonly KeyValue[]): boolean {
   return (
     kvs.length <= MEDIUM_KEYS_MAX && kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) <= MEDIUM_BYTES_MAX

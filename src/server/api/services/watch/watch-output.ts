@@ -1,5 +1,5 @@
 /**
- * The sending side of a Watch call. Keeps responses in order, encodes long ones incrementally and applies
+ * The sending side of a Watch call. Keeps responses in order, encodes large ones incrementally and applies
  * backpressure.
  */
 
@@ -51,8 +51,8 @@ export class LongWatchResponseQueue {
 }
 
 /**
- * Sends the responses of one Watch call in order. Responses that follow a long one are queued until it has
- * been sent.
+ * Sends the responses of one Watch call in order. A large response is encoded incrementally, and later
+ * responses wait until it has been sent.
  */
 export class WatchOutput {
   readonly #stream: ServerStream;

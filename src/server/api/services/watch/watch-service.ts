@@ -46,8 +46,8 @@ class WatchCall implements WatchSink, PermittedCall {
   readonly #permissions: WatchPermissions;
   #watchers: WatchStream | undefined;
   /**
-   * The user of this Watch stream, against whom permissions are rechecked. Undefined until a watcher has been
-   * authorized or a recheck has identified the user.
+   * The user who opened this Watch stream. It is remembered so that the user's read permissions can be
+   * checked again after an auth change. Undefined until the user has been identified.
    */
   #caller: Caller | undefined;
   /**

@@ -149,7 +149,7 @@ class RocksDatabase implements DiskDatabase {
   readonly #lock: FsLock;
   #isClosed = false;
   readonly #iterators = new Set<RocksIterator>();
-  /** The error of the first failed write. All later writes are rejected with it. */
+  /** The error of the first RocksDB write that failed. All later writes are rejected with it. */
   #failure: StorageFailure | undefined;
   /**
    * Resolves when all queued writes are done. Writes are serialized here, because the binding's threads may

@@ -199,7 +199,7 @@ export class RocksIterator implements DiskIterator {
 /** Reads key-value pairs from a RocksDB iterator in batches, one batch at a time. */
 class PairStream {
   readonly #stream: RocksStream;
-  /** Resolves when the stream has closed. Never rejects. */
+  /** Resolves when the underlying RocksDB iterator has closed. Never rejects. */
   readonly closed: Promise<void>;
   #isClosed = false;
   #failure: Error | undefined;

@@ -5,7 +5,7 @@ import { FakeApi } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 import { rangeRequest, watchCreate } from "../requests.ts";
 
-describe("observedCall", () => {
+describe("observedCall (wraps a gRPC handler to observe its calls)", () => {
   const node = new FakeNode();
   const seen: string[] = [];
   const api = new FakeApi(node, {

@@ -4,7 +4,7 @@ import { HttpFixture } from "./http-fixture.ts";
 /** The Accept header that browsers send. */
 const browser = { accept: "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8" };
 
-describe("The start page", () => {
+describe("The HTML page at /", () => {
   let fixture: HttpFixture;
   afterEach(() => fixture.stop());
 

@@ -7,7 +7,7 @@ import { referenceCodec } from "../../../codec/reference.ts";
 import { FakeApi, FakeContext } from "../fake-call.ts";
 import { FakeNode } from "../fake-node.ts";
 
-describe("The History service", () => {
+describe("The gRPC service that maps revisions to commit times (History)", () => {
   let node: FakeNode;
 
   beforeEach(() => {
@@ -41,7 +41,7 @@ describe("The History service", () => {
     });
   });
 
-  it("reads the table only after the read barrier", async () => {
+  it("waits for a linearizable read barrier (ReadIndex) before it looks up commit times", async () => {
     node.readBarrier = async () => {
       await Promise.resolve();
       node.commitTimes.record(5_000);
@@ -50,7 +50,7 @@ describe("The History service", () => {
     assert.equal(decodeCommitTimesResponse(response).earliestTimeMs, 5_000);
   });
 
-  it("fails with UNIMPLEMENTED until the cluster is fully upgraded", async () => {
+  it("fails with UNIMPLEMENTED until the cluster version is high enough to record commit times", async () => {
     node.clusterVersion = clusterVersionCommitTimes - 1;
     await assert.rejects(call(Buffer.alloc(0)), {
       grpc: grpcCode.unimplemented,

@@ -104,7 +104,7 @@ peer-transport-security:
     );
   });
 
-  it("applies keys that differ in case, and merge keys, in the same order as etcd", () => {
+  it("picks the same value as etcd if a key is repeated in another letter case or through a YAML merge key (<<)", () => {
     for (const text of [
       "name: a\nName: b",
       "Name: b\nname: a",
@@ -132,12 +132,12 @@ peer-transport-security:
       }
     });
 
-    it(`rejects a top-level key that would add to ${side}-transport-security`, () => {
+    it(`rejects a top-level TLS key, such as trusted-ca-file, that the file's ${side}-transport-security section does not set`, () => {
       const text = `${section("client-cert-auth: true")}${prefix}trusted-ca-file: other`;
       assert.throws(() => loadFile(text), usageError(/trusted-ca-file in c\.yml is outside/));
     });
 
-    it(`rejects allowed ${side} names that would admit more certificates than in etcd`, () => {
+    it(`rejects empty, space-padded or comma-containing entries in the list of allowed ${side} certificate names`, () => {
       for (const key of side === "peer" ? ["hostname", "cn"] : ["hostname"]) {
         const loadNames = (list: string) => loadFile(section(`trusted-ca-file: ca, allowed-${key}: ${list}`));
         for (const list of ['[""]', "[null]", '["", ""]', '[" a"]', '["a,b"]'])
@@ -147,7 +147,7 @@ peer-transport-security:
     });
   }
 
-  it("rejects restrictions that etcd enforces and that have no flag", () => {
+  it("rejects TLS restrictions that etcd enforces but MetaStore does not support, such as allowed-cn for clients", () => {
     for (const text of [
       "client-transport-security: {allowed-cn: [a]}",
       "ClientTLSInfo: {CRLFile: a}",

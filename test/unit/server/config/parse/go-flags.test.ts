@@ -3,7 +3,7 @@ import { readGoFlags, serveFlags } from "../../../../../src/server/config/index.
 
 const read = (...words: string[]) => readGoFlags(words, serveFlags);
 
-describe("readGoFlags", () => {
+describe("Parsing of Go-style command-line flags", () => {
   it("accepts one or two dashes, and a value after a space or an equals sign", () => {
     const flags = { name: "n1", "data-dir": "d" };
     assert.deepEqual(read("--name", "n1", "-data-dir=d"), { flags, rest: [] });
@@ -17,7 +17,7 @@ describe("readGoFlags", () => {
     });
   });
 
-  it("adds up repeated --feature-gates, and takes no value after a flag that etcd ignores", () => {
+  it("merges repeated --feature-gates flags, and does not take the argument after -v as its value", () => {
     const { flags } = read("--feature-gates=A=true", "-v", "--feature-gates", "B=true");
     assert.deepEqual(flags, { "feature-gates": "A=true,B=true", v: "true" });
   });

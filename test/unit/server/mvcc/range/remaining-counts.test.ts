@@ -14,10 +14,10 @@ function nextPage(request: RangeRequest, { kvs, more, header }: RangeResponse): 
 }
 
 for (const kind of ["memory", "disk"] as const) {
-  describe(`Paged lists and counts at a past revision (${kind} engine)`, function () {
+  describe(`Paginated and count-only Range requests at a past revision (${kind} engine)`, function () {
     this.timeout(120_000);
 
-    it("match a naive store during random writes, flushes and compactions", async () => {
+    it("match a simple reference store during random writes, flushes and compactions", async () => {
       for (let seed = 1; seed <= Number(process.env["PAGED_LIST_RUNS"] ?? 4); seed++) {
         const prng = createPrng(seed);
         // The larger size fills several buckets of the disk engine's key counts.
@@ -83,7 +83,7 @@ for (const kind of ["memory", "disk"] as const) {
       assert.equal((await driver.store.range(second)).count, 18);
     });
 
-    it("read a number of records that does not grow with the range for one page or count", async () => {
+    it("read a bounded number of records for one page or count, however large the range is", async () => {
       const { driver, flush, visitsOf } = await openMetered(kind);
       await driver.txn(putsOf(0, 5_000));
       await driver.deleteRange(deleteOf(keyOf(4_000), keyOf(4_010)));
@@ -98,7 +98,7 @@ for (const kind of ["memory", "disk"] as const) {
       }
     });
 
-    it("read each key of a paged list about once, however many keys are created meanwhile", async () => {
+    it("read each key about once across all pages, even if other keys are created between pages", async () => {
       const { driver, flush, visitsOf } = await openMetered(kind);
       await driver.txn(putsOf(0, 3_000));
       const first = rangeOf("k", { rangeEnd: "l", limit: 100 });

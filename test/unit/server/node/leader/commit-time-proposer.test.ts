@@ -9,7 +9,7 @@ import {
 const YEAR_MS = 365 * 86_400_000;
 
 for (const hasDatabase of [false, true]) {
-  describe(`Commit times in a cluster with the ${hasDatabase ? "disk" : "memory"} engine`, function () {
+  describe(`The recorded commit times of revisions in a cluster with the ${hasDatabase ? "disk" : "memory"} engine`, function () {
     this.timeout(120_000);
     let cluster: ScriptedCluster;
 
@@ -70,7 +70,7 @@ for (const hasDatabase of [false, true]) {
     });
 
     for (const skewMs of [-30 * YEAR_MS, 30 * YEAR_MS]) {
-      it(`follow the other members' clocks if the leader's jumps ${skewMs < 0 ? "back" : "ahead"}`, async () => {
+      it(`follow the other members' clocks if the leader's clock jumps ${skewMs < 0 ? "back" : "ahead"}`, async () => {
         await begin([1n, 2n, 3n]);
         const writes = [await write(cluster.leader)];
         cluster.leader.clockSkewMs = skewMs;
@@ -79,7 +79,7 @@ for (const hasDatabase of [false, true]) {
       });
     }
 
-    it("stand still while the clock of a single member is behind, also after a restart", async () => {
+    it("do not go backwards if the only member's clock is set back, even after a restart", async () => {
       await begin([1n]);
       const member = cluster.leader;
       const [first, second] = [await write(member), await write(member)];
@@ -95,7 +95,7 @@ for (const hasDatabase of [false, true]) {
       await assertOnEveryMember([first, await write(member)]);
     });
 
-    it("add one log entry to each second with writes, and none before the upgrade or while idle", async () => {
+    it("cost one extra Raft log entry per second with writes, and none while idle or at an older cluster version", async () => {
       await begin([1n], false);
       const { node } = cluster.leader;
       const entriesOf = async (work: () => Promise<unknown>): Promise<number> => {

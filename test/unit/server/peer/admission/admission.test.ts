@@ -187,7 +187,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response()), "data-lost: dataLost");
     });
 
-    it("shuts down a member that lost its data if an unknown peer with a leader says so, but only if the peer port is set to trust every sender", () => {
+    it("shuts down a member that lost its data if an unknown peer with a leader says so, but only if the peer port trusts every sender", () => {
       const { request } = fixture({ clusterFingerprint: "", fingerprintOnDisk: undefined });
       const successor = { from: UNKNOWN, hasLeaderContact: true };
       assert.equal(outcome(request(successor)), "data-lost: dataLost");
@@ -243,7 +243,7 @@ describe("Admission of peer connections", () => {
       assert.equal(forced({ hasLeaderContact: true }), "superseded: suspended");
     });
 
-    it("suspends client service after a disk loss if a peer from the old cluster has a leader or a longer log, provided that this member's id matches its --initial-* flags", () => {
+    it("suspends client service if it restarted on an empty disk and a peer from its old cluster has a leader or a longer log", () => {
       assert.equal(alone()({ fingerprint: "y" }), "fingerprint");
       assert.equal(alone()({ fingerprint: "y", lastIndex: 11 }), "superseded: suspended");
       assert.equal(alone()({ fingerprint: "y", hasLeaderContact: true }), "superseded: suspended");
@@ -263,7 +263,7 @@ describe("Admission of peer connections", () => {
       assert.equal(outcome(response(third)), "fingerprint: otherCluster");
     });
 
-    it("keeps this member running if one of the reports of another cluster is too old (foreignReportMsMax) or comes from a connected peer", () => {
+    it("keeps this member running if that is known only from an outdated report or about a peer that is currently connected", () => {
       const { response, clock, silenceMs } = fixture();
       response(second);
       clock.advance(peerLimits.foreignReportMsMax);

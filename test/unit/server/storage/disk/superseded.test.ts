@@ -22,10 +22,10 @@ async function previousOf({ engine }: StoreDriver, records: readonly VersionedRe
   return found;
 }
 
-describe("Previous values on the disk engine", function () {
+describe("Previous values (prev_kv) for watch events on the disk engine", function () {
   this.timeout(120_000);
 
-  it("match a naive store during random writes, flushes and compactions", async () => {
+  it("match a simple reference store during random writes, flushes and compactions", async () => {
     for (let seed = 1; seed <= Number(process.env["PREVIOUS_VALUE_RUNS"] ?? 10); seed++) {
       const prng = createPrng(seed);
       const { driver, flush } = await openMetered("disk", seed, 5_000);
@@ -50,7 +50,7 @@ describe("Previous values on the disk engine", function () {
     }
   });
 
-  it("take two lookups each and no iterator, however many versions the keys have", async () => {
+  it("take two database lookups each and no iterator, however many versions the keys have", async () => {
     const { driver, database, flush, visitsOf } = await openMetered("disk");
     for (let version = 1; version <= 4; version++) await driver.txn(putsOf(0, 300, `v${version}`));
     await flush();

@@ -83,7 +83,7 @@ describe("parseRequestHead", () => {
   });
 });
 
-describe("areTrailers", () => {
+describe("Validation of HTTP/2 request trailers", () => {
   it("accepts regular fields and an empty list", () => {
     assert.equal(areTrailers([]), true);
     assert.equal(areTrailers(["x", "y", "te", "Trailers"]), true);

@@ -10,7 +10,7 @@ const type = "etcdserverpb.RangeResponse";
 const kvs = Array.from({ length: 4_000 }, () => ({ value: Buffer.alloc(1_000).toString("base64") }));
 const message = fromJson(type, { kvs });
 
-describe("A large response of the JSON gateway", () => {
+describe("Sending a large response through the JSON gateway", () => {
   function start() {
     const clock = new SimClock();
     const res = Object.assign(new FakeResponse(), { writeHead() {}, end() {} });
@@ -53,7 +53,7 @@ describe("A large response of the JSON gateway", () => {
     assert.deepEqual([res.written.length, budget.bytes], [1, 0]);
   });
 
-  it("disconnects a stalled client within 2 s if another response waited for memory, even if that wait has ended", async () => {
+  it("disconnects a stalled client within 2 s if another response had to wait for memory during the stall, however briefly", async () => {
     const { res, advance, budget } = start();
     await advance();
     budget.add(limits.unreadResponseBytesMax);
@@ -64,7 +64,7 @@ describe("A large response of the JSON gateway", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("keeps a client that stalls only after a wait for memory has ended", async () => {
+  it("does not disconnect a stalled client if no other response has waited for memory since the stall began", async () => {
     const { res, advance, budget } = start();
     budget.add(limits.unreadResponseBytesMax);
     const waiting = budget.waitForCapacity();

@@ -4,7 +4,7 @@ import { fromJson } from "../../../../../../src/codec/index.ts";
 import { SystemClock } from "../../../../../../src/lib/clock.ts";
 import { jsonBatches } from "../../../../../../src/server/api/http/io/chunked-json.ts";
 
-describe("jsonBatches", () => {
+describe("Converting a message to JSON in batches", () => {
   it("converts a long message correctly and yields to the event loop meanwhile", async () => {
     const kvs = Array.from({ length: 20_000 }, (_, i) => ({ key: "YQ==", mod_revision: String(i + 1) }));
     const message = fromJson("etcdserverpb.RangeResponse", { kvs });

@@ -57,7 +57,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     for (const each of [small, reader]) each.destroy();
   });
 
-  it("disconnects all stalled clients if a response waited for memory, although the first disconnection ends that wait", async () => {
+  it("disconnects all stalled clients when a response has to wait for memory, even if disconnecting one would free enough", async () => {
     const budget = responseBudgetOf(clock);
     const clients = Array.from({ length: 64 }, open);
     for (const { stream } of clients) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
@@ -69,7 +69,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(connected.length, 0);
   });
 
-  it("does not disconnect a client that stalls only after a wait for memory has ended", async () => {
+  it("does not disconnect a stalled client if no other response has waited for memory since the stall began", async () => {
     const budget = responseBudgetOf(clock);
     const early = open();
     early.stream.write(Buffer.alloc(1_000));
@@ -97,7 +97,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("disconnects a client that reads under 10% of its pending data in 10 s if the server holds too much unread data (unreadResponseBytesMax)", () => {
+  it("disconnects a client that reads under 10% of its pending data in 10 s if the server holds too much unread data", () => {
     const { res, stream } = open();
     for (let i = 0; i < 100; i++) stream.write(Buffer.alloc(limits.unreadResponseBytesMax / 64));
     for (let i = 0; i < 3 && !res.destroyed; i++) {
@@ -107,7 +107,7 @@ describe("Backpressure on streamed HTTP responses", () => {
     assert.equal(res.destroyed, true);
   });
 
-  it("does not disconnect a TLS client that is still reading a large response when the server holds too much unread data (unreadResponseBytesMax)", async () => {
+  it("does not disconnect a TLS client that is still reading a large response when the server holds too much unread data", async () => {
     const read = (name: string) =>
       readFileSync(new URL(`../../../../../support/fixtures/tls/${name}`, import.meta.url));
     const server = createServer({ cert: read("localhost.cert.pem"), key: read("localhost.key.pem") });

@@ -25,7 +25,7 @@ const list = (from: number, to: number, fields: Partial<RangeRequest> = {}): Ran
   rangeRequest(keyOf(from), { rangeEnd: fromUtf8(keyOf(to)), ...fields });
 
 for (const kind of ["memory", "disk"] as const) {
-  describe(`KvReads (${kind} engine)`, function () {
+  describe(`Scheduling of Range requests by size (${kind} engine)`, function () {
     this.timeout(120_000);
     let node: FakeNode;
     let api: FakeApi;
@@ -41,7 +41,7 @@ for (const kind of ["memory", "disk"] as const) {
       await node.propose({ kind: "txn", request: putsOf(SMALL_KEYS, KEYS, "v".repeat(100_000)) });
     });
 
-    it("returns what the store returns, whichever queue the size of a list selects", async () => {
+    it("returns the same result as the store, whichever queue a request is assigned to", async () => {
       const seed = 1;
       const prng = createPrng(seed);
       const pick = <T>(...choices: T[]): T => choices[prng.below(choices.length)] as T;
@@ -55,7 +55,7 @@ for (const kind of ["memory", "disk"] as const) {
       }
     });
 
-    it("serves short lists and pages while a large list blocks its queue", async () => {
+    it("serves small and paginated ranges while the read of a large range is blocked", async () => {
       const { kv } = node;
       const { range } = kv;
       const [blocked, released] = [createDeferred<void>(), createDeferred<void>()];
