@@ -43,8 +43,8 @@ export interface PassOutcome {
   /** Called for a watcher that cannot catch up, because revisions that it still needs have been compacted. */
   compacted(watcher: Watcher): void;
   /**
-   * Called for a watcher whose events in `revision` would push a watch response over its memory limit. The
-   * watcher has received all earlier events.
+   * Called for a lagging watcher that must be cancelled, because its events in `revision` would make a watch
+   * response use too much memory.
    */
   tooLarge(watcher: Watcher, revision: number): void;
 }
@@ -65,31 +65,28 @@ export interface PassLimits {
   /** Maximum total size of the previous values (`prev_kv`) in the watch events of one revision, in bytes. */
   readonly previousBytesMax: number;
   /**
-   * Number of records after which one scan of the history for lagging watchers ends. The scan still finishes
-   * the revision that it is reading.
+   * Maximum number of key changes that one scan of the store's history reads for lagging watchers. It may be
+   * exceeded to finish a revision.
    */
   readonly scanRecordsMax: number;
   /** Number of history records to request from the store at a time for lagging watchers. */
   readonly pageRecordsMax: number;
   /**
-   * How much work a history scan does between checks of whether it must yield to the event loop. Each record
-   * read and each watch event collected counts as one unit.
+   * Number of key changes and watch events to process between checks of whether it is time to yield to the
+   * event loop.
    */
   readonly stepsPerTimeCheck: number;
 }
 
 /**
- * One scan of the store's history that sends several lagging watchers the events that they have missed.
- * Watchers with the same key range and options can share one batch of events.
- *
- * The scan pauses to yield to the event loop and to load history from disk. Writes and compactions can happen
- * during these pauses.
- *
- * Invariants:
- * - P1: Once the scan has passed a revision, all watched events of that revision have been sent or queued.
- * - P2: A watcher never skips an event that matches its key range and filters.
+ * One scan of the store's history that sends a group of lagging watchers the events that they have missed.
+ * The scan pauses regularly, so writes and compactions can happen before it ends.
  */
 export class CatchUpPass {
+  // Invariants:
+  // P1: Once the scan has passed a revision, all watched events of that revision have been sent or queued.
+  // P2: A watcher never skips an event that matches its key range and filters.
+
   readonly #source: WatchSource;
   readonly #outcome: PassOutcome;
   readonly #limits: PassLimits;
@@ -102,27 +99,27 @@ export class CatchUpPass {
   readonly #overdue: Watcher[] = [];
   readonly #found: WatchGroup[] = [];
   /**
-   * The batches of watch events that were just created for the key change being processed. Watchers with the
-   * same key range, `prev_kv` option and filters reuse one of these batches instead of creating their own.
+   * The batches of watch events that were created most recently, indexed by watch options. Lagging watchers
+   * with the same key range and options use this to share a batch.
    */
   readonly #newBatches: (WatchBatch<Watcher> | undefined)[] = [];
   #reader: PageReader;
   /** True once all requested revisions have been read from the store's history. */
   #isReaderDone = false;
-  /** The page of past key changes that is currently being matched against the watchers' key ranges. */
+  /** The page of past key changes that was last read from the store for lagging watchers. */
   #page: RecordPage = [];
   #matched = 0;
   /**
-   * History records that have been read but cannot be processed yet, because their previous values
-   * (`prev_kv`) are not loaded.
+   * Past key changes that have been read for lagging watchers, but whose previous values (`prev_kv`) still
+   * have to be loaded from disk.
    */
   #rest: RecordPage = [];
   /**
-   * The watch events for the key changes being processed, if those events were already built at the time of
-   * the write. Otherwise undefined.
+   * Ready-made watch events for the recent writes that lagging watchers are now being sent. Undefined while
+   * events are built from the store's history instead.
    */
   #events: readonly RecordEvents[] | undefined = undefined;
-  /** The previous values (`prev_kv`) of the key changes being processed, prefetched from disk. */
+  /** The previous values (`prev_kv`) that were loaded from disk for one page of past key changes. */
   #view: EngineView | undefined = undefined;
   readonly #previous: PreviousValues;
   readonly #isPreviousWanted: boolean;
@@ -138,8 +135,8 @@ export class CatchUpPass {
   #revisionMax: number;
   #scanned = 0;
   /**
-   * Work done since the history scan last checked whether it must yield to the event loop. Each record read
-   * and each watch event collected counts as one unit.
+   * Number of key changes and watch events processed since the last check of whether it is time to yield to
+   * the event loop.
    */
   #steps = 0;
   #isScanFinished = false;
@@ -193,16 +190,16 @@ export class CatchUpPass {
   }
 
   /**
-   * Settles when the page of history that is being loaded from disk has arrived. Undefined if no page is
-   * loading.
+   * Resolves when the past key changes that lagging watchers need next have been loaded from disk. Undefined
+   * if no load is in progress.
    */
   get arrival(): Promise<void> | undefined {
     return this.#arrival;
   }
 
   /**
-   * Sends history to the lagging watchers until the work is finished, `isTimeUp` returns true, or a page must
-   * be loaded from disk. Returns true if the work is finished.
+   * Sends lagging watchers the events that they have missed. Returns false if it must be called again later,
+   * because `isTimeUp` returned true or data is being loaded from disk.
    */
   run(isTimeUp: () => boolean): boolean {
     this.#dropCompacted();
@@ -219,10 +216,11 @@ export class CatchUpPass {
   }
 
   /**
-   * Keeps the changes of a new write in a size-limited buffer for the watchers that are still catching up. If
-   * those changes always had to be read back from disk, the watchers might never catch up with a busy store.
+   * Buffers the changes of a new write for watchers that are still catching up, so that the changes need not
+   * be read back from disk.
    */
   committed(records: readonly VersionedRecord[] | undefined): void {
+    // Without this size-limited buffer, the watchers might never catch up with a busy store.
     if (records === undefined || records.length > this.#limits.scanRecordsMax) {
       this.#tail = undefined;
       return;
@@ -243,8 +241,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Stops reading history and returns the watchers that have not caught up. Their unsent events are discarded
-   * and will be read again later.
+   * Aborts this scan of the store's history and returns the watchers that have not caught up. Events that
+   * were read for them but not sent are discarded.
    */
   abort(): Watcher[] {
     const watchers = [...this.#watchers];
@@ -342,8 +340,8 @@ export class CatchUpPass {
   }
 
   /**
-   * Prefetches the previous values (`prev_kv`) for the watched keys in a page of history records. Returns
-   * undefined if no watcher wants them or the engine has them in memory.
+   * Loads from disk the previous values (`prev_kv`) that watchers need for a page of past key changes.
+   * Returns undefined if no watcher asked for previous values or the store is in memory.
    */
   #viewFor(page: RecordPage): MaybePromise<PageView | undefined> {
     const { loader } = this.#source;
@@ -432,11 +430,9 @@ export class CatchUpPass {
     return batch;
   }
 
-  /**
-   * Cancels a watcher whose events in one revision would push a watch response over its memory limit.
-   * Otherwise the member could run out of memory, and do so again whenever the client reconnected.
-   */
+  /** Cancels a watcher whose events in one revision would make a watch response use too much memory. */
   #cancelTooLarge(watcher: Watcher, batch: WatchBatch<Watcher>, revision: number): void {
+    // Otherwise the member could run out of memory, and do so again whenever the client reconnected.
     this.remove(watcher);
     const before = batch.eventsBeforeLastRevision();
     const last = before.at(-1);
@@ -445,11 +441,11 @@ export class CatchUpPass {
   }
 
   /**
-   * Sends lagging watchers the batches of events that are ready. Returns false if it had to yield to the
-   * event loop before all were sent. Call this only between revisions, so that a revision's events are not
-   * split.
+   * Sends lagging watchers the batches of events that are ready. Returns false if it stopped early to let the
+   * event loop run.
    */
   #sendOverdue(isTimeUp: () => boolean): boolean {
+    // This must only run between revisions, so that a revision's events are not split.
     for (;;) {
       const watcher = this.#overdue.pop();
       if (watcher === undefined) return true;
@@ -459,13 +455,12 @@ export class CatchUpPass {
   }
 
   /**
-   * Sends a watcher the events collected for it. If its stream applies backpressure, suspends the watcher
-   * instead and returns false.
-   *
-   * The header has the current revision only if these events bring the watcher up to date (`isUpToDate`).
-   * Otherwise it has the revision of the last event, because some clients resume after the header's revision.
+   * Sends a lagging watcher the events that were read for it. If the watcher's stream is full, pauses the
+   * watcher instead and returns false.
    */
   #send(watcher: Watcher, isUpToDate = false): boolean {
+    // The header has the current revision only if these events bring the watcher up to date. Otherwise it has
+    // the revision of the last event, because some clients resume after the header's revision.
     const { batch } = watcher;
     if (batch === undefined) return true;
     if (watcher.stream.isFull) {

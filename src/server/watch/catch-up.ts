@@ -15,8 +15,8 @@ import { isHistoryCompacted, type Watcher } from "./watcher.ts";
 
 export interface CatchUpLimits extends PassLimits {
   /**
-   * When no watcher is catching up, a new read of the history starts at least this long after the previous
-   * one started. The delay lets watchers that are created together share one read.
+   * Time from the start of one scan of the store's history until newly lagging watchers may trigger another,
+   * in milliseconds. The delay lets watchers that are created together share a scan.
    */
   readonly intervalMs: number;
   /**
@@ -32,8 +32,8 @@ export interface CatchUpLimits extends PassLimits {
    */
   readonly dispatchRecordsMax: number;
   /**
-   * Approximate limit on the (changed key, watched range) matches to process at once for a write transaction.
-   * Beyond the limit, the search for affected watchers can be spread over several event-loop iterations.
+   * Limits the work of finding a transaction's watchers synchronously. Each match of a changed key with a
+   * watched range counts as one. Above this number, the search is done in small steps.
    */
   readonly dispatchMatchesMax: number;
   /**
@@ -86,10 +86,7 @@ export class CatchUp {
   #isScheduled = false;
   #isStopped = false;
   #timer: Timer | undefined;
-  /**
-   * The disk read of history that lagging watchers are waiting for. No further catch-up work is scheduled
-   * until it completes.
-   */
+  /** The pending disk read of past revisions that lagging watchers are waiting for, if any. */
   #awaited: Promise<void> | undefined;
   #passAtMs: number;
 
@@ -141,8 +138,8 @@ export class CatchUp {
   }
 
   /**
-   * Aborts the running read of the history and queues its watchers again, for example because a snapshot has
-   * replaced the history.
+   * Aborts the running scan of the store's history and queues its lagging watchers for a new scan. This is
+   * needed, for example, after a snapshot has replaced the store's contents.
    */
   restart(): void {
     for (const watcher of this.#pass?.abort() ?? []) this.#waiting.add(watcher);
@@ -184,13 +181,10 @@ export class CatchUp {
     else this.#await(arrival, endMs + (endMs - startMs));
   }
 
-  /**
-   * Waits until key-value history has been read from disk, then resumes sending events to lagging watchers.
-   *
-   * A failed read crashes the process, unless the read is no longer needed, the member is shutting down, or
-   * the member has reported a storage failure.
-   */
+  /** Waits until past revisions have been read from disk, then resumes sending events to lagging watchers. */
   #await(arrival: Promise<void>, pauseEndMs: number): void {
+    // A failed read crashes the process, unless the read is no longer needed, the member is shutting down, or
+    // the member has reported a storage failure.
     this.#awaited = arrival;
     arrival.then(
       () => {
@@ -207,11 +201,11 @@ export class CatchUp {
   }
 
   /**
-   * Chooses the lagging watchers that the next scan of the key-value history serves. Scans alternate between
-   * watchers that are slightly behind and watchers that are far behind. Returns undefined if there is no
-   * watcher to serve.
+   * Creates the next scan of the store's history for a group of lagging watchers. Returns undefined if it
+   * selects no watcher.
    */
   #begin(): CatchUpPass | undefined {
+    // Scans alternate between watchers that are slightly behind and watchers that are far behind.
     this.#passAtMs = this.#clock.nowMs();
     const { watchersMax, nearRevisions } = this.#limits;
     const near: Watcher[] = [];

@@ -1,28 +1,25 @@
-/**
- * A watcher, reduced to the one field that this module needs. If set, `pin` keeps compaction from removing
- * revisions that the watcher has yet to read.
- */
+/** The part of a watcher that protects its unread revisions from compaction. */
 interface PinUser {
   pin: HistoryPin | undefined;
 }
 
 /**
- * Keeps compaction from removing revisions that watchers have yet to read.
- *
- * A watcher can fall behind even though its client is fast, for example after a very large transaction. A
- * compaction must not cancel such a watcher. The protection ends once every protected watcher has caught up
- * or has been paused because its client is slow.
+ * Keeps compaction from removing revisions that watchers have yet to read. It protects watchers that lag
+ * because of the server, for example after a very large transaction.
  */
 export class HistoryPin {
+  // The protection ends once every protected watcher has caught up or has been paused because its client is
+  // slow.
+
   /**
-   * The store's compact revision when this object was created. The history from this revision onwards stays
-   * readable until the object is released.
+   * The revision up to which the store was compacted when watchers' unread revisions were protected from
+   * further compaction.
    */
   readonly compactRevision: number;
   readonly #unpin: () => void;
   /**
-   * Number of references that keep these revisions protected from compaction: one per watcher, plus one for
-   * the code that created this object. The protection ends when the count reaches 0.
+   * Number of holders, mostly watchers, that need past revisions to be protected from compaction. The
+   * protection ends when the count reaches 0.
    */
   #referenceCount = 1;
 

@@ -1,6 +1,6 @@
 /**
- * The entry point of the watch subsystem. The store reports every commit here, and the Watch service opens
- * its streams here. DESIGN.md describes the flow and the invariants W1 to W8.
+ * The entry point of the watch subsystem. The store reports every write here, and the Watch service opens its
+ * streams here. See DESIGN.md for an overview.
  */
 
 import { assert } from "../../lib/assert.ts";
@@ -40,8 +40,8 @@ export interface WatchHubOptions {
   readonly progressIntervalMs: number;
   readonly catchUp: CatchUpLimits;
   /**
-   * Memory that the watchers of all streams may use together, in bytes. Watchers of Lock and Election calls
-   * count toward this limit but may exceed it. Default: unlimited.
+   * Memory that all watchers together may use, in bytes. Default: unlimited. The server's own watchers for
+   * Lock and Election calls are counted but never rejected.
    */
   readonly watcherBytesMax?: number;
 }
@@ -150,10 +150,10 @@ export class WatchHub implements WatchHubContract {
 
   /**
    * Updates the watchers after a snapshot has replaced the store's contents. Each watcher continues at the
-   * first revision that it has not received. If the snapshot ends before that revision, the watcher waits for
-   * it.
+   * first revision that it has not received.
    */
   storeReplaced(): void {
+    // If the snapshot ends before that revision, the watcher waits for it.
     this.#catchUp.restart();
     const nextRevision = this.#notifiedRevision + 1;
     this.#notifiedRevision = this.#source.currentRevision;
@@ -192,11 +192,11 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Finds the watchers that a write transaction affects. Returns one group of watchers for each watched key
-   * range that contains a changed key. Each group's `matched` field holds its events. Returns undefined if
+   * Finds the watchers that a write transaction affects, grouped by watched key range. Returns undefined if
    * the search would block the event loop for too long.
    */
   #match(records: readonly VersionedRecord[]): WatchGroup[] | undefined {
+    // Each group's events are collected in its `matched` field.
     if (records.length > this.#limits.dispatchRecordsMax) return undefined;
     const matchedGroups: WatchGroup[] = [];
     let matches = 0;
@@ -220,8 +220,7 @@ export class WatchHub implements WatchHubContract {
 
   /**
    * Sends the events of one write transaction to the watchers of one key range. A watcher that cannot receive
-   * them now, for example because its stream is full, is skipped and catches up later. Watchers with the same
-   * options share one array of events.
+   * them now, for example because its stream is full, catches up later.
    */
   #dispatch(group: WatchGroup, revision: number): void {
     const matched = group.matched.splice(0);
@@ -271,8 +270,8 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Switches a watcher from receiving live commits to reading history, starting at `revision`. The watcher
-   * must have received all earlier events.
+   * Makes a watcher read its events from the store's history, starting at `revision`, instead of receiving
+   * them as writes happen. The watcher must have received all earlier events.
    */
   #readHistory(watcher: Watcher, revision: number): void {
     this.#synced.remove(watcher);
@@ -307,8 +306,8 @@ export class WatchHub implements WatchHubContract {
   }
 
   /**
-   * Cancels a watcher whose history was compacted. As in etcd, the response has a compact revision but no
-   * header revision or reason, which distinguishes it from other cancellations.
+   * Cancels a watcher because revisions that it needs have been compacted. As in etcd, the response reports
+   * the compact revision and gives no cancel reason.
    */
   #cancelCompacted(watcher: Watcher): void {
     this.#cancel(watcher, { compactRevision: this.#source.compactRevision });

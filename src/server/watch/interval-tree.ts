@@ -17,12 +17,13 @@ interface TreeNode<V> {
 }
 
 /**
- * Maps distinct key ranges to values and finds the ranges that contain a key without visiting all of them.
- *
- * It is a treap ordered by (start, end) in which each node stores the largest end of its subtree. Ends use
- * etcd's notation, where OPEN_END means unbounded. Single keys (an empty end) must not be inserted.
+ * An interval tree that maps key ranges to values and efficiently finds all ranges that contain a given key.
+ * Single keys (ranges with an empty end) must not be inserted.
  */
 export class IntervalTree<V> {
+  // This is a treap ordered by (start, end) in which each node stores the largest end of its subtree. Ends
+  // use etcd's notation, where OPEN_END means unbounded.
+
   readonly #prng: Prng;
   #root: TreeNode<V> | undefined;
   #size = 0;
@@ -102,7 +103,7 @@ function removeNode<V>(root: TreeNode<V> | undefined, range: KeyInterval): TreeN
   return refreshed(root);
 }
 
-/** Splits `root` into the subtrees that sort before and after `range`. */
+/** Splits a tree of key ranges into two trees: the ranges that sort before `range`, and the rest. */
 function split<V>(
   root: TreeNode<V> | undefined,
   range: KeyInterval,

@@ -15,8 +15,8 @@ interface LargeCommit {
   readonly revision: number;
   readonly records: readonly VersionedRecord[];
   /**
-   * Keeps compaction from removing this revision and later ones, because watchers may still have to read
-   * their events from the MVCC history.
+   * Keeps compaction from removing the events of a large write, and of later writes, before watchers have
+   * read them.
    */
   pin: HistoryPin;
 }
@@ -34,13 +34,11 @@ export interface LargeCommitsOptions {
   readonly readHistory: (watcher: Watcher, revision: number, pin: HistoryPin) => void;
 }
 
-/**
- * Finds the watchers affected by a write that changes very many keys, without blocking the event loop.
- *
- * To keep events in order, events of later writes are held back until the search is complete. The watchers
- * then read all of these events from the stored key history.
- */
+/** Finds the watchers affected by a write that changes very many keys, without blocking the event loop. */
 export class LargeCommits {
+  // To keep events in order, events of later writes are held back until the search is complete. The watchers
+  // then read all of these events from the store's history.
+
   readonly #options: LargeCommitsOptions;
   /**
    * Queue of writes that changed very many keys and whose watchers have not all been found yet, oldest first.
@@ -48,8 +46,8 @@ export class LargeCommits {
   #commits: LargeCommit[] = [];
   #matchedCount = 0;
   /**
-   * While the watchers of a large write are being searched for, this set holds the watched key ranges in
-   * which a put has already been found.
+   * The watched key ranges whose watchers have already been found for the puts of a large write. Further puts
+   * of that write skip these ranges.
    */
   readonly #donePuts = new Set<WatchGroup>();
   readonly #doneDeletes = new Set<WatchGroup>();
@@ -88,9 +86,8 @@ export class LargeCommits {
   }
 
   /**
-   * Returns whether a watcher's events at `revision` must be held back to keep them in order. That is the case
-   * while the server is still finding the watchers of an earlier, very large write. The first revision held
-   * back is remembered for later delivery.
+   * Returns whether a watcher's new events must be held back, because the watcher may first have to receive
+   * those of an earlier, very large write. If so, records that they are to be delivered later.
    */
   defers(watcher: Watcher, revision: number): boolean {
     const last = this.#commits[this.#commits.length - 1];
@@ -101,17 +98,14 @@ export class LargeCommits {
     return true;
   }
 
-  /**
-   * Stops tracking the events that are waiting to be delivered to a watcher. Called when the watcher is no
-   * longer notified of new writes.
-   */
+  /** Forgets that a watcher's events were being held back until an earlier, very large write has been delivered. */
   remove(watcher: Watcher): void {
     this.#deferred.delete(watcher);
   }
 
   /**
-   * Returns the oldest revision whose events may still be owed to the watcher, or undefined if there is none.
-   * Events are delayed while the server searches for the watchers affected by a write of very many keys.
+   * Returns the oldest revision that a watcher may have missed because a very large write is still being
+   * delivered. Returns undefined if there is none.
    */
   firstMissed(watcher: Watcher): number | undefined {
     const pending = this.#commits.find(({ revision }) => revision >= watcher.nextRevision)?.revision;

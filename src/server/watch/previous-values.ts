@@ -8,18 +8,13 @@ import type { PreviousSource } from "../mvcc/index.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
 /**
- * Looks up the previous values (`prev_kv`) of events, one revision at a time, with a size limit per revision.
- *
- * A single revision can delete more data than fits in memory. Previous values beyond `bytesMax` are omitted,
- * as if they had been compacted.
+ * Looks up the previous values (`prev_kv`) for watch events. To bound memory use, previous values are omitted
+ * once those of one revision exceed a size limit.
  */
 export class PreviousValues implements PreviousSource {
   readonly #source: PreviousSource;
   readonly #bytesMax: number;
-  /**
-   * The revision at which previous values (`prev_kv`) are currently being read. The count of bytes read
-   * restarts whenever this revision changes.
-   */
+  /** The revision at which previous values (`prev_kv`) for watch events were last looked up. */
   #revision = 0;
   #bytes = 0;
 
@@ -33,8 +28,8 @@ export class PreviousValues implements PreviousSource {
   }
 
   /**
-   * Returns whether the size limit for previous values (`prev_kv`) has been exceeded for one write. Its
-   * remaining watch events then get no previous value. `revision` is the revision just before that write.
+   * Returns whether the previous values (`prev_kv`) looked up at `revision` have exceeded their size limit.
+   * Further watch events of the same write then get no previous value.
    */
   isOverLimit(revision: number): boolean {
     return revision === this.#revision && this.#bytes > this.#bytesMax;

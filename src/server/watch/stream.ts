@@ -32,10 +32,7 @@ export interface StreamHost {
   freeBytes: number;
   /** The current revision of the key-value store. */
   readonly currentRevision: number;
-  /**
-   * The latest revision whose events have been sent to all watchers that are not lagging. While a large
-   * transaction is still being delivered (`hasPendingLargeCommit`), some of those events may be outstanding.
-   */
+  /** The latest revision that the store has reported for delivery to watchers. */
   readonly notifiedRevision: number;
   /**
    * True while the events of a large transaction are being delivered to watchers over several event-loop
@@ -161,11 +158,11 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   /**
-   * Handles a client's request for a watch progress notification. The notification is sent only if the stream
-   * has watchers, none of them lags, and the stream can accept more output. On a stream with many watchers,
-   * requests that arrive together are combined to save time.
+   * Handles a client's request for a watch progress notification. The request is ignored if the stream has no
+   * watchers, has a lagging watcher, or has too many unsent responses.
    */
   requestProgress(): void {
+    // On a stream with many watchers, requests that arrive together are combined to save time.
     if (this.#isFull || this.#watchers.size === 0) return;
     if (this.#watchers.size <= FEW_WATCHERS) {
       this.#sendRequestedProgress(1);
@@ -292,8 +289,8 @@ export class HubStream implements WatchStream, WatcherStream {
   }
 
   /**
-   * Starts the timer for periodic progress notifications. Each stream gets its own jitter, so that streams
-   * opened together do not stay in step.
+   * Starts the timer for a watch stream's periodic progress notifications. The interval has random jitter, so
+   * that streams opened together do not all send at the same time.
    */
   #startProgressTimer(): void {
     if (this.#progressTimer !== undefined) return;

@@ -8,10 +8,8 @@ import type { WatchEvent } from "../mvcc/index.ts";
 const EVENT_OVERHEAD_BYTES = 256;
 
 /**
- * A batch of watch events that have been read from the store's history but not yet sent.
- *
- * Watchers share a batch if they have the same key range and options and start at the same event. Without
- * sharing, the events of a very large delete would be held in memory once per watcher.
+ * A batch of watch events that have been read from the store's history but not yet sent. To save memory,
+ * watchers that need the same events can share a batch.
  */
 export class WatchBatch<Watcher> {
   readonly firstRevision: number;
@@ -25,8 +23,8 @@ export class WatchBatch<Watcher> {
   revisionCount = 0;
   sizeBytes = 0;
   /**
-   * True if this batch of watch events should be sent as soon as it holds all events of its last revision.
-   * Set when the batch is full or has already been sent to another watcher.
+   * True if this batch of watch events is due to be sent, for example because it is full. Only the remaining
+   * events of its last revision may still be added.
    */
   isOverdue = false;
   /** Array index of the first watch event that belongs to the newest revision in this batch. */
@@ -37,8 +35,8 @@ export class WatchBatch<Watcher> {
   }
 
   /**
-   * Appends a watch event to this batch. Several watchers can share the batch, so the event is skipped if it
-   * is already the last one.
+   * Appends a watch event to this batch, unless another watcher that shares the batch has just appended the
+   * same event.
    */
   add(event: WatchEvent): void {
     if (this.events.at(-1) === event) return;

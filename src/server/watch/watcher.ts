@@ -64,8 +64,8 @@ export interface Watcher {
   readonly progressNotify: boolean;
   state: WatcherState;
   /**
-   * The revision from which the watcher still needs events. It is exact while the watcher is catching up. For
-   * an up-to-date watcher it may be too low, because it is not updated on every write.
+   * The first revision from which the watcher may still need events. It is not advanced while the watcher is
+   * up to date.
    */
   nextRevision: number;
   /**
@@ -78,9 +78,7 @@ export interface Watcher {
    * watcher is catching up.
    */
   batch: WatchBatch<Watcher> | undefined;
-  /**
-   * Whether the watcher has received events in the current interval between periodic progress notifications.
-   */
+  /** Whether the watcher has received events since the timer for periodic progress notifications last fired. */
   hadEvents: boolean;
 }
 

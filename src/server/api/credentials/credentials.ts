@@ -45,12 +45,7 @@ interface CredentialsOptions {
   readonly isCertificateUser: boolean;
 }
 
-/**
- * Authenticates the caller of a request by token or client certificate, and checks the caller's permissions.
- *
- * This member's copy of the users and roles may be out of date. Before rejecting a request, the member
- * therefore tries to catch up with the leader and checks again.
- */
+/** Authenticates the client of a request by token or TLS certificate, and checks its permissions. */
 export class Credentials {
   readonly #options: CredentialsOptions;
 
@@ -74,13 +69,11 @@ export class Credentials {
   }
 
   /**
-   * Returns the authenticated caller, or undefined if the call has no credentials or authentication is
-   * disabled on this member.
+   * Returns the user who sent a request, or undefined if the request has no credentials or authentication is
+   * disabled.
    *
-   * A valid token can look invalid on a lagging member. The member therefore catches up with the leader and
-   * checks the token again before rejecting it.
-   *
-   * @throws RequestError if the token is invalid or the member cannot catch up.
+   * @throws RequestError if the auth token is invalid, or if this member cannot catch up with the leader to
+   * recheck the token.
    */
   identifyCaller(
     call: Pick<CallContext, "metadata" | "commonName" | "audit" | "markAuthenticated">,
@@ -118,8 +111,8 @@ export class Credentials {
   }
 
   /**
-   * Returns whether a token is still current: its user exists, and since the token was issued the password
-   * has not changed and authentication has not been disabled.
+   * Returns false if an auth token has been revoked. Deleting the user, changing the password or disabling
+   * authentication revokes it.
    */
   #isCurrent({ user, checkedAt }: Caller): boolean {
     const since = this.#options.node.authorizer.users.user(user)?.since;
@@ -127,18 +120,16 @@ export class Credentials {
   }
 
   /**
-   * Authenticates the client and checks its permissions with `check`. Then runs the operation `next` and
-   * returns its result. If authentication is disabled, only `next` runs.
-   *
-   * This member may not have applied a recently granted permission yet. So if `check` throws a RequestError,
-   * the member catches up with the leader and checks once more. If it cannot catch up, the original error is
-   * thrown.
+   * Authenticates the client, checks its permissions with `check`, and then returns the result of the
+   * operation `next`. If authentication is disabled, only `next` runs.
    */
   authorize<T>(
     call: CallContext,
     check: (caller: Caller | undefined) => void,
     next: (caller: Caller | undefined) => MaybePromise<T>,
   ): MaybePromise<T> {
+    // This member may not have applied a recently granted permission yet. If `check` throws a RequestError,
+    // the member catches up with the leader and checks once more.
     if (!this.#options.node.authorizer.users.isEnabled) return next(undefined);
     return andThen(this.identifyCaller(call), (caller) => {
       try {

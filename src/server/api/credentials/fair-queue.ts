@@ -1,6 +1,6 @@
 /**
- * A hierarchical round-robin queue. Each item belongs to a path of groups, such as address, user and connection. At every
- * level the groups take turns, so a group with many items delays each of its siblings by one turn only.
+ * A queue that serves groups of items in round-robin order, so that one busy client cannot starve the others.
+ * Groups can be nested, for example by host, then user, then connection.
  */
 export class FairQueue<T> {
   /**
@@ -29,8 +29,8 @@ export class FairQueue<T> {
   }
 
   /**
-   * Removes and returns the next item of a queue that serves groups of items in round-robin order. Items keep
-   * coming from the same group until that group is empty or `endTurn` is called.
+   * Removes and returns the next queued item from the group (such as a client) whose turn it is. The turn
+   * lasts until that group is empty or `endTurn` is called.
    */
   take(): T | undefined {
     for (const [key, group] of this.#groups) {
@@ -43,11 +43,9 @@ export class FairQueue<T> {
     return item;
   }
 
-  /**
-   * Moves a group to the back of the round-robin order, so that other groups are served next. Groups are
-   * nested, such as [address, user, connection], and the move happens at every level.
-   */
+  /** Moves a group of queued items, such as those of one client, to the back of the round-robin order. */
   endTurn([key, ...rest]: readonly string[]): void {
+    // Groups are nested, such as [address, user, connection], and the move happens at every level.
     const group = key === undefined ? undefined : this.#groups.get(key);
     if (key === undefined || group === undefined) return;
     this.#groups.delete(key);

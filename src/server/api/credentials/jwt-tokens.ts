@@ -20,7 +20,7 @@ export interface JwtSettings {
 
 interface JwtKeys {
   readonly verifying: KeyObject;
-  /** The key that signs tokens. Undefined if this member only verifies tokens that are issued elsewhere. */
+  /** The key that signs JSON Web Tokens. Undefined if this member only verifies tokens that are issued elsewhere. */
   readonly signing: KeyObject | undefined;
 }
 

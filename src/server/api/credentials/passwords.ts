@@ -17,14 +17,11 @@ import { FairQueue } from "./fair-queue.ts";
 /** Maximum length of a new password, in bytes. bcrypt would ignore any further bytes. */
 const PASSWORD_BYTES_MAX = 72;
 /**
- * Maximum length of a password that is compared, in characters. It exceeds bcrypt's limit because etcd used
- * to accept longer passwords.
+ * Maximum length of a password at login, in characters. It is above bcrypt's limit of 72 bytes, because etcd
+ * used to let users set longer passwords.
  */
 const PASSWORD_LENGTH_MAX = 1_024;
-/**
- * Matches a bcrypt hash whose cost is low enough (at most 16) to compare within seconds. Each step of the
- * cost doubles the time.
- */
+/** Matches a bcrypt hash with a cost of 4 to 16. With a higher cost, checking a password would take too long. */
 const usableHash = /^\$2[aby]\$(0[4-9]|1[0-6])\$[./A-Za-z0-9]{53}$/;
 /**
  * Salt and digest of a dummy bcrypt hash. A login by an unknown user is checked against it, so that the login
@@ -36,7 +33,7 @@ const DUMMY_HASH_SUFFIX = "$2/Q/Uuo/HvFoFSX1CuM4Y./0BTRqmxXXJIPQC24Cic/HGH.CpMts
 // dist/.
 const workerPath = join(dirname(fileURLToPath(import.meta.url)), "password-worker.js");
 
-/** A task for the worker: compare the password with `hash`, or create a new hash with `cost`. */
+/** A task for the bcrypt worker thread: compare a password with `hash`, or hash the password with the given `cost`. */
 interface PasswordTask {
   readonly password: string;
   readonly hash?: string;
@@ -62,8 +59,8 @@ interface QueuedTask {
    */
   readonly digest: string | undefined;
   /**
-   * Identifies where this bcrypt task comes from: the client's host, the user's password hash and the
-   * client's connection. The task queue takes turns between hosts, users and connections.
+   * The client host, user and connection that this bcrypt task belongs to. The task queue uses them to serve
+   * clients fairly.
    */
   readonly path: readonly string[];
   readonly call: PasswordCall;
@@ -71,17 +68,12 @@ interface QueuedTask {
 }
 
 /**
- * Hashes and verifies passwords with bcrypt, one at a time in a worker thread. Each task takes about 100 ms
- * at the default cost.
- *
- * Waiting tasks are served round-robin by client host, then by user, then by connection. The limit on open
- * requests bounds the length of the queue.
- *
- * Verification results are cached. An attacker must not be able to send thousands of guesses and spot a
- * cached password by its faster response. Cache hits therefore wait in the queue too, and a task that has
- * started runs to its end even if the caller cancels.
+ * Hashes and verifies passwords with bcrypt, one at a time in a worker thread. Waiting clients are served in
+ * round-robin order.
  */
 export class Passwords {
+  // A task takes about 100 ms at the default cost. The limit on open requests bounds the length of the queue.
+
   readonly #cost: number;
   #worker: Worker | undefined;
   readonly #queue = new FairQueue<QueuedTask>();
@@ -107,12 +99,12 @@ export class Passwords {
   }
 
   /**
-   * Returns whether the password matches the hash of the user `name`. A password of more than 1,024
-   * characters never matches. An unusable hash, such as "" for an unknown user, matches no password, but the
-   * check takes as long as for a hash with the configured cost. Rejects with StatusError if the call is
-   * cancelled while it waits.
+   * Returns whether a password matches a user's bcrypt hash. Rejects with StatusError if the call is
+   * cancelled while the check is queued.
    */
   async isRight(name: string, password: string, hash: string, call: PasswordCall): Promise<boolean> {
+    // An unusable hash, such as "" for an unknown user, matches no password. A dummy hash is compared in its
+    // place, so that the response time does not reveal which users exist.
     if (password.length > PASSWORD_LENGTH_MAX) return false;
     const isUsable = usableHash.test(hash);
     const compared = isUsable ? hash : `$2b$${String(this.#cost).padStart(2, "0")}${DUMMY_HASH_SUFFIX}`;
@@ -123,7 +115,10 @@ export class Passwords {
     return isUsable && isRight;
   }
 
-  /** Stops the worker and rejects all pending tasks. No other method may be called afterwards. */
+  /**
+   * Stops the bcrypt worker thread and rejects all pending password operations. No other method may be called
+   * afterwards.
+   */
   close(): void {
     void this.#worker?.terminate();
     this.#failAll(new RequestError("stopped"));
@@ -137,11 +132,11 @@ export class Passwords {
     return result.promise;
   }
 
-  /**
-   * Starts the next queued bcrypt task if the worker thread is idle. A password comparison whose result is
-   * cached completes without the worker, and the next task is taken instead.
-   */
+  /** Starts the next queued bcrypt task if the worker thread is idle. */
   #runNext(): void {
+    // Comparisons with a cached result wait in the queue like all others. If they skipped it, an attacker
+    // could send thousands of guesses and spot a cached password by its faster response. For the same reason,
+    // a task that has started runs to its end even if the caller cancels.
     while (this.#running === undefined) {
       const next = this.#queue.take();
       if (next === undefined) return;

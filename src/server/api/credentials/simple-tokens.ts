@@ -13,16 +13,14 @@ import { TokenCache, type Tokens } from "./tokens.ts";
 type Users = Pick<AuthStore, "tokenKey" | "revision" | "user">;
 
 /**
- * Issues and verifies the auth tokens for --auth-token=simple. Using a token on a member extends the token's
- * lifetime on that member, until the member restarts or evicts the token from its cache.
- *
- * Tokens are signed with a key that all members share, so any member can verify the signature, even after a
- * restart. Disabling authentication deletes the key and so invalidates all tokens.
- *
- * The signature covers the user's password hash. A stolen signing key can therefore forge a user's tokens
- * only until that user's password changes.
+ * Issues and verifies the default kind of auth token (--auth-token=simple). Tokens are signed with a key that
+ * all members share, so any member can verify them.
  */
 export class SimpleTokens implements Tokens {
+  // Using a token on a member extends its lifetime there, until the member restarts or evicts it from the
+  // cache. Disabling authentication deletes the key and so invalidates all tokens. The signature covers the
+  // user's password hash, so a stolen key can forge a user's tokens only until the password changes.
+
   readonly #users: Users;
   readonly #clock: Clock;
   readonly #ttlMs: number;

@@ -38,12 +38,10 @@ import type { ServiceContext } from "./shared/service-context.ts";
 
 /** The permission that RoleGet reports for the role `root`: read and write access to all keys. */
 const rootPermission: Permission = { permType: permissionType.readWrite, key: EMPTY, rangeEnd: OPEN_END };
-/**
- * Creates the handlers of etcd's Auth service. Reads of users and roles are linearizable. Changes go through
- * the Raft log and require the root role once authentication is enabled. Passwords are hashed before they
- * enter the log.
- */
+/** Creates the handlers of etcd's Auth service, which logs users in and manages users and roles. */
 export function createAuthService(context: ServiceContext): Record<string, MethodHandler> {
+  // Reads are linearizable. Changes go through the Raft log and require the root role once authentication is
+  // enabled. Passwords are hashed before they enter the log.
   const handlers = { ...queryHandlers(context), ...changeHandlers(context) };
   return Object.fromEntries(
     Object.entries(handlers).map(([method, handle]) => [method, { kind: "unary", handle }]),

@@ -14,12 +14,9 @@ import { headerAt } from "../response-header.ts";
 import type { MethodHandler, UnaryHandler } from "../transport/transport.ts";
 import type { ServiceContext } from "./shared/service-context.ts";
 
-/**
- * Creates the handlers of the `etcdserverpb.Cluster` gRPC service, which lists and changes the membership. As
- * in etcd, its response headers carry no revision. `ServerNode`, not this service, checks whether a change is
- * safe.
- */
+/** Creates the handlers of etcd's Cluster service, which lists, adds, updates, promotes and removes members. */
 export function createClusterService(context: ServiceContext): Record<string, MethodHandler> {
+  // As in etcd, the response headers carry no revision. ServerNode checks whether a change is safe.
   const { node, operations } = context;
 
   const header = () => headerAt(0, node);
@@ -29,12 +26,11 @@ export function createClusterService(context: ServiceContext): Record<string, Me
   const memberList: UnaryHandler = (bytes, call) =>
     operations.members(decodeMemberListRequest(bytes).linearizable, call).then(encodeMembers);
 
-  /**
-   * Handles the MemberAdd RPC. A member that is requested as a voter may first be added as a learner, which
-   * the cluster later promotes automatically. The response's `member` field still shows a voter, so that the
-   * client does not try to promote the member itself. The `members` list shows the actual roles.
-   */
+  /** Handles the MemberAdd RPC, which adds a member to the cluster. */
   const memberAdd: UnaryHandler = (bytes, call) => {
+    // A requested voter may first be added as a learner, which the cluster promotes automatically. The
+    // response's `member` still shows a voter, so that the client does not try to promote it. `members` shows
+    // the actual roles.
     const request = decodeMemberAddRequest(bytes);
     return operations.memberAdd(request, call).then((added) => {
       const member = { ...added.member, isLearner: request.isLearner };

@@ -19,8 +19,8 @@ const list = encodeHealthListResponse({
 });
 
 /**
- * Creates the handlers of the gRPC Health service. They always report the server as SERVING, because they
- * cannot be reached in any other state.
+ * Creates the handlers of the gRPC Health service. They always report the server as SERVING, because it only
+ * accepts calls while it is serving.
  */
 export function createHealthService(): Record<string, MethodHandler> {
   return {

@@ -92,8 +92,8 @@ function waiterOf(leader: LeaderKey | undefined): Waiter {
 }
 
 /**
- * Serves one Observe call. Sends the current leader, and then an update whenever the leader or its value
- * changes.
+ * Serves one Observe call of the Election service. Sends the election's current leader, and then an update
+ * whenever the leader or its value changes.
  */
 class Observer {
   readonly #stream: ServerStream;
@@ -136,11 +136,11 @@ class Observer {
   }
 
   /**
-   * Streams one leader's tenure to an Observe client: the election's leader at `revision`, if any, and each
-   * value that it proclaims. Returns the revision at which the leader changes. If the history has been
-   * compacted, returns 0 (the current revision) or throws a "compacted" error.
+   * Sends an Observe client the leader that an election had at `revision`, and each new value of that leader.
+   * Returns the revision from which to look for the next leader.
    */
   async #observeFrom(name: ByteString, revision: number): Promise<number> {
+    // If the history has been compacted, this returns CURRENT_REVISION or throws a "compacted" error.
     const { header, kvs } = await this.#queue.oldest(name, revision, this.#caller, this.#stream.context);
     const readRevision = revision === CURRENT_REVISION ? (header?.revision ?? 0) : revision;
     const [leader] = kvs;

@@ -13,11 +13,12 @@ type WatchRange = Pick<WatchCreateRequest, "key" | "startRevision"> &
   Partial<Pick<WatchCreateRequest, "rangeEnd">>;
 
 /**
- * Reads the events of a key range one at a time through an internal watch, for Lock and Election calls that
- * wait on the server. The watch is paused until more events are requested, so unread events stay in the
- * store's history.
+ * Watches a key range inside the server and returns its events one at a time. The Lock and Election services
+ * use it to wait for key changes.
  */
 export class EventReader {
+  // The watch is paused until more events are requested, so unread events stay in the store's history.
+
   readonly #call: CallContext;
   readonly #stream: WatchStream;
   #events: Event[] = [];

@@ -43,7 +43,7 @@ export interface Waiter {
 }
 
 interface EnqueuedWaiter extends Waiter {
-  /** The revision at which this call wrote its lock or election key. */
+  /** The revision at which a Lock or Campaign call wrote its key. */
   readonly modRevision: number;
   /** True if no other client was ahead of this one when it joined the queue for the lock or election. */
   readonly isFirst: boolean;
@@ -69,7 +69,7 @@ export interface AcquireRequest {
    * lease, and the client must keep it alive.
    */
   readonly lease: bigint;
-  /** The value of the key. If undefined, an existing key keeps its value. */
+  /** The value to store in the client's lock or election key. If undefined, an existing key keeps its value. */
   readonly value: ByteString | undefined;
   /**
    * The error message for a Lock or Campaign call whose key is deleted while the call is waiting, for example
@@ -89,14 +89,10 @@ export class WaitQueue {
     this.#context = context;
   }
 
-  /**
-   * Waits until the client holds a lock or wins an election. The client joins the queue by creating a key,
-   * and succeeds when that key is the oldest.
-   *
-   * On failure, this method tries to delete the key, unless another call with the same lease may be using it.
-   * The wait continues even if the client's auth token expires.
-   */
+  /** Adds a client to the queue of a lock or election, and waits until the client holds the lock or is the leader. */
   async acquire(request: AcquireRequest, call: CallContext): Promise<Acquisition> {
+    // The wait continues even if the client's auth token expires. On failure, this tries to delete the
+    // client's key, unless another call with the same lease may be using it.
     const { name, value } = request;
     this.#context.guard.checkPreconditions(call, false);
     const caller = await this.#context.credentials.identifyCaller(call);
@@ -125,18 +121,15 @@ export class WaitQueue {
     }
   }
 
-  /**
-   * Adds the client to the queue of a lock or election by creating a key attached to the client's lease.
-   *
-   * If an earlier call with the same lease has already created the key, it is written again. The new mod
-   * revision tells the earlier call not to delete the key if that call fails.
-   */
+  /** Adds a client to the queue of a lock or election by writing a key that is attached to the client's lease. */
   async #enqueue(
     name: ByteString,
     lease: bigint,
     value: ByteString | undefined,
     call: CallContext,
   ): Promise<EnqueuedWaiter> {
+    // If an earlier call with the same lease has already created the key, it is written again. The new mod
+    // revision tells the earlier call not to delete the key if that call fails.
     const key = `${prefixOf(name)}${fromUtf8(lease.toString(16))}` as ByteString;
     const put = { key, value: value ?? EMPTY, lease, prevKv: false, ignoreValue: false, ignoreLease: false };
     const rewrite = { ...put, ignoreValue: value === undefined };
@@ -255,8 +248,8 @@ export class WaitQueue {
   }
 
   /**
-   * Deletes the key of a failed Lock or Campaign call. The member does this on its own authority, because the
-   * client may have left or lost its permission.
+   * Deletes the key of a failed Lock or Campaign call. No permission is checked, because the client may have
+   * lost its permission by now.
    */
   async #remove(name: ByteString, waiter: EnqueuedWaiter): Promise<void> {
     const { node, log } = this.#context;
@@ -306,14 +299,12 @@ function removalOf({ key, createRevision }: Waiter): TxnRequest {
 }
 
 /**
- * Builds the transaction that deletes the key of a failed Lock or Campaign call.
- *
- * Calls with the same lease share one key, so another call may be holding the lock. The key is therefore kept
- * in two cases:
- * - A later call has written the key again.
- * - An earlier call created the key, and it is first in the lock's queue.
+ * Builds the transaction that deletes the key of a failed Lock or Campaign call. The transaction keeps the
+ * key if another call with the same lease may be using it.
  */
 function cleanupOf(name: ByteString, waiter: EnqueuedWaiter): TxnRequest {
+  // Calls with the same lease share one key. It is kept if a later call has written it again, or if an
+  // earlier call created it and it is first in the queue.
   const { key, createRevision, modRevision } = waiter;
   const union = { case: "modRevision", value: modRevision } as const;
   const isUnchanged = { ...isCreatedAt(key, 0), target: compareTarget.mod, union };

@@ -1,7 +1,4 @@
-/**
- * Bounds the memory used by concurrent reads from the disk engine. The size of a record is unknown until it
- * is loaded, so each read first reserves memory for the worst case.
- */
+/** Limits the memory that concurrent reads from disk use. Each read reserves memory before it starts. */
 
 import type { RangeRequest, TxnRequest } from "../../../../codec/index.ts";
 import { ByteSemaphore } from "../../../../lib/async/byte-semaphore.ts";
@@ -14,10 +11,7 @@ import { perMember } from "../../per-member.ts";
 import { responseBudgetOf } from "../../transport/response-budget.ts";
 import { BATCH_BYTES, LARGE_BYTES } from "../shared/chunked-encoder.ts";
 
-/**
- * Number of values for which a multi-key range read reserves memory before it reads from disk. The read may
- * load this many before it can check their actual size.
- */
+/** A read of a key range from disk reserves memory for this many maximum-size values before it starts. */
 const LIST_KEYS_UNSEEN = 16;
 
 /**
@@ -44,15 +38,15 @@ interface DiskRead<T> {
 interface DiskResponse<T> extends DiskRead<T> {
   encode(response: T): MaybePromise<Buffer>;
   /**
-   * Retries a disk read whose result was too large to hold in memory together with those of concurrent reads.
-   * Retries are queued and run one at a time.
+   * Repeats a disk read whose result was too large to load concurrently with other reads. The repeated read
+   * waits in a queue for large responses.
    */
   readAlone(): Promise<Buffer>;
 }
 
 /**
- * Reads the data for a client request from disk and encodes the response. If the data would take too much
- * memory while other reads are running, the read is retried in a queue that runs one read at a time.
+ * Reads the data for a client request from disk and encodes the response. If the result turns out to be
+ * large, the read is repeated in a queue that limits memory use.
  */
 export async function respondFromDisk<T>(clock: Clock, diskRead: DiskResponse<T>): Promise<Buffer> {
   const response = await readFromDisk(clock, diskRead);
@@ -60,8 +54,8 @@ export async function respondFromDisk<T>(clock: Clock, diskRead: DiskResponse<T>
 }
 
 /**
- * Reads from disk after reserving memory for the result, and waits if too little is available. Returns
- * undefined if the result exceeds the size limit for concurrent reads.
+ * Waits until memory can be reserved for a disk read, and then performs the read. Returns undefined if the
+ * result is too large to load concurrently with other reads.
  */
 export async function readFromDisk<T>(
   clock: Clock,

@@ -18,8 +18,8 @@ import { respondFromDisk, unseenKeys, unseenKeysOfTxn } from "./disk-reads.ts";
 import type { RangeEncoder } from "./range-encoder.ts";
 
 /**
- * Maximum number of keys that a Range request returns without being queued. A request with a larger result is
- * read again in a queue, which limits how many large results are in memory.
+ * Maximum number of keys that a Range request returns immediately. Larger results are built in a queue,
+ * which limits how many large results are in memory.
  */
 const IMMEDIATE_KEYS_MAX = 4_096;
 

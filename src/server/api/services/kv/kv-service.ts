@@ -23,13 +23,11 @@ import { RangeEncoder } from "./range-encoder.ts";
 import { createRangeStream } from "./range-stream.ts";
 
 /**
- * Creates the handlers of the `etcdserverpb.KV` gRPC service. They decode requests and encode responses; most
- * validation is in operations.ts.
- *
- * A Compact request with `physical` set does not return until this member has removed the compacted
- * revisions. It waits even if its Raft proposal fails, because an earlier compaction may still be running.
+ * Creates the handlers of etcd's KV service, which reads, writes and deletes keys, runs transactions and
+ * compacts the history.
  */
 export function createKvService(context: ServiceContext): Record<string, MethodHandler> {
+  // The handlers decode requests and encode responses. Most validation is in operations.ts.
   const { node, guard, operations, txnOpsMax } = context;
   const encoder = new RangeEncoder(context.clock);
   const reads = new KvReads(context, encoder);
@@ -65,6 +63,7 @@ export function createKvService(context: ServiceContext): Record<string, MethodH
       const response = await operations.propose<"compaction">({ kind: "compaction", request }, call);
       return encodeCompactionResponse(completeHeader(response, node));
     } finally {
+      // Wait even if the proposal failed, because an earlier compaction may still be running.
       if (request.physical) await node.compactionFinished();
     }
   };

@@ -29,9 +29,8 @@ import {
 import { type Call, LargeResponseQueue } from "../shared/large-response-queue.ts";
 
 /**
- * Encodes the gRPC responses that can contain many keys. Large responses are queued and encoded
- * incrementally, so that they do not block the event loop. Range responses of up to 16 MiB and 10,000 keys
- * have their own queue, so that they do not wait behind larger ones.
+ * Encodes the KV responses that can contain many keys. Large responses are queued and encoded in small steps,
+ * so that they do not block the event loop.
  */
 export class RangeEncoder {
   readonly #queue: LargeResponseQueue;
@@ -80,9 +79,10 @@ export class RangeEncoder {
   }
 
   /**
-   * Queues a range read and resolves with the encoded response. It uses a separate queue for results of up to
-   * 16 MiB and 10,000 keys, so that these do not wait behind larger ones. `read` must throw if its result
-   * exceeds those limits.
+   * Queues a medium-sized range read and resolves with the encoded response. Such reads have their own queue,
+   * so that they do not wait behind very large ones.
+   *
+   * @param read - Reads the range. Must throw if the result exceeds 16 MiB or 10,000 keys.
    */
   readAndEncodeMedium(read: () => MaybePromise<RangeResponse>, call: Call): Promise<Buffer> {
     return this.#mediumQueue.enqueue(async () => partsOfRange(await read()), call);

@@ -25,11 +25,12 @@ import type { RangeEncoder } from "./range-encoder.ts";
 const FIRST_CHUNK_KEYS = 10;
 
 /**
- * Creates the handler of KV.RangeStream, which sends the result of a Range in chunks that are all read at one
- * revision. The next chunk is only read when the stream is writable, so a range of any size needs memory for
- * only a few chunks.
+ * Creates the handler of the RangeStream RPC, which sends the result of a range read as several messages. All
+ * keys are read at the same revision.
  */
 export function createRangeStream(context: ServiceContext, encoder: RangeEncoder): MethodHandler {
+  // The next chunk is only read when the stream is writable, so a range of any size needs memory for only a
+  // few chunks.
   const { node, guard, operations } = context;
 
   const serve = async (bytes: Buffer, stream: ServerStream): Promise<void> => {

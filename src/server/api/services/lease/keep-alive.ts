@@ -17,15 +17,11 @@ interface PendingRenewal {
   isReady: boolean;
 }
 
-/**
- * Serves one LeaseKeepAlive stream. Each request gets one response, in order, unless an error ends the
- * stream. As in etcd, a response reports the store's revision from before the renewal.
- *
- * A client renews all its leases on one stream, and a renewal may have to wait for the Raft log. Renewals
- * therefore run concurrently. The server stops reading requests while too many renewals are pending or the
- * client is not reading responses.
- */
+/** Serves one LeaseKeepAlive stream. Leases are renewed concurrently, but the responses are sent in request order. */
 export class KeepAliveCall {
+  // Renewals run concurrently because a client renews all its leases on one stream, and one renewal may have
+  // to wait for the Raft log. As in etcd, a response reports the store's revision from before the renewal.
+
   readonly #stream: DuplexStream;
   readonly #context: ServiceContext;
   readonly #pending: PendingRenewal[] = [];
@@ -131,11 +127,12 @@ export class KeepAliveCall {
   }
 
   /**
-   * Returns whether the server may read another request from this LeaseKeepAlive stream. It always may if the
-   * stream has no renewal in progress. Otherwise the stream must have passed a permission check, and the
-   * renewals in progress must be below the per-stream and per-member limits.
+   * Returns whether the server may read another request from this LeaseKeepAlive stream. This limits the
+   * number of lease renewals in progress.
    */
   #canRead(): boolean {
+    // Every stream may have one renewal in progress. It may have more only after it has passed a permission
+    // check.
     if (this.#pending.length === 0) return true;
     return (
       this.#isAdmitted &&

@@ -12,11 +12,13 @@ import type { Call, LargeResponseQueue } from "../shared/large-response-queue.ts
 const IDS_PER_BATCH = 2_000;
 
 /**
- * Encodes the list of all leases (the LeaseLeases response) without blocking the event loop. Requests that
- * get the same array of lease ids share its encoded bytes, and only the response header is encoded per
- * request.
+ * Encodes the list of all leases (the LeaseLeases response) in small steps, so that it does not block the
+ * event loop.
  */
 export class LeaseListEncoder {
+  // Requests that get the same array of lease ids share its encoded bytes. Only the header is encoded per
+  // request.
+
   readonly #clock: Clock;
   readonly #queue: LargeResponseQueue;
   readonly #encoded = new WeakMap<readonly bigint[], Promise<Buffer>>();
@@ -50,8 +52,8 @@ export class LeaseListEncoder {
 }
 
 /**
- * Wraps an already encoded response in a generator that pauses once. The pause lets the event loop run before
- * the response's buffers are copied into one.
+ * Returns a generator that yields once and then returns the buffers of an encoded response. The yield lets
+ * the event loop run before the buffers are concatenated.
  */
 function* afterYield(parts: Buffer[]): ResponseParts {
   yield;

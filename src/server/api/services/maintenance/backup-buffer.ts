@@ -8,31 +8,32 @@ import type { FsFile } from "../../../../lib/fs/fs.ts";
 import { limits } from "../../../../lib/limits.ts";
 
 /**
- * Once this many bytes of a backup are buffered in memory, the backup waits for the client or continues in a
- * temporary file.
+ * Number of bytes of a backup to buffer in memory for a slow client. Beyond that, the server waits for the
+ * client or writes to a temporary file.
  */
 const MEMORY_BYTES = 1 << 20;
 /**
- * Number of bytes to collect before each synced write when a backup is buffered in a temporary file. It is
- * small so that these writes do not hold up the write-ahead log.
+ * Number of bytes to collect per write when a backup is buffered in a temporary file. Large writes would
+ * delay the write-ahead log, which shares the disk.
  */
 const WRITE_BYTES = 1 << 18;
 const READ_BYTES = 1 << 18;
 /**
- * Ratio of pause time to work time while a backup is written to a temporary file. With a ratio of 1, the
- * writer pauses for as long as it has just worked, up to a fixed maximum.
+ * Throttles the writing of a backup to a temporary file. After each write, the server pauses for the time
+ * that it has just worked, multiplied by this factor (up to a maximum).
  */
 const PAUSE_FACTOR = 1;
 const PAUSE_MS_MAX = 50;
 
 /**
- * Buffers a backup between the store and the client that downloads it.
- *
- * Compaction cannot free space while a backup reads the store, so a slow client should not prolong that read.
- * After waiting for the client for `limits.backupHoldMsMax` in total, the buffer writes the rest of the
- * backup to a temporary file. If no file can be opened, the buffer keeps waiting for the client.
+ * Buffers a backup for the client that downloads it. If the client is slow, the rest of the backup goes to a
+ * temporary file, so that reading the store can finish early.
  */
 export class BackupBuffer {
+  // Compaction cannot free space while a backup reads the store. The file is opened after waiting for the
+  // client for `limits.backupHoldMsMax` in total. If it cannot be opened, the buffer keeps waiting for the
+  // client.
+
   readonly #openFile: () => Promise<FsFile | undefined>;
   readonly #clock: Clock;
   #pieces: Uint8Array[] = [];
@@ -45,10 +46,7 @@ export class BackupBuffer {
   #isFilled = false;
   #failure: unknown;
   #isClosed = false;
-  /**
-   * Wakes up code that waits on the backup buffer. The promise resolves when data is added or removed, or
-   * when the backup ends. A new promise then takes its place.
-   */
+  /** Resolves the next time that data is added to or removed from the backup buffer, or when the backup ends. */
   #changed: Deferred<void> = createDeferred();
 
   /**

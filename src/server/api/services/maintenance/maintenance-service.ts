@@ -35,12 +35,13 @@ import type { ServiceContext } from "../shared/service-context.ts";
 import { createSnapshotStream } from "./snapshot-stream.ts";
 
 /**
- * Bytes added to the database sizes that Status reports. A size must never be 0, because etcd's tools divide by the size and
- * omit a size of 0 from their JSON.
+ * Bytes added to the database sizes in a Status response, so that an empty store does not report 0. etcd's
+ * tools divide by the size.
  */
 export const EMPTY_STORE_BYTES = 4_096;
 
-/** Creates the handlers of the Maintenance service. Long: the function defines a short handler for each RPC. */
+/** Creates the handlers of etcd's Maintenance service. */
+// Long: the function defines a short handler for each RPC.
 export function createMaintenanceService(context: ServiceContext): Record<string, MethodHandler> {
   const { node, guard, operations } = context;
   const currentHeader = () => headerAt(node.kv.currentRevision, node);
@@ -73,8 +74,8 @@ export function createMaintenanceService(context: ServiceContext): Record<string
   };
 
   /**
-   * Handles the Hash RPC. etcd hashes its database file, but clients only compare the result between members,
-   * so the hash of the key-value history serves the same purpose.
+   * Handles the Hash RPC, with which clients compare the data of members. It hashes the key-value history,
+   * whereas etcd hashes its database file.
    */
   const hash: UnaryHandler = (_bytes, call) => {
     guard.checkPreconditions(call, false);
@@ -119,10 +120,11 @@ export function createMaintenanceService(context: ServiceContext): Record<string
 }
 
 /**
- * Handles Downgrade. No etcd release can read a member's data directory, so every target version is rejected;
- * to move to etcd, restore a backup there. Cancelling a downgrade always succeeds, as in etcd.
+ * Handles the Downgrade RPC. Every target version is rejected, because no etcd release can read this server's
+ * data directory. A request to cancel a downgrade succeeds.
  */
 function handleDowngrade({ action, version }: DowngradeRequest, node: ServerNode): DowngradeResponse {
+  // To move to etcd, restore a backup there.
   if (action === downgradeAction.cancel) {
     const [minor = ""] = /^\d+\.\d+/.exec(clusterVersionText(node.clusterVersion)) ?? [];
     return { header: headerAt(node.kv.currentRevision, node), version: minor };
@@ -133,11 +135,10 @@ function handleDowngrade({ action, version }: DowngradeRequest, node: ServerNode
   throw new RequestError(isVersion ? "downgradeVersionInvalid" : "downgradeVersionMalformed");
 }
 
-/**
- * Throws if a request to raise an alarm names an unknown alarm type or an unknown member. (etcd accepts
- * both.) Member id 0 is allowed: it means that the members' data differs and the corrupt member is unknown.
- */
+/** Throws if a request to raise an alarm names an unknown alarm type or an unknown member. */
 function assertRaisable({ memberId, alarm }: AlarmRequest, node: ServerNode): void {
+  // etcd accepts both. Member id 0 is allowed: it means that the members' data differs and the corrupt member
+  // is unknown.
   if (!Object.values<number>(alarmType).includes(alarm)) throw new RequestError("alarmTypeUnknown");
   if (memberId !== 0n && !node.members().some(({ id }) => id === memberId))
     throw new RequestError("memberNotFound");
@@ -164,8 +165,8 @@ function statusOf(node: ServerNode): StatusResponse {
 }
 
 /**
- * Returns the `errors` of a Status response: "etcdserver: no leader" if that applies, and the active alarms
- * in protobuf text format.
+ * Returns the `errors` field of a Status response. It lists the active alarms, and "etcdserver: no leader" if
+ * this member knows no leader.
  */
 function statusErrors(node: ServerNode): string[] {
   const errors: string[] = node.leaderId === 0n ? [errorTable.noLeader.text] : [];

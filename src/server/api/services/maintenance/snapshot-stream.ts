@@ -1,10 +1,6 @@
 /**
- * Implements Maintenance.Snapshot, which streams a backup of this member's applied state as an etcd database
- * file, followed by its SHA-256 digest in a separate message.
- *
- * The state is read as fast as the client downloads it, or written to a temporary file if the client is slow.
- * Memory use is therefore small. Writes continue, but compaction frees no space until the state has been
- * read. No leader is needed, so a member's data can be saved after the cluster has lost quorum.
+ * Implements the Snapshot RPC, which streams a backup of this member's data in the format of an etcd database
+ * file. It needs no leader, so it works even after the cluster has lost quorum.
  */
 
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";

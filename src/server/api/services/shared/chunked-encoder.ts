@@ -1,8 +1,6 @@
 /**
- * Encodes large responses incrementally, so that the event loop stays responsive.
- *
- * Concatenating protobuf messages merges their fields. A response is therefore encoded as a list of parts,
- * one per batch of keys, by a generator that yields between batches.
+ * Encodes large responses in batches of keys, so that the event loop can run between batches. The encoded
+ * batches are then concatenated, which protobuf decodes as one message.
  */
 
 import {
@@ -111,17 +109,15 @@ export function* partsOfTxn({ header, succeeded, responses }: TxnResponse): Resp
   return parts;
 }
 
-/**
- * Returns whether the key-value pairs are too large to encode without yielding to the event loop. That is the
- * case if they take about 1 MiB or more, not counting the last pair.
- */
+/** Returns whether a list of key-value pairs is large enough (over about 1 MiB) to be encoded in several batches. */
 export function isLong(kvs: readonly KeyValue[]): boolean {
+  // A single pair cannot be split, so the size of the last pair never adds a batch.
   return batchEnd(kvs, 0, bytesOf) < kvs.length;
 }
 
 /**
- * Returns whether a Range result is small enough (16 MiB and 10,000 keys) for the queue that keeps
- * medium-sized responses from waiting behind very large ones.
+ * Returns whether a Range result has at most 16 MiB and 10,000 keys. Such results have their own encoding
+ * queue, so that they do not wait behind larger ones.
  */
 export function fitsMedium(kvs: readonly KeyValue[]): boolean {
   return (
@@ -129,10 +125,7 @@ export function fitsMedium(kvs: readonly KeyValue[]): boolean {
   );
 }
 
-/**
- * Returns whether a list of keys is too large to encode without yielding to the event loop. That is the case
- * if the keys take about 1 MiB or more, not counting the last key.
- */
+/** Returns whether a list of keys is large enough (over about 1 MiB) to be encoded in several batches. */
 export function areLongKeys(keys: readonly ByteString[]): boolean {
   return batchEnd(keys, 0, bytesOfKey) < keys.length;
 }

@@ -14,9 +14,8 @@ const NOTHING = Buffer.alloc(0);
 export type Call = Pick<CallContext, "isCancelled">;
 
 /**
- * Builds large gRPC responses one at a time, and yields to the event loop regularly so that Raft heartbeats
- * are not delayed. No new response is started while the responses that clients have not read yet take too
- * much memory.
+ * Builds large gRPC responses one at a time and in small steps, so that they do not block the event loop. The
+ * queue pauses while too much memory is held by responses that clients have not read yet.
  */
 export class LargeResponseQueue {
   readonly #clock: Clock;

@@ -13,9 +13,8 @@ import { LARGE_BYTES } from "../shared/chunked-encoder.ts";
 import { sizeOf, type WatchResponseEncoder } from "./watch-response.ts";
 
 /**
- * Encodes large watch responses in small steps, one response at a time across all streams. Otherwise,
- * deleting very many watched keys would block the event loop and delay Raft heartbeats. Encoding of the next
- * response waits while the server holds too much response data that clients have not read.
+ * Encodes large watch responses one at a time and in small steps, so that they do not block the event loop.
+ * All Watch streams of a member share this queue.
  */
 export class LongWatchResponseQueue {
   readonly #encoder: WatchResponseEncoder;
@@ -31,9 +30,8 @@ export class LongWatchResponseQueue {
   }
 
   /**
-   * Queues a large watch response, which is encoded in small steps and passed to the `send` callback as one
-   * or more messages. Resolves after the last message, or earlier if the `isWanted` callback reports that the
-   * response is no longer needed.
+   * Queues a large watch response to be encoded and passed to `send`. Resolves when the response has been
+   * sent, or earlier if `isWanted` returns false.
    */
   enqueue(delivery: WatchDelivery, send: (message: Buffer) => void, isWanted: () => boolean): Promise<void> {
     this.#tail = this.#tail.then(async () => {
@@ -61,10 +59,7 @@ export class WatchOutput {
   readonly #onWritable: () => void;
   #waiting: WatchDelivery[] = [];
   #waitingBytes = 0;
-  /**
-   * Resolves when the gRPC stream can accept more messages. Only set while queued watch responses are waiting
-   * for that.
-   */
+  /** Resolves when the gRPC stream can accept more watch responses. Undefined unless sending is waiting for that. */
   #drained: Deferred<void> | undefined;
 
   /**
@@ -122,11 +117,12 @@ export class WatchOutput {
   }
 
   /**
-   * Encodes a watch response synchronously, or returns undefined if it must be queued instead. A response is
-   * queued if it has several events and exceeds about 4 MiB. While the server holds too much data that
-   * clients have not read, every response of 64 KiB or more is queued.
+   * Encodes a watch response synchronously. Returns undefined if the response is too large for that and must
+   * be queued.
    */
   #encodeNow(delivery: WatchDelivery): readonly Buffer[] | undefined {
+    // A response is queued if it has several events and exceeds about 4 MiB. While the server holds too much
+    // data that clients have not read, every response of 64 KiB or more is queued.
     if (this.#longResponses.budget.isFull && sizeOf(delivery.events) >= LARGE_BYTES) return undefined;
     return this.#encoder.encode(delivery);
   }

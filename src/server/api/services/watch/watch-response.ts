@@ -7,19 +7,13 @@ import { joinParts, type ResponseParts } from "../shared/chunked-encoder.ts";
 
 const noEvents: Event[] = [];
 /**
- * Maximum estimated size of a watch response that is encoded synchronously, in bytes. A response with a
- * single event is exempt. Even with tiny events, encoding this much takes tens of milliseconds at most.
+ * Size above which a watch response with several events is encoded in small steps, so that it does not block
+ * the event loop. In bytes.
  */
 const SYNC_BYTES_MAX = 4 << 20;
-/**
- * Approximate maximum number of bytes encoded per batch of a watch response that is too large to encode
- * synchronously. A larger event forms a batch of its own.
- */
+/** Approximate number of bytes of a large watch response that are encoded before yielding to the event loop. */
 const BATCH_BYTES = 1 << 20;
-/**
- * Estimated bytes that a watch event takes beyond its keys and values. This deliberately exceeds the protobuf
- * overhead.
- */
+/** Generous estimate of the bytes that a watch event takes in addition to its keys and values. */
 const EVENT_OVERHEAD_BYTES = 256;
 const NOTHING: WatchResponse = {
   header: undefined,
@@ -38,14 +32,11 @@ interface LastDelivery {
   readonly messages: readonly Buffer[];
 }
 
-/**
- * Encodes watch responses, and splits large ones into fragments if the watcher asked for that. An event
- * object that goes to several watchers is encoded only once.
- *
- * If consecutive responses share the same array of events, watch id, revision and `fragment` option, `encode`
- * reuses the encoded messages.
- */
+/** Encodes watch responses, and splits large ones into fragments if the watcher asked for that. */
 export class WatchResponseEncoder {
+  // An event object that goes to several watchers is encoded only once. If consecutive responses share the
+  // same array of events, watch id, revision and `fragment` option, `encode` reuses the encoded messages.
+
   readonly #member: HeaderSource;
   readonly #fragmentBytesMax: number;
   #last: LastDelivery | undefined;
@@ -201,7 +192,7 @@ function encodedEvent(event: WatchEvent): Uint8Array {
   return event.encoded;
 }
 
-/** Returns the encoded size of an embedded message of `length` bytes whose field number is below 16. */
+/** Returns the size of a protobuf field that holds `length` bytes, including its one-byte tag and its length prefix. */
 function fieldBytes(length: number): number {
   let lengthBytes = 1;
   for (let rest = length; rest >= 0x80; rest = Math.floor(rest / 0x80)) lengthBytes++;

@@ -33,13 +33,13 @@ export function createWatchService(context: ServiceContext): Record<string, Meth
 }
 
 /**
- * Serves one Watch call, processing requests and sending responses in order.
- *
- * If the client reads slowly, the call stops reading requests and event delivery pauses. The undelivered
- * events stay in the store's history. If they are compacted before delivery resumes, the watcher is
- * cancelled.
+ * Serves one Watch stream. If the client reads too slowly, the server stops sending events and reading
+ * requests until the client catches up.
  */
 class WatchCall implements WatchSink, PermittedCall {
+  // Undelivered events stay in the store's history. If they are compacted before delivery resumes, the
+  // watcher is cancelled.
+
   readonly #stream: DuplexStream;
   readonly #output: WatchOutput;
   readonly #context: ServiceContext;
