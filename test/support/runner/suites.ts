@@ -100,6 +100,10 @@ export const extendedSuites = (seed: string): readonly Suite[] => [
     command: ["env", "METASTORE_FULL=1", ...mocha("test/integration/bulk/scale.test.ts")],
   },
   {
+    name: "Request costs with a million keys",
+    command: ["env", "METASTORE_FULL=1", ...mocha("test/contract/complexity.test.ts")],
+  },
+  {
     name: "history, diff and rollback on 200 random histories",
     command: [
       "env",

@@ -5,9 +5,9 @@
 
 import { assert } from "../../../lib/assert.ts";
 import type { ByteString } from "../../../lib/bytes.ts";
-import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
+import { EMPTY, keyAfter, OPEN_END } from "../../../lib/bytes.ts";
 import type { KeyInterval, VersionedRecord } from "../engine.ts";
-import type { DiskDatabase, DiskIterator, DiskPair } from "./database.ts";
+import type { DiskDatabase, DiskIterator, DiskPair, DiskRange } from "./database.ts";
 import type { DiskLayer, LayerEntry } from "./layer.ts";
 import {
   corruptDatabase,
@@ -33,6 +33,11 @@ const PAGE_BYTES = 1_048_576;
  * the read has no byte limit.
  */
 const UNSIZED_KEYS_MAX = 16;
+/**
+ * Number of old versions of one key after which a scan at a past revision stops fetching further ones. It then
+ * looks up the version that it needs, and opens a new iterator at the next key.
+ */
+const SCANNED_VERSIONS_MAX = 128;
 
 /**
  * The state of the disk engine at the start of a read: its revision, and the writes that had not reached
@@ -306,8 +311,8 @@ function scanHistorical(
   const fromLayers = layerEntries(point, interval, revision, limit);
   // The merge looks one pair ahead of the `limit + 1` keys that it visits.
   const firstSize = limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 2);
-  const newest = new Pages(database.iterate(boundsOf(layout, interval)), firstSize);
-  const oldVersions = new Pages(database.iterate(oldVersionBoundsOf(layout, interval)), firstSize);
+  const newest = new Pages(database, boundsOf(layout, interval), firstSize);
+  const oldVersions = new Pages(database, oldVersionBoundsOf(layout, interval), firstSize);
   return mergeHistorical(point, { newest, oldVersions, fromLayers }, options, isCountOnly, visit).finally(
     () => {
       newest.close();
@@ -345,11 +350,16 @@ async function mergeHistorical(
       newest.take();
       newestPair = newest.peekNow() ?? (await newest.peek());
     }
-    while (oldPair !== undefined && layout.keyOfOldVersion(oldPair.key) === key) {
+    for (let seen = 1; oldPair !== undefined && layout.keyOfOldVersion(oldPair.key) === key; seen++) {
       const position = layout.positionOfOldVersion(oldPair.key);
       if (position.modRevision <= revision && (best === undefined || isBefore(best.position, position)))
         best = { position, isTombstone: isOldVersionTombstone(oldPair.value), record: undefined };
       oldVersions.take();
+      if (seen >= SCANNED_VERSIONS_MAX && oldVersions.peekNow() === undefined) {
+        oldVersions.skipTo(layout.oldVersionsStart(keyAfter(key)));
+        // If the version just read is the best so far, a better one may be among those skipped.
+        if (best?.position === position) best = candidateOf(await newestOldVersion(point, key, revision));
+      }
       oldPair = oldVersions.peekNow() ?? (await oldVersions.peek());
     }
     const layer = fromLayers[nextLayer];
@@ -357,7 +367,7 @@ async function mergeHistorical(
       nextLayer++;
       // An entry from the layers takes precedence over the database.
       if (layer.record === undefined) continue;
-      best = { position: layer.record, isTombstone: false, record: layer.record };
+      best = candidateOf(layer.record);
     }
     if (best === undefined || best.isTombstone) continue;
     waiting.push({ key, candidate: best });
@@ -368,6 +378,10 @@ async function mergeHistorical(
     waiting = [];
   }
   await visitWaiting(point, waiting, isCountOnly, visit);
+}
+
+function candidateOf(record: VersionedRecord | undefined): Candidate | undefined {
+  return record === undefined ? undefined : { position: record, isTombstone: record.tombstone, record };
 }
 
 /**
@@ -466,14 +480,29 @@ function oldVersionBoundsOf(layout: DiskLayout, { start, end }: KeyInterval) {
 
 /** Reads a database iterator one pair at a time, fetching pages of increasing size. */
 class Pages {
-  readonly #iterator: DiskIterator;
+  readonly #database: DiskDatabase;
+  readonly #range: DiskRange;
+  #iterator: DiskIterator;
   #size: number;
   #page: DiskPair[] = [];
   #at = 0;
 
-  constructor(iterator: DiskIterator, firstSize: number) {
-    this.#iterator = iterator;
+  constructor(database: DiskDatabase, range: DiskRange, firstSize: number) {
+    this.#database = database;
+    this.#range = range;
+    this.#iterator = database.iterate(range);
     this.#size = firstSize;
+  }
+
+  /**
+   * Continues at the database key `start`. The pairs from there on come from the database's current state,
+   * which may be newer than that of the earlier pairs.
+   */
+  skipTo(start: Buffer): void {
+    this.close();
+    this.#iterator = this.#database.iterate({ ...this.#range, start });
+    this.#page = [];
+    this.#size = SCANNED_VERSIONS_MAX;
   }
 
   peekNow(): DiskPair | undefined {
