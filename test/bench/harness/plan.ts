@@ -11,6 +11,7 @@ export const workloadNames = [
   "lease",
   "keep-alive",
   "watch",
+  "kubernetes",
 ] as const;
 export type WorkloadName = (typeof workloadNames)[number];
 
@@ -31,6 +32,7 @@ const titles: Readonly<Record<WorkloadName, string>> = {
   lease: "lease grant",
   "keep-alive": "lease keep-alive",
   watch: "watch fan-out, events",
+  kubernetes: "Kubernetes mix, updates",
 };
 
 export function titleOf({ workload, members }: Point): string {
@@ -55,6 +57,7 @@ const clientCounts: Readonly<Record<WorkloadName, readonly number[]>> = {
   lease: [100, 1_000],
   "keep-alive": [100, 1_000],
   watch: [100, 1_000, 10_000],
+  kubernetes: [50],
 };
 const quickCounts: Partial<typeof clientCounts> = { put: [1, 100] };
 const CLUSTER_MEMBERS = 3;

@@ -36,7 +36,7 @@ func main() {
 	var s settings
 	flag.StringVar(&s.endpoint, "endpoint", "127.0.0.1:2379", "comma-separated host:port of the servers")
 	flag.StringVar(&s.ca, "ca", "", "PEM file of the certificate to trust; enables TLS")
-	flag.StringVar(&s.workload, "workload", "put", "put, txn, range, range-serializable, list, page, count, lease, keep-alive, watch or preload")
+	flag.StringVar(&s.workload, "workload", "put", "put, txn, range, range-serializable, list, page, count, lease, keep-alive, watch, kubernetes or preload")
 	flag.IntVar(&s.clients, "clients", 100, "concurrent clients, each with at most one request in flight")
 	flag.IntVar(&s.watchers, "watchers", 100, "watch streams of the watch workload")
 	flag.IntVar(&s.perConnection, "per-connection", 20, "clients per connection; more if 50 connections would be exceeded")
@@ -73,6 +73,9 @@ func run(s settings) error {
 	}
 	if s.workload == "watch" {
 		return report(watchFanOut(s, connections))
+	}
+	if s.workload == "kubernetes" {
+		return report(kubernetes(s, connections))
 	}
 	prepare, err := workload(s)
 	if err != nil {

@@ -42,10 +42,14 @@ func (p *period) begin() {
 	p.measuring.Store(true)
 }
 
-func (p *period) end() {
+func (p *period) end() { p.endAfter(0) }
+
+// endAfter ends the period, but delays the announcement so that the server's CPU time includes its background work.
+func (p *period) endAfter(delay time.Duration) {
 	p.stopped.Store(true)
 	p.elapsed = time.Since(p.began)
 	p.ownCPU = ownCPU() - p.beganCPU
+	time.Sleep(delay)
 	fmt.Println("end")
 }
 

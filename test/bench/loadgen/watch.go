@@ -29,7 +29,7 @@ func watchFanOut(s settings, connections []*grpc.ClientConn) (result, error) {
 	streams := make([]grpc.ClientStream, s.watchers)
 	err := inParallel(s.watchers, len(connections), func(index int) error {
 		var err error
-		streams[index], err = openWatch(ctx, connections[index%len(connections)])
+		streams[index], err = openWatch(ctx, connections[index%len(connections)], &pb.WatchCreateRequest{Key: []byte(watchedKey)})
 		return err
 	})
 	if err != nil {
@@ -85,12 +85,12 @@ func watchFanOut(s settings, connections []*grpc.ClientConn) (result, error) {
 	return measured.result(s, latencies), err
 }
 
-func openWatch(ctx context.Context, connection *grpc.ClientConn) (grpc.ClientStream, error) {
+func openWatch(ctx context.Context, connection *grpc.ClientConn, watch *pb.WatchCreateRequest) (grpc.ClientStream, error) {
 	stream, err := connection.NewStream(ctx, bidiStream, "/etcdserverpb.Watch/Watch")
 	if err != nil {
 		return nil, err
 	}
-	create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(watchedKey)}}
+	create := &pb.WatchRequest_CreateRequest{CreateRequest: watch}
 	request, err := proto.Marshal(&pb.WatchRequest{RequestUnion: create})
 	if err != nil {
 		return nil, err

@@ -40,6 +40,8 @@ export function etcdTargetOf({ workload, clients, members }: Point): Performance
     case "lease":
     case "keep-alive":
       return clients >= 100 ? { perSecondMin: 2, cpuMax: 0.5 } : undefined;
+    case "kubernetes":
+      return { cpuMax: 1 };
     case "watch":
       return { perSecondMin: clients >= 1_000 ? 1.1 : 1.8, cpuMax: 0.6 };
   }

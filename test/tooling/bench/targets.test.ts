@@ -31,7 +31,7 @@ describe("Benchmark targets", () => {
 
   it("exist for every workload configuration in the full benchmark against etcd", () => {
     const plan = planOf({ only: undefined, clients: undefined, members: undefined, isQuick: false });
-    assert.equal(plan.length, 21);
+    assert.equal(plan.length, 22);
     for (const point of plan) assert.notEqual(etcdTargetOf(point), undefined, JSON.stringify(point));
   });
 });
