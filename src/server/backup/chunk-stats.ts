@@ -49,7 +49,7 @@ export class ChunkStats {
         this.records > 0 &&
         (modRevision < this.#modRevision || (modRevision === this.#modRevision && sub <= this.#sub))
       ) {
-        return `record ${modRevision}/${sub} is out of order: it follows ${this.#modRevision}/${this.#sub}`;
+        return `the key version at revision ${modRevision} (sub-revision ${sub}) is out of order: it follows revision ${this.#modRevision} (sub-revision ${this.#sub})`;
       }
       this.#modRevision = modRevision;
       this.#sub = sub;

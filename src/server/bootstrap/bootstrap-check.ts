@@ -27,7 +27,7 @@ const LOG_INTERVAL_MS = 5_000;
 const RECHECK_INTERVAL_MS = 3_000;
 
 const waitingText =
-  "not serving: this member has no data, but has already been bootstrapped in an older cluster (cluster ID mismatch); waiting for the other members to restart with the new --initial-cluster-token";
+  "not serving: this member has no data and its flags define a new cluster, but it has already been bootstrapped in the cluster that its peers still run (cluster ID mismatch); waiting for the other members to restart with the new --initial-cluster-token";
 const hint =
   'To re-create the cluster and discard all data, restart every other member with an empty data directory and the same --initial-cluster-token as this member. Otherwise stop this member and correct its --data-dir, or run "metastore member replace" if its data is lost.';
 

@@ -276,7 +276,10 @@ function checkSameMembers(named: readonly InitialMember[], existing: readonly Me
   const unnamed = existing.filter((member) => !named.some((other) => haveSameUrls(member, other)));
   const problems = [
     ...missing.map(({ peerUrls }) => `the cluster has no member at ${peerUrls.join(",")}`),
-    ...unnamed.map(({ id, peerUrls }) => `the flags do not list member ${hex(id)} (${peerUrls.join(",")})`),
+    ...unnamed.map(
+      ({ id, peerUrls }) =>
+        `the flags do not list member ${hex(id)} (${peerUrls.join(",")}), which is in the cluster`,
+    ),
   ];
   if (named.length !== existing.length) {
     throw new UsageError(

@@ -38,7 +38,10 @@ export function openNetwork(
     isIdFromFlags: newClusterOf(config.peers).identity.memberId === identity.memberId,
     markSuperseded: () =>
       writeDataLossMarker(fs, paths).catch((error: unknown) =>
-        log.warn("could not write the data-loss marker to the data directory", { error }),
+        log.warn(
+          "could not record in the data directory that this member has lost its data; do not restart it with this directory, or it may serve an empty store",
+          { error },
+        ),
       ),
     ownUrls: config.peers.self.peerUrls,
     hostWhitelist: config.hostWhitelist.includes("*") ? undefined : config.keyApiHosts,

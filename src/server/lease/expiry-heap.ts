@@ -46,7 +46,7 @@ export class ExpiryHeap<N extends HeapNode> {
     }
     assert(
       this.#nodes[node.heapIndex] === node,
-      "cannot change the expiry time of an item that belongs to a different lease expiry queue",
+      "cannot change a lease's expiry time through an expiry queue that does not contain the lease",
     );
     if (dueMs < previousMs) this.#siftUp(node, node.heapIndex);
     else this.#siftDown(node, node.heapIndex);
@@ -58,7 +58,7 @@ export class ExpiryHeap<N extends HeapNode> {
     if (index === NOT_IN_HEAP) return;
     assert(
       this.#nodes[index] === node,
-      "cannot remove an item that belongs to a different lease expiry queue",
+      "cannot remove a lease from an expiry queue that does not contain it",
     );
     const last = this.#nodes.pop()!;
     node.heapIndex = NOT_IN_HEAP;

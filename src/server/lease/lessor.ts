@@ -133,8 +133,14 @@ export class Lessor implements LeaseDirectory {
    * @throws RequestError "leaseExists" or "leaseTtlTooLarge".
    */
   grant(id: bigint, ttlSeconds: number, leaseTimeMs: number): void {
-    assert(id !== 0n, "a lease grant must have a non-zero lease id when it is applied");
-    assert(ttlSeconds > 0, "a lease grant must have a positive TTL when it is applied");
+    assert(
+      id !== 0n,
+      "cannot grant a lease with id 0: the id must be chosen before the grant is proposed to Raft",
+    );
+    assert(
+      ttlSeconds > 0,
+      "cannot grant a lease with a TTL of 0 or less: the minimum TTL must be enforced before the grant is proposed to Raft",
+    );
     this.#advance(leaseTimeMs);
     if (ttlSeconds > limits.leaseTtlSecondsMax) throw new RequestError("leaseTtlTooLarge");
     if (this.#leases.has(id)) throw new RequestError("leaseExists");

@@ -145,12 +145,12 @@ function registerStoreMetrics(registry: MetricsRegistry, node: ServerNode): void
   );
   gauge(
     "etcd_mvcc_db_total_size_in_use_in_bytes",
-    "Size of the newest version of each existing key, in bytes: what a compaction at the current revision would keep.",
+    "Total size of all existing keys and their current values, in bytes. Excludes the history that a compaction could remove.",
     () => node.kv.stats().sizeInUseBytes,
   );
   gauge(
     "metastore_quota_used_ratio",
-    "Fraction of the storage quota that is in use. Leases have a separate memory limit, and its used fraction is reported instead if it is higher. The member logs a warning at 0.8.",
+    "Used fraction of the storage quota or of the memory limit for leases, whichever is higher. The member logs a warning at 0.8.",
     () => node.quotaUsedRatio,
   );
   gauge("metastore_leases", "Number of active leases.", () => node.leaseCount);
@@ -254,7 +254,7 @@ function registerOperationCounters(
   );
   counter(
     "etcd_mvcc_txn_total",
-    "Number of requests with more than one operation that this member has executed. A comparison or a read of the previous value counts as an operation.",
+    "Number of transactions that this member has executed. Any request with more than one operation counts as a transaction; comparisons and reads of a previous value count as operations.",
     () => operations().txns,
   );
   registry.pulledGauge(

@@ -80,7 +80,7 @@ export function openStoreSnapshot(
   const kept = omitsCompacted ? engine.kept?.(from, currentRevision, compactRevision) : undefined;
   assert(
     !omitsCompacted || kept !== undefined,
-    "cannot take a snapshot during a compaction: the in-memory storage engine has no method to list the key versions that the compaction keeps",
+    "cannot take a snapshot during a compaction: the storage engine does not implement kept(), which lists the key versions that survive the compaction",
   );
   const hold = isInMemory ? undefined : compactor.hold();
   const release = hold?.release ?? compactor.pin(compactRevision);

@@ -349,11 +349,11 @@ export class Store implements KvReader, KvWriter {
   restore(state: StoreState): StoreRestore {
     assert(
       state.finishedCompactRevision <= state.compactRevision,
-      "the revision of the last finished compaction must not exceed that of the last requested compaction",
+      "cannot restore the key-value store: the snapshot says that compaction finished at a higher revision than was ever requested",
     );
     assert(
       state.compactRevision <= state.currentRevision,
-      "the compact revision must not exceed the current revision",
+      "cannot restore the key-value store: the snapshot's compact revision is higher than its current revision",
     );
     const replacement = this.#engine.beginReplacement();
     const attachments = new LeaseAttachments();

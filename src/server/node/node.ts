@@ -432,7 +432,7 @@ export class MemberNode implements ServerNode {
   #suspend(durationMs: number): void {
     if (!this.#isSuspended) {
       this.#log.error(
-        "rejecting requests because this member's data may be outdated: an unknown peer reports that the cluster has grown, but this member's log has no record of the new members. " +
+        "rejecting requests because this member's data may be outdated: an unknown peer reports cluster members that are missing from this member's Raft log. " +
           "If the data directory was lost or rolled back, stop this member and replace it. Otherwise stop or block that peer",
       );
     }

@@ -139,5 +139,5 @@ export function queueBytesMaxOf(channel: "urgent" | "bulk", limits: PeerLimits):
 
 assert(
   peerLimits.frameBytesMax > limits.proposalBytesInFlightMax / 2 + 2 * peerLimits.frameBytesTarget,
-  "the size limit for data frames between members is too small for the largest Raft entry that --max-request-bytes allows",
+  `peerLimits.frameBytesMax (${peerLimits.frameBytesMax} bytes) is too small to send the largest allowed Raft entry to a peer; raise it, or lower limits.proposalBytesInFlightMax`,
 );

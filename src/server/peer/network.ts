@@ -172,7 +172,10 @@ class Network implements SocketPeerNetwork {
   }
 
   callPeer(peer: bigint, method: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    assert(method !== "", "the RPC method must not be empty, because an empty method denotes a response");
+    assert(
+      method !== "",
+      "cannot send an RPC to a peer with an empty method name: the peer would mistake it for a response",
+    );
     if (this.#closing !== undefined) return Promise.reject(new RequestError("stopped"));
     return (
       this.#links.get(peer)?.call(method, body, timeoutMs) ?? Promise.reject(new RequestError(NOT_EXECUTED))
@@ -299,7 +302,7 @@ class Network implements SocketPeerNetwork {
   #requireHandler(): PeerHandler {
     assert(
       this.#handler !== undefined,
-      "the peer transport received a snapshot, or a reason for this member to stop, before the transport was started",
+      "the peer transport cannot deliver an event to this member yet: start() has not been called",
     );
     return this.#handler;
   }

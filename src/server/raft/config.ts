@@ -120,7 +120,7 @@ export function resolveConfig(config: RaftConfig): RaftSettings {
   assert(settings.id !== NONE, "a member id must not be 0");
   assert(
     settings.id !== LOCAL_APPEND && settings.id !== LOCAL_APPLY,
-    "a member id must not be one of the ids reserved for Raft's local storage messages",
+    "a member id must not be LOCAL_APPEND or LOCAL_APPLY, which Raft reserves to address messages to its own storage",
   );
   assert(settings.heartbeatTicks > 0, "the heartbeat interval must be at least one tick");
   assert(
@@ -130,7 +130,7 @@ export function resolveConfig(config: RaftConfig): RaftSettings {
   assert(settings.inflightMessagesMax > 0, "the limit on in-flight append messages must be greater than 0");
   assert(
     settings.inflightBytesMax >= settings.maxSizePerMessage,
-    "the limit on in-flight bytes must be at least the maximum size of an append message",
+    "invalid Raft settings: inflightBytesMax must be at least maxSizePerMessage, so that one full append message can be in flight",
   );
   assert(
     settings.readOnly !== readOnlyOption.leaseBased || settings.checkQuorum,

@@ -38,9 +38,10 @@ export function validateMessage(raft: RaftState, message: Message): string | und
   const { type, from, term } = message;
   if (from === NONE || from === LOCAL_APPEND || from === LOCAL_APPLY)
     return "the sender id is not a valid member id";
-  if (from === raft.id && !isForwarded(message)) return "the sender id is this member's own id";
+  if (from === raft.id && !isForwarded(message))
+    return "the Raft message from a peer claims to come from this member itself";
   if (type === messageType.prop || type === messageType.readIndex) {
-    if (term !== 0) return "a forwarded request must not have a term";
+    if (term !== 0) return "a forwarded proposal or ReadIndex request must have Raft term 0";
   } else if (term < 1) return "the Raft message has no term";
   else if (term > TERM_MAX || term > raft.term + TERMS_AHEAD_MAX)
     return "the message's term is too far ahead of this member's term";
@@ -61,7 +62,7 @@ export function validateMessage(raft: RaftState, message: Message): string | und
       if (raft.role !== role.leader || term !== raft.term || message.reject) return undefined;
       return message.index <= raft.log.lastIndex()
         ? undefined
-        : "the response acknowledges entries beyond the end of the log";
+        : "the follower acknowledges entries beyond the end of the leader's log";
     case messageType.snap:
       return validateSnapshot(raft, message);
     case messageType.vote:
@@ -73,7 +74,7 @@ export function validateMessage(raft: RaftState, message: Message): string | und
     case messageType.timeoutNow:
       return undefined;
     default:
-      return "this message type is local and must not come from a peer";
+      return "this type of Raft message is used only within a member and must not come from a peer";
   }
 }
 
@@ -121,21 +122,24 @@ function validateEntries({ index, logTerm, term, entries }: Message): string | u
   let lastIndex = index;
   let lastTerm = logTerm;
   for (const entry of entries) {
-    if (entry.index !== lastIndex + 1) return "the entry indexes are not consecutive";
-    if (entry.term < lastTerm || entry.term < 1) return "the entry terms decrease or are zero";
+    if (entry.index !== lastIndex + 1)
+      return "the entries in the append message do not have consecutive indexes";
+    if (entry.term < lastTerm || entry.term < 1)
+      return "an entry in the append message has term 0, or a lower term than the entry before it";
     lastIndex = entry.index;
     lastTerm = entry.term;
   }
   return lastTerm > term || lastIndex > INDEX_MAX
-    ? "an entry in the append message has a term or index that is too high"
+    ? "an entry in the append message has a higher term than the message, or an index above the supported maximum"
     : undefined;
 }
 
 function validateSnapshot(raft: RaftState, { snapshot, term }: Message): string | undefined {
-  if (snapshot === undefined) return "the snapshot message has no snapshot";
+  if (snapshot === undefined) return "the Raft message has type MsgSnap but carries no snapshot";
   const { metadata } = snapshot;
   if (metadata.index < 1 || metadata.term < 1) return "the snapshot's index or term is zero";
-  if (metadata.index > INDEX_MAX || metadata.term > term) return "the snapshot's term or index is too high";
+  if (metadata.index > INDEX_MAX || metadata.term > term)
+    return "the snapshot has a higher term than the message that carries it, or an index above the supported maximum";
   return hasValidMembership(raft, snapshot) ? undefined : "the snapshot's membership is invalid";
 }
 

@@ -380,7 +380,7 @@ export class RawNode {
   advance(): void {
     assert(
       !this.#isAsync,
-      "a batch of Raft work was reported as done with advance(), which is not allowed when storage writes are asynchronous",
+      "advance() must not be called on a Raft node that is configured for asynchronous storage writes",
     );
     const steps = this.#stepsOnAdvance ?? [];
     this.#stepsOnAdvance = undefined;

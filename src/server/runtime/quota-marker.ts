@@ -37,9 +37,12 @@ export class QuotaMarker {
     this.#done = this.#done
       .then(() => this.#set(isFull))
       .catch((error: unknown) =>
-        this.#log.warn("could not update the file that records whether the storage quota is exceeded", {
-          error,
-        }),
+        this.#log.warn(
+          "could not update the file that records whether the storage quota is full; after a restart, the NOSPACE alarm may not be cleared correctly",
+          {
+            error,
+          },
+        ),
       );
   }
 

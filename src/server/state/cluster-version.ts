@@ -43,7 +43,7 @@ export function clusterVersionText(version: number): string {
 export function assertClusterVersionKnown(version: number): void {
   if (version <= clusterVersionKnown) return;
   throw new UsageError(
-    `the cluster version is ${clusterVersionText(version)}, which is the newest version that this MetaStore build supports`,
+    `the cluster version is too new: it is ${clusterVersionText(version)}, and this MetaStore build supports only versions up to ${clusterVersionText(clusterVersionKnown)}`,
     "Start the MetaStore release that wrote this data, or a later one. To downgrade, restore a backup from before the upgrade.",
   );
 }

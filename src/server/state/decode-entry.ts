@@ -41,7 +41,9 @@ function decodeValidCommand(data: Uint8Array): ProposedCommand {
   const proposed = decodeCommand(data);
   const { command } = proposed;
   if (command.kind === "leaseGrant" && (command.id === 0n || command.ttl <= 0)) {
-    throw new DecodeError("a lease grant has no id or no positive TTL");
+    throw new DecodeError(
+      "a lease grant in a Raft log entry is invalid: it needs a non-zero lease id and a positive TTL",
+    );
   }
   return proposed;
 }

@@ -8,6 +8,8 @@ import { DecodeError } from "../../lib/errors.ts";
 /** Thrown if a log entry has a field that this build does not know. */
 export class UnknownFieldError extends DecodeError {
   constructor(what: string, tag: number) {
-    super(`${what} has the unknown field ${tag >>> 3}: was it written by a newer version?`);
+    super(
+      `${what} in a Raft log entry has the unknown field ${tag >>> 3}; a newer version of MetaStore may have written it`,
+    );
   }
 }

@@ -251,7 +251,7 @@ export class MemoryEngine implements Engine {
       commit: () => {
         assert(
           isPrepared,
-          "the memory storage engine cannot switch to a restored snapshot before it has finished preparing that snapshot",
+          "a snapshot restore in the memory storage engine called commit() before prepare() had finished",
         );
         this.#adopt(next);
       },

@@ -152,7 +152,10 @@ export class RecordLog {
   remove(record: VersionedRecord): void {
     const [chunkIndex, index] = this.#locate(record.modRevision, record.sub);
     const chunk = this.#chunks[chunkIndex];
-    assert(chunk?.records[index] === record, "the record to remove is not in the memory engine's history");
+    assert(
+      chunk?.records[index] === record,
+      "cannot remove a key version from the memory storage engine: the version is not stored there",
+    );
     chunk.records[index] = undefined;
     chunk.histories[index] = undefined;
     chunk.count--;

@@ -45,7 +45,7 @@ const LOCK = "lock";
  */
 const UNUSED_ENTRY =
   /^(?:owner\.tmp|lock\.[\da-f]{12}-[\da-f-]+|.+\.etcd|lost\+found|\.(?:snapshots?|zfs|fseventsd|Trashes|Spotlight-V100))$/;
-const NOT_ADVANCED = "could not update the generation of the WAL directory";
+const NOT_ADVANCED = "could not update the counter that detects outdated copies of the WAL directory";
 
 /** A WAL directory outside `member/wal`, locked for this process and known to belong to its data directory. */
 export class WalDir {
@@ -259,7 +259,7 @@ async function assertPaired(
   recorded: Pairing,
 ): Promise<void> {
   const owner = await readPairing(fs, join(walDir, OWNER));
-  const hint = `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If its files are lost, do not start it with others. ${recoveryHint}`;
+  const hint = `Check --wal-dir, and that the right volumes are mounted. The member last used ${recorded.walDir}. If the files of that WAL directory are lost, do not start the member with a different WAL. ${recoveryHint}`;
   const reject = (problem: string): never => {
     throw new UsageError(`the WAL directory ${walDir} ${problem}`, hint);
   };

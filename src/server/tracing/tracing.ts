@@ -75,7 +75,7 @@ export async function openTracing(config: TracingConfig, clock: Clock, log: Logg
       const timedOut = createDeferred<void>();
       // An unreachable collector must not block shutdown.
       const timer = clock.after(CLOSE_TIMEOUT_MS, () => {
-        report("the collector did not respond");
+        report("the OpenTelemetry collector did not respond in time during shutdown");
         timedOut.resolve();
       });
       await Promise.race([

@@ -64,7 +64,7 @@ export const regressions: readonly Regression[] = [
   {
     name: "a snapshot omits a deletion that a watch has not received yet",
     mutants: [240],
-    expectedFailure: /the record to remove is not in the memory engine's history/,
+    expectedFailure: /cannot remove a key version from the memory storage engine/,
     faults: ["left behind", "crash", "partition"],
     storage: "memory",
   },

@@ -76,7 +76,10 @@ export function createHealthChecks(node: ServerNode, observer: HealthObserver, l
       const excluded = new Set(query.getAll("exclude").filter((name) => name !== ""));
       const unknown = [...excluded].filter((name) => !checks[kind].some((check) => check.name === name));
       if (unknown.length > 0)
-        log.warn("cannot skip health checks that do not exist", { path: `/${kind}`, unknown });
+        log.warn("ignoring unknown health check names in the request's ?exclude= parameter", {
+          path: `/${kind}`,
+          unknown,
+        });
       await runChecks(kind, checks[kind], excluded, query.has("verbose"), res);
     },
 

@@ -20,7 +20,7 @@ export function createHistoryService({ node, guard }: ServiceContext): Record<st
     if (revisions.length > limits.commitTimesPerRequestMax) {
       throw new StatusError(
         grpcCode.invalidArgument,
-        `the request lists ${revisions.length} revisions, but the limit is ${limits.commitTimesPerRequestMax}`,
+        `the request asks for the commit times of ${revisions.length} revisions, but the limit is ${limits.commitTimesPerRequestMax}`,
       );
     }
     await node.readBarrier();

@@ -151,7 +151,8 @@ export class BoltReader {
     if (at < 0 || at + pageBytes > this.#window.bytes.length) {
       const target = Buffer.allocUnsafeSlow(WINDOW_BYTES);
       const read = await this.#file.read(target, position);
-      if (read < pageBytes) throw new DecodeError(`unexpected end of file at byte ${position + read}`);
+      if (read < pageBytes)
+        throw new DecodeError(`unexpected end of the bbolt database file at byte ${position + read}`);
       this.#window = { position, bytes: target.subarray(0, read) };
       at = 0;
     }
@@ -173,7 +174,8 @@ async function readMeta(file: Pick<FsFile, "read">, at: number): Promise<BoltMet
 async function readAt(file: Pick<FsFile, "read">, position: number, bytes: number): Promise<Buffer> {
   const target = Buffer.allocUnsafeSlow(bytes);
   const read = await file.read(target, position);
-  if (read < bytes) throw new DecodeError(`unexpected end of file at byte ${position + read}`);
+  if (read < bytes)
+    throw new DecodeError(`unexpected end of the bbolt database file at byte ${position + read}`);
   return target;
 }
 

@@ -194,7 +194,7 @@ function decodeRecord({ key: storageKey, value }: BoltPair): VersionedRecord {
     createRevision > 0 && createRevision <= modRevision && version > 0 && version <= modRevision;
   if (!isConsistent || found.modRevision !== modRevision) {
     throw new DecodeError(
-      `the key-value record at revision ${modRevision} (sub-revision ${sub}) has an invalid create revision, version or mod revision (mod revision: ${found.modRevision})`,
+      `the key-value record at revision ${modRevision} (sub-revision ${sub}) is inconsistent: it has create revision ${createRevision}, mod revision ${found.modRevision} and version ${version}`,
     );
   }
   return putRecord({ ...found, sub });
@@ -209,7 +209,8 @@ function decodeRevision(key: Buffer): { modRevision: number; sub: number; isTomb
 function numberOf(bytes: Buffer, at: number): number {
   if (bytes.length < at + 8) throw new DecodeError("a 64-bit number is truncated");
   const value = Number(bytes.readBigUInt64BE(at));
-  if (!Number.isSafeInteger(value)) throw new DecodeError(`the number ${value} is out of range`);
+  if (!Number.isSafeInteger(value))
+    throw new DecodeError(`the 64-bit number ${value} in the backup is out of range: it must be below 2^53`);
   return value;
 }
 

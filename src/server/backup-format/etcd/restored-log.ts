@@ -49,7 +49,8 @@ export function decodeRestoredLog(bytes: Buffer): RestoredLog {
 }
 
 function expect(condition: boolean): void {
-  if (!condition) throw new DecodeError("the WAL was not written by a restore or is corrupt");
+  if (!condition)
+    throw new DecodeError("the etcd WAL is corrupt, or was not written by etcdutl snapshot restore");
 }
 
 /**

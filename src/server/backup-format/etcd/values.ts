@@ -146,7 +146,7 @@ export function toLeaseRecord({ id, ttlSeconds, leftMs }: StoredLease, leaseTime
 /** Parses a hexadecimal member or cluster id. Throws DecodeError. */
 export function idOf(value: unknown): bigint {
   if (typeof value !== "string" || !/^[0-9a-f]{1,16}$/.test(value))
-    throw new DecodeError("an id is not a 64-bit hexadecimal number");
+    throw new DecodeError("a member or cluster id in the backup is not a 64-bit hexadecimal number");
   return BigInt(`0x${value}`);
 }
 
@@ -157,23 +157,25 @@ function objectOf(bytes: Buffer): Record<string, unknown> {
   } catch {
     value = undefined;
   }
-  if (typeof value !== "object" || value === null) throw new DecodeError("a value is not a JSON object");
+  if (typeof value !== "object" || value === null)
+    throw new DecodeError("a value in the backup's metadata is not a JSON object");
   return value as Record<string, unknown>;
 }
 
 function textOf(value: unknown): string {
-  if (typeof value !== "string") throw new DecodeError("a JSON field is not a string");
+  if (typeof value !== "string")
+    throw new DecodeError("a JSON field in the backup's metadata is not a string");
   return value;
 }
 
 function textsOf(value: unknown): string[] {
   if (value === undefined || value === null) return [];
-  if (!Array.isArray(value)) throw new DecodeError("a JSON field is not an array");
+  if (!Array.isArray(value)) throw new DecodeError("a JSON field in the backup's metadata is not an array");
   return value.map(textOf);
 }
 
 function integerOf(value: unknown): number {
   if (typeof value !== "number" || !Number.isSafeInteger(value))
-    throw new DecodeError("a JSON field is not an integer");
+    throw new DecodeError("a JSON field in the backup's metadata is not an integer");
   return value;
 }

@@ -35,7 +35,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "map",
     support: "ignored",
     help: "Type of bbolt's free list.",
-    reason: "the storage engine is not bbolt",
+    reason: "MetaStore does not use bbolt, etcd's storage engine",
   },
   {
     name: "backend-batch-interval",
@@ -45,7 +45,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "0s",
     support: "ignored",
     help: "Maximum time before bbolt commits a batch.",
-    reason: "the storage engine is not bbolt",
+    reason: "MetaStore does not use bbolt, etcd's storage engine",
   },
   {
     name: "backend-batch-limit",
@@ -55,7 +55,7 @@ const ignoredFlags: readonly FlagSpec[] = [
     default: "0",
     support: "ignored",
     help: "Maximum number of operations before bbolt commits a batch.",
-    reason: "the storage engine is not bbolt",
+    reason: "MetaStore does not use bbolt, etcd's storage engine",
   },
   {
     name: "memory-mlock",

@@ -81,7 +81,7 @@ export const limitFlags: readonly FlagSpec[] = [
     type: "integer",
     default: "0",
     support: "supported",
-    help: "Maximum number of records that a compaction examines in one batch. 0 selects the built-in limit of a few hundred records, and higher values have no further effect.",
+    help: "Maximum number of key versions that a compaction examines in one batch. A built-in limit of a few hundred always applies, so this flag can only lower it. 0 selects the built-in limit.",
   },
   {
     name: "compaction-sleep-interval",

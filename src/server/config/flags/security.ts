@@ -58,7 +58,7 @@ export const securityFlags: readonly FlagSpec[] = [
     type: "boolean",
     default: "false",
     support: "supported",
-    help: "Authenticate JSON gateway requests that have no token as the common name of their client certificate, except cross-origin requests from browsers. Needs --client-cert-auth. Do not set it if a proxy with its own certificate forwards requests.",
+    help: "Use the client certificate's common name as the user name for JSON gateway requests that have no token. Does not apply to cross-origin requests from browsers. Needs --client-cert-auth. Do not set it if a proxy with its own certificate forwards requests.",
   },
   {
     name: "cors",
@@ -78,6 +78,6 @@ export const securityFlags: readonly FlagSpec[] = [
     type: "list",
     default: "*",
     support: "supported",
-    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. IP addresses and this member's own names are always accepted on --port (the key API) and on the peer URLs. If this flag is not set, --port accepts no other names.",
+    help: "Host names to accept in the Host header of HTTP requests without TLS; * accepts any. The HTTP key API (--port) and the peer URLs always accept IP addresses and this member's own host names. The key API accepts other names only if this flag is set explicitly.",
   },
 ];

@@ -150,7 +150,7 @@ function flagsIn(section: Section | string): string[] {
 function assertEmpty(value: unknown, source: string): void {
   if (Object.keys(value ?? "").length === 0) return;
   throw new UsageError(
-    `${source} is not supported, and ignoring it could admit certificates that etcd rejects`,
+    `${source} is not supported; it cannot be ignored safely, because MetaStore might then accept certificates that this setting should reject`,
     "Restrict certificates with trusted-ca-file, allowed-hostname or crl-file in client-transport-security or peer-transport-security, then remove this key.",
   );
 }
@@ -215,7 +215,7 @@ function scalarText(value: unknown, flag: FlagSpec, source: string): string {
   const isList = flag.type === "list" || flag.type === "urls";
   if (isAllowList(flag) && Array.isArray(value) && value.some((item) => String(item).includes(","))) {
     throw new UsageError(
-      `${source} has an item that contains a comma`,
+      `${source}: a name in the list contains a comma`,
       "Write each name as a separate item. Names that contain a comma are not supported.",
     );
   }

@@ -78,7 +78,9 @@ function userValue(flag: FlagSpec, input: ConfigInput, warnings: string[]): RawV
     const text = input.env[name];
     if (text === undefined || text === "") continue;
     if (/^(?:tcp|udp):\/\//.test(text) && flag.name === "port") {
-      warnings.push(`ignoring ${name}=${text}, which was set by a Kubernetes service link`);
+      warnings.push(
+        `ignoring ${name}=${text}, which is not a port; Kubernetes sets such variables automatically for each Service`,
+      );
       continue;
     }
     found.push({ text, source: name });

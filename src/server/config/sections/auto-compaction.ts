@@ -39,7 +39,7 @@ export function parseAutoCompaction(
   if (retentionRevisions === 0) return { kind: "off" };
   if (count === undefined) {
     warnings.push(
-      `${retention.source}: as in etcd, the duration ${retention.text} retains one revision per nanosecond (${retentionRevisions}); set --auto-compaction-mode=periodic to retain history by time`,
+      `${retention.source}: in revision mode, the duration ${retention.text} is read as ${retentionRevisions} revisions (one per nanosecond, as in etcd); set --auto-compaction-mode=periodic to retain history by time`,
     );
   }
   return { kind: "revision", retentionRevisions };

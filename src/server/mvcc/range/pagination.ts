@@ -89,7 +89,7 @@ export class PageReader {
 
   /** Returns the next batch of up to about `countMax` history records, or an empty batch at the end. */
   next(countMax: number): MaybePromise<RecordPage> {
-    assert(!this.#isClosed, "the key history was read through a reader that is already closed");
+    assert(!this.#isClosed, "cannot read more of the key history: the history reader is already closed");
     const page = this.#cursor.next(countMax);
     if (page instanceof Promise) {
       this.#isReading = true;

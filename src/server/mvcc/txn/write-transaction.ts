@@ -108,7 +108,7 @@ export class WriteTransaction {
     const previous = this.#engine.latest(request.key);
     assert(
       previous !== undefined || !(request.ignoreValue || request.ignoreLease),
-      "a put with ignore_value or ignore_lease was executed although its key does not exist",
+      "a put with ignore_value or ignore_lease on a missing key should have been rejected before it was executed",
     );
     const modRevision = this.#beginRevision + 1;
     const lease = previous !== undefined && request.ignoreLease ? previous.lease : request.lease;

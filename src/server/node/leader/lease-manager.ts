@@ -482,7 +482,10 @@ export class LeaseManager {
         if (epoch !== this.#epoch) return;
         if (error instanceof RequestError && DEFINITE_REJECTIONS.has(error.code))
           this.#lessor.tickFailed(tick);
-        else this.#log.warn("failed to replicate the remaining time of leases", { error: error.message });
+        else
+          this.#log.warn("failed to replicate the leases' remaining TTLs to the other members", {
+            error: error.message,
+          });
       })
       .finally(() => {
         epoch.isTicking = false;

@@ -125,7 +125,8 @@ export async function hashOf(
 export async function wallClockOf(network: PeerNetwork, member: bigint, timeoutMs: number): Promise<number> {
   const bytes = await network.callPeer(member, methods.wallClock, new Uint8Array(0), timeoutMs);
   const wallMs = new Date(Number.parseFloat(Buffer.from(bytes).toString("latin1"))).getTime();
-  if (Number.isNaN(wallMs)) throw new DecodeError("a peer's wall-clock time is not a valid time");
+  if (Number.isNaN(wallMs))
+    throw new DecodeError("a peer was asked for its current time and responded with an invalid timestamp");
   return wallMs;
 }
 

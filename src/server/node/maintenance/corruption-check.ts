@@ -199,7 +199,7 @@ export class CorruptionCheck {
     const hashes = Object.fromEntries(compared.map(({ member, hash }) => [member.toString(16), hash]));
     const problem =
       memberId === 0n
-        ? "the members' data differs and no hash has a majority"
+        ? "the members' data differs, and no majority of them reports the same data hash"
         : "a member's data differs from the majority's";
     this.#log.error(
       `${problem}: raising the CORRUPT alarm, which blocks writes (see docs/operations/troubleshooting.md)`,

@@ -64,7 +64,7 @@ export function dataLostError(member: StartedMember): UsageError {
 export function supersededError(member: StartedMember): UsageError {
   return new UsageError(
     bootstrappedText(member),
-    `${replaceInstructions(member)} To keep the directory's current contents instead, stop the members that know this member, and start it once with --force-new-cluster.`,
+    `${replaceInstructions(member)} To keep the data directory's current contents instead, stop all other members of the original cluster, then start this member once with --force-new-cluster.`,
   );
 }
 
@@ -93,7 +93,7 @@ export function otherClusterError(others: readonly Member[]): UsageError {
  */
 function duplicateProcessError(memberId: bigint, peer: bigint): UsageError {
   return new UsageError(
-    `another process runs as this member, ${hex(memberId)}: member ${hex(peer)} is connected to that process`,
+    `another process runs as this member (id ${hex(memberId)}): peer ${hex(peer)} reports that it is connected to that process`,
     'Only one process may run as a member. This data directory lacks the writes that the other process has acknowledged: delete it, and run "metastore member add" if you need another member. To keep this host instead, stop the other process and run "metastore member replace".',
   );
 }

@@ -60,7 +60,10 @@ export class LearnerAutoPromotion {
     this.#isPromoting = true;
     try {
       await promote(id);
-      log.info("promoted a learner that was added as a voter and has caught up", { peer: id.toString(16) });
+      log.info(
+        "promoted a new member to voter; it was a learner only until it had caught up with the leader",
+        { peer: id.toString(16) },
+      );
     } catch {
       // Another membership change may be in progress. The leader tries again at its next periodic check.
     } finally {

@@ -123,11 +123,11 @@ export class ForwardedProposals {
     try {
       if (type === entryType.confChange) {
         const change = decodeConfChangeEntry(data);
-        if (change === undefined) return "the entry is not a valid membership change";
+        if (change === undefined) return "the forwarded Raft entry is not a valid membership change";
         return this.#validateId(decodeForwardedChange(change).id);
       }
       const proposed = type === entryType.normal ? decodeCommandEntry(data) : undefined;
-      if (proposed === undefined) return "the entry is not a valid command";
+      if (proposed === undefined) return "the forwarded Raft entry is not a valid command";
       const reason = this.#validateId(proposed.id) ?? validateCommand(proposed.command);
       if (reason === undefined && this.#options.isLeader()) this.#cache(data, proposed);
       return reason;
@@ -148,7 +148,7 @@ export class ForwardedProposals {
   #validateId(id: CommandId): string | undefined {
     const { memberId, clock, isMember, incarnationOf, isPending } = this.#options;
     const { proposer, incarnationId } = id;
-    if (!isMember(proposer)) return "the proposer is not a member";
+    if (!isMember(proposer)) return "the proposer of the forwarded command is not a member of the cluster";
     if (proposer === memberId)
       return isPending(id)
         ? undefined
@@ -158,7 +158,7 @@ export class ForwardedProposals {
       incarnationId <= incarnationOf(proposer) + INCARNATION_JUMP_MAX;
     return isPossible
       ? undefined
-      : "the forwarded command is invalid: the start time that it gives for the proposing member's process is too far in the future";
+      : "the forwarded command claims that its proposer started at a time too far in the future; check that member's clock";
   }
 
   #cache(data: Uint8Array, proposed: ProposedCommand): void {
@@ -209,9 +209,9 @@ function validateCommand(command: Command): string | undefined {
         : "a forwarded lease grant must not carry a timestamp, because only the leader may set one";
     case "leaseTick":
     case "leaseFloat":
-      return "only the leader may propose commands that advance the time used for lease expiry or change when leases expire";
+      return "only the leader may propose commands that control lease expiry";
     case "commitTime":
-      return "only the leader may propose a commit time";
+      return "only the leader may propose the command that records when revisions were committed";
     case "clusterVersion":
       return command.version > clusterVersionKnown
         ? "this member does not support the proposed cluster version"

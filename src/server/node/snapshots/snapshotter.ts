@@ -343,9 +343,12 @@ export class Snapshotter {
     }
     if (earlier?.failure !== undefined) {
       // A corrupt previous file does no harm, because the whole state is in memory.
-      this.#log.error("failed to read the previous snapshot; writing the next snapshot in full", {
-        reason: String(earlier.failure),
-      });
+      this.#log.error(
+        "failed to read the previous snapshot file to reuse its data; writing the new snapshot entirely from memory",
+        {
+          reason: String(earlier.failure),
+        },
+      );
       return await this.#write(undefined);
     }
     this.#last = extent === undefined ? undefined : { metadata, extent };

@@ -45,7 +45,9 @@ export async function* validateChunks(
     for (const { id } of chunk.leases) leases.add(id);
     for (const record of chunk.records) {
       if (record.modRevision > meta.currentRevision) {
-        throw new DecodeError("snapshot contains a record that is newer than its revision");
+        throw new DecodeError(
+          `snapshot contains a key version from revision ${record.modRevision}, which is newer than the snapshot's revision ${meta.currentRevision}`,
+        );
       }
       if (last !== undefined && !isBefore(last, record)) {
         throw new DecodeError("snapshot records are not in revision order");
@@ -78,9 +80,11 @@ function checkMeta(meta: StateMeta): void {
     throw new DecodeError("snapshot has a cluster version that this member does not support");
   }
   if ((meta.commitTimes?.length ?? 0) % commitTimeRowBytes !== 0) {
-    throw new DecodeError("snapshot has an incomplete row of commit times");
+    throw new DecodeError("snapshot has a truncated table of the times at which revisions were committed");
   }
   if (finishedCompactRevision > compactRevision || compactRevision > currentRevision) {
-    throw new DecodeError("snapshot has inconsistent current and compaction revisions");
+    throw new DecodeError(
+      `snapshot has inconsistent revisions: expected finished compaction (${finishedCompactRevision}) <= requested compaction (${compactRevision}) <= current revision (${currentRevision})`,
+    );
   }
 }

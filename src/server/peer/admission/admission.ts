@@ -189,7 +189,7 @@ export const admissionRules = [
       return own === undefined || (own !== "" && peer.fingerprint !== "" && own !== peer.fingerprint);
     },
     message: ({ peer }) =>
-      `member ${hexId(peer.from)} has the data of another cluster with the same ids: one of the two members was bootstrapped or restored again without the other. Stop the member that has the wrong data, move its data directory aside and restart it`,
+      `member ${hexId(peer.from)} has the data of another cluster that uses the same cluster and member ids: either it or this member was bootstrapped or restored again on its own. Stop the member that has the wrong data, move its data directory aside and restart it`,
   },
   {
     name: "unknown-member",

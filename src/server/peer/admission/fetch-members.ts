@@ -109,11 +109,14 @@ async function readMembersResponse(response: IncomingMessage): Promise<ClusterMe
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > peerLimits.membersBytesMax) throw new DecodeError("the member list is too large");
+    if (bytes > peerLimits.membersBytesMax)
+      throw new DecodeError(
+        `the peer's member list is too large: the limit is ${peerLimits.membersBytesMax} bytes`,
+      );
     parts.push(chunk);
   }
   if (response.statusCode !== 200) throw new DecodeError(`unexpected HTTP status ${response.statusCode}`);
-  if (clusterId === 0n) throw new DecodeError("the response has no cluster ID header");
+  if (clusterId === 0n) throw new DecodeError("the peer's response to GET /members has no cluster ID header");
   const members = decodeMembers(Buffer.concat(parts).toString("utf8"));
   return { clusterId, members, memberId: from, clusterFingerprint: fingerprint };
 }

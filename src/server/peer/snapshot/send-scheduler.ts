@@ -62,7 +62,7 @@ export class SendScheduler {
     const running = this.#inFlight.get(peer);
     // Abort a transfer from an earlier term, which the receiver would reject anyway.
     if (running !== undefined && running.message.term < message.term)
-      running.abort("the snapshot transfer belongs to an earlier Raft term");
+      running.abort("the snapshot transfer was canceled because a new one began in a later Raft term");
     if (urls !== undefined && this.#backoff.join(peer, () => onEnd(peer, false))) {
       state.close();
       return;

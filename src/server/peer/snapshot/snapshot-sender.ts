@@ -85,7 +85,7 @@ export class SnapshotSender {
   }
 
   async #run(): Promise<void> {
-    let lastError: Error = new Error("the peer has no URL");
+    let lastError: Error = new Error("cannot send the snapshot: no URL is known for the peer");
     for (const url of this.#options.urls) {
       try {
         await this.#connect(url);

@@ -278,7 +278,7 @@ export function restoreMembership(
         );
   assert(
     isEquivalent(confState, confStateOf(membership.config)),
-    "the Raft membership is inconsistent: the configuration rebuilt from it differs from the given ConfState",
+    "cannot restore the Raft membership: the restored voters and learners differ from those in the given ConfState",
   );
   return membership;
 }

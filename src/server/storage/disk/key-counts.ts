@@ -183,7 +183,7 @@ export class KeyCounts {
     const bucket = this.#buckets[index] as Bucket;
     assert(
       bucket.start === start && bucket.changesDuringSplit !== undefined,
-      "the index of key counts per key range cannot finish splitting a range that is not being split",
+      "the disk engine's key count index was asked to finish splitting a key range, but no split of that range is in progress",
     );
     const parts: Bucket[] = [];
     const step = BUCKET_KEYS_MAX / 2;

@@ -225,7 +225,8 @@ export function encodeNewest(record: VersionedRecord): Buffer {
  * Decodes the current version of a key from its RocksDB value. Throws StorageFailure if the value is corrupt.
  */
 export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
-  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key cannot be read");
+  if (bytes.length < NEWEST_HEADER_BYTES)
+    throw corruptDatabase("the stored current version of a key is truncated");
   return {
     key,
     modRevision: readNumber(bytes, 0),
@@ -242,7 +243,8 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
  * Decodes only the revision and sub-revision from the RocksDB value that holds the current version of a key.
  */
 export function decodeNewestPosition(bytes: Buffer): RecordPosition {
-  if (bytes.length < NEWEST_HEADER_BYTES) throw corruptDatabase("the newest record of a key cannot be read");
+  if (bytes.length < NEWEST_HEADER_BYTES)
+    throw corruptDatabase("the stored current version of a key is truncated");
   return readPosition(bytes, 0);
 }
 
@@ -271,7 +273,7 @@ export function encodeRecord(record: VersionedRecord): Buffer {
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
   const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
   if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
-    throw corruptDatabase(`the record ${modRevision}.${sub} cannot be read`);
+    throw corruptDatabase(`the key version at revision ${modRevision} (sub-revision ${sub}) is truncated`);
   const valueAt = RECORD_HEADER_BYTES + keyBytes;
   return {
     key: bytes.toString("latin1", RECORD_HEADER_BYTES, valueAt) as ByteString,
@@ -319,7 +321,7 @@ export interface Garbage extends RecordPosition {
 
 export function decodeGarbage(bytes: Buffer): Garbage {
   if (bytes.length < POSITION_BYTES + 4)
-    throw corruptDatabase("an entry of the compaction index cannot be read");
+    throw corruptDatabase("an entry in the list of old key versions that await compaction is truncated");
   return {
     modRevision: readNumber(bytes, 0),
     sub: bytes.readUInt32BE(8),
@@ -336,7 +338,10 @@ export function encodeCount(count: number): Buffer {
 }
 
 export function decodeCount(bytes: Buffer): number {
-  if (bytes.length !== 8) throw corruptDatabase("a key count cannot be read");
+  if (bytes.length !== 8)
+    throw corruptDatabase(
+      `the stored number of keys in a key range is ${bytes.length} bytes long instead of 8`,
+    );
   return readNumber(bytes, 0);
 }
 
@@ -410,7 +415,8 @@ export function decodeRoot(bytes: Buffer): DiskRoot {
       "Start the member with the version of MetaStore that wrote the database, or a later one.",
     );
   }
-  if (!isComplete(root)) throw corruptDatabase("the root entry cannot be read");
+  if (!isComplete(root))
+    throw corruptDatabase("the database's main metadata record has missing or invalid fields");
   const { main, sub } = root.last;
   return { ...root, last: { modRevision: main, sub } };
 }
@@ -420,7 +426,7 @@ function parsedRoot(bytes: Buffer): Partial<StoredRoot> {
     // Valid JSON may be null or a primitive. Object() makes it safe to read properties from the result.
     return Object(JSON.parse(bytes.toString("utf8"))) as Partial<StoredRoot>;
   } catch {
-    throw corruptDatabase("the root entry cannot be read");
+    throw corruptDatabase("the database's main metadata record is not valid JSON");
   }
 }
 

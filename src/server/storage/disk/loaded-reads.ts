@@ -147,10 +147,7 @@ export class LoadedReads implements EngineView {
     const withValues = this.#ranges.get(name);
     const read = hasUpTo(withValues, limit) ? withValues : (this.#keyRanges.get(name) ?? withValues);
     if (read === tooLarge) throw new RequestError("responseTooLarge");
-    assert(
-      hasUpTo(read, limit),
-      "a request read a key range that had not been prefetched from disk, or had been prefetched with a lower limit",
-    );
+    assert(hasUpTo(read, limit), "a range read needs more keys than were prefetched from disk for it");
     const isComplete = read.records.length === read.count;
     if (revision <= this.revision || this.#changes === undefined || this.#changes.size === 0) {
       // Return a copy, because the caller may sort it in place.
@@ -222,7 +219,7 @@ export class LoadedReads implements EngineView {
     }
     assert(
       isComplete || isFull(),
-      "a range read cannot fill its limit: too many of the keys prefetched from disk have since been deleted",
+      "a range read would return too few keys: it ran out of keys prefetched from disk, because too many of them have since been deleted",
     );
     for (; next < changes.length && !isFull(); next++) {
       const { newest } = changes[next] as { newest: VersionedRecord };

@@ -336,7 +336,7 @@ export class RecordStore {
   #loadedReads(): LoadedReads {
     assert(
       this.#loaded !== undefined,
-      "the disk engine must prefetch data from the database before serving a synchronous read",
+      "a request read from the disk storage engine without first prefetching the data that it needs",
     );
     return this.#loaded;
   }

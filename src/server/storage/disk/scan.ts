@@ -101,7 +101,9 @@ export async function newestOldVersion(
   // happens only to a key that was deleted before the compact revision.
   const [entry] = await database.getMany([found.key]);
   if (entry === undefined) return undefined;
-  throw corruptDatabase(`the record ${position.modRevision}.${position.sub} cannot be read`);
+  throw corruptDatabase(
+    `the key version at revision ${position.modRevision} (sub-revision ${position.sub}) is missing`,
+  );
 }
 
 /**
@@ -434,7 +436,7 @@ async function visitWaiting(
       const bytes = fetched[at++];
       if (bytes === undefined)
         throw corruptDatabase(
-          `the record ${candidate.position.modRevision}.${candidate.position.sub} cannot be read`,
+          `the key version at revision ${candidate.position.modRevision} (sub-revision ${candidate.position.sub}) is missing`,
         );
       record = decodeRecord(candidate.position, bytes);
     }

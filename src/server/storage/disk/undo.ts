@@ -109,7 +109,9 @@ async function undo(
       let restored: VersionedRecord | undefined;
       if (existedAt(before, last)) {
         if (bytes === undefined)
-          throw corruptDatabase(`the record ${before.modRevision}.${before.sub} cannot be read`);
+          throw corruptDatabase(
+            `the key version at revision ${before.modRevision} (sub-revision ${before.sub}) is missing`,
+          );
         restored = decodeRecord(before, bytes);
         remove(layout.oldVersion(key, before));
         if (restored.lease !== 0n)

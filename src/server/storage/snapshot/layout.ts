@@ -74,7 +74,7 @@ export function snapshotHeaderBytes(preamble: Buffer, path: string): number {
   }
   const bytes = preamble.readUInt32LE(12);
   if (bytes < FIXED_BYTES + 4 || bytes > HEADER_BYTES_MAX) {
-    throw corruptSnapshot(path, `the header declares an invalid size of ${bytes} bytes`);
+    throw corruptSnapshot(path, `the snapshot header declares an invalid size of ${bytes} bytes for itself`);
   }
   return bytes;
 }
@@ -87,7 +87,7 @@ export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeade
   }
   let metadata: SnapshotMetadata | undefined;
   const reject = (): never => {
-    throw new DecodeError("the header contains a record that is not a snapshot record");
+    throw new DecodeError("the file header contains a record other than the snapshot's Raft metadata");
   };
   const sink = {
     snapshotRecord: (decoded: SnapshotMetadata) => {
@@ -102,7 +102,11 @@ export function decodeSnapshotHeader(bytes: Buffer, path: string): SnapshotHeade
     if (!(error instanceof DecodeError)) throw error;
     throw corruptSnapshot(path, error.message, { cause: error });
   }
-  if (metadata === undefined) throw corruptSnapshot(path, "the header contains no snapshot record");
+  if (metadata === undefined)
+    throw corruptSnapshot(
+      path,
+      "the file header lacks the snapshot's Raft metadata (index, term and membership)",
+    );
   return { clusterId: bytes.readBigUInt64LE(16), memberId: bytes.readBigUInt64LE(24), metadata };
 }
 

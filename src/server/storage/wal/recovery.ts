@@ -218,12 +218,15 @@ function checkIdentity(
 
 function checkContinues(header: SegmentHeader, before: SegmentHeader, scan: SegmentScan, path: string): void {
   if (header.salt !== before.salt) {
-    throw corruptSegment(path, "the segment belongs to a different log than the previous segment");
+    throw corruptSegment(
+      path,
+      "this WAL segment file belongs to a different log than the previous segment file",
+    );
   }
   if (header.frameSequence === scan.frameSequence && header.chain === scan.chain) return;
   throw corruptSegment(
     path,
-    `this segment expects the previous segment to end with frame ${header.frameSequence - 1}, but the previous segment ends with frame ${scan.frameSequence - 1} or has a different checksum`,
+    `this WAL segment does not continue the previous segment: the number or checksum of that segment's last frame differs (expected frame ${header.frameSequence - 1}, found frame ${scan.frameSequence - 1})`,
   );
 }
 

@@ -148,7 +148,7 @@ function tornHeader(
   // marker, and the next segment's header reveals whether a frame is missing.
   if (dataEnd <= slotEnd) return "incomplete frame header";
   throwIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
-  if (isZero(bytes, at, slotEnd)) return "the first sector of a frame was not written";
+  if (isZero(bytes, at, slotEnd)) return "the first disk sector of a WAL frame was not written";
   throw corruptSegment(path, `${what}; the damage does not look like an interrupted write`);
 }
 
@@ -167,11 +167,12 @@ function tornBody(
 ): string {
   const what = `at byte ${at}: checksum mismatch or invalid trailer in a frame of ${end - at} bytes`;
   throwIfProvenDurable(bytes, at, dataEnd, seed, path, isLast, what);
-  if (end > dataEnd || bytes[end - 1] === 0) return `the end of a frame of ${end - at} bytes was not written`;
+  if (end > dataEnd || bytes[end - 1] === 0)
+    return `the end of a WAL frame of ${end - at} bytes was not written`;
   const first = at - (at % sectorBytes) + sectorBytes;
   for (let sector = first; sector + sectorBytes <= end - frameTrailerBytes; sector += sectorBytes) {
     if (isZero(bytes, sector, sector + sectorBytes)) {
-      return `the sector at file offset ${sector}, within a frame of ${end - at} bytes, was not written`;
+      return `the disk sector at byte ${sector}, within a WAL frame of ${end - at} bytes, was not written`;
     }
   }
   throw corruptSegment(path, `${what}; the damage does not look like an interrupted write`);
@@ -191,12 +192,15 @@ function throwIfProvenDurable(
   what: string,
 ): void {
   if (!isLast)
-    throw corruptSegment(path, `${what}; this is not an interrupted write, because a later segment exists`);
+    throw corruptSegment(
+      path,
+      `${what}; a crash during a write cannot explain this damage, because a later segment exists`,
+    );
   for (let slot = at + slotBytes; slot < dataEnd; slot += slotBytes) {
     if (decodeFrameHeader(bytes, slot, seed) === undefined) continue;
     throw corruptSegment(
       path,
-      `${what}; this is not an interrupted write, because a later frame exists at byte ${slot}`,
+      `${what}; a crash during a write cannot explain this damage, because a later frame exists at byte ${slot}`,
     );
   }
 }

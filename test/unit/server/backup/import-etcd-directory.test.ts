@@ -207,7 +207,10 @@ describe("Importing a data directory that etcdutl has restored", function () {
     flipped[flipped.indexOf("localhost")]! ^= 1;
     const cases: [Record<string, Buffer>, (error: unknown) => boolean][] = [
       [{ [database]: files[database]! }, usageError(/no WAL was found in/)],
-      [{ ...files, [segment]: flipped }, usageError(/the WAL was not written by a restore/)],
+      [
+        { ...files, [segment]: flipped },
+        usageError(/the etcd WAL is corrupt, or was not written by etcdutl/),
+      ],
       [
         { ...files, [segment]: Buffer.concat([files[segment]!, Buffer.of(1)]) },
         usageError(/etcd has run on this data directory/),
@@ -242,7 +245,7 @@ describe("Importing a data directory that etcdutl has restored", function () {
       await assert.rejects(fixture.start({ "data-dir": dataDir }), (error: Error & { hint: string }) => {
         assert.match(
           error.message,
-          /is an etcd data directory, and (etcd (is running|has run) on it|the WAL (has data that a restore does not write|was not written by a restore))/,
+          /is an etcd data directory, and (etcd (is running|has run) on it|the WAL has data that a restore does not write|the etcd WAL is corrupt)/,
         );
         return /etcdctl snapshot save.*metastore snapshot restore/.test(error.hint);
       });

@@ -176,6 +176,9 @@ describe("BackupReader", function () {
 
   it("rejects two records with the same revision", async () => {
     const bytes = await backupWith(record("a", 3), record("a", 3, { tombstone: true }));
-    await assertRejected(bytes, /record 3\/0 is out of order: it follows 3\/0/);
+    await assertRejected(
+      bytes,
+      /revision 3 \(sub-revision 0\) is out of order: it follows revision 3 \(sub-revision 0\)/,
+    );
   });
 });

@@ -287,7 +287,7 @@ describe("Restoring a backup into a data directory", function () {
       .digest()
       .copy(newer, newer.length - 32);
     const fs = new SimFs({ seed: 1 });
-    await assert.rejects(restore(fs, newer), usage(/newest version that this MetaStore build supports/));
+    await assert.rejects(restore(fs, newer), usage(/the cluster version is too new/));
     assert.equal(await fs.stat(path), undefined);
   });
 

@@ -72,7 +72,7 @@ describe("The min-heap of lease expiry times", () => {
     const [first, second] = [new ExpiryHeap<HeapNode>(), new ExpiryHeap<HeapNode>()];
     const node = createNode(1);
     first.set(node, 5);
-    assert.throws(() => second.set(node, 6), /belongs to a different lease expiry queue/);
-    assert.throws(() => second.remove(node), /belongs to a different lease expiry queue/);
+    assert.throws(() => second.set(node, 6), /expiry queue that does not contain/);
+    assert.throws(() => second.remove(node), /expiry queue that does not contain/);
   });
 });

@@ -52,8 +52,8 @@ describe("Lessor: replicated state", () => {
 
   it("fails an assertion if a lease is granted with id 0 or TTL 0", () => {
     const lessor = new Lessor();
-    assert.throws(() => lessor.grant(0n, 5, 0), /non-zero lease id/);
-    assert.throws(() => lessor.grant(1n, 0, 0), /positive TTL/);
+    assert.throws(() => lessor.grant(0n, 5, 0), /lease with id 0/);
+    assert.throws(() => lessor.grant(1n, 0, 0), /TTL of 0 or less/);
   });
 
   it("accepts negative and 64-bit ids", () => {

@@ -93,7 +93,9 @@ describe("The identity check in the peer handshake", () => {
     assert.ok(!isConnected(members[0], 2n) && !isConnected(members[1], 1n));
     for (const { log, id } of members) {
       const reasons = log.lines.map(({ fields }) => String(fields["reason"]));
-      const other = new RegExp(`member ${3n - id} has the data of another cluster with the same ids`);
+      const other = new RegExp(
+        `member ${3n - id} has the data of another cluster that uses the same cluster and member ids`,
+      );
       assert.ok(
         reasons.some((reason) => other.test(reason)),
         reasons.join("\n"),

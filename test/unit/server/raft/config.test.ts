@@ -31,12 +31,12 @@ describe("The setup of a Raft node", () => {
   it("rejects invalid settings", () => {
     for (const [config, text] of [
       [{ id: 0n }, /must not be 0/],
-      [{ id: LOCAL_APPEND }, /ids reserved/],
-      [{ id: LOCAL_APPLY }, /ids reserved/],
+      [{ id: LOCAL_APPEND }, /which Raft reserves/],
+      [{ id: LOCAL_APPLY }, /which Raft reserves/],
       [{ heartbeatTicks: 0 }, /at least one tick/],
       [{ heartbeatTicks: 10 }, /election timeout must be longer/],
       [{ inflightMessagesMax: 0 }, /in-flight append messages/],
-      [{ inflightBytesMax: 10, maxSizePerMessage: 11 }, /in-flight bytes/],
+      [{ inflightBytesMax: 10, maxSizePerMessage: 11 }, /inflightBytesMax must be at least/],
       [{ readOnly: "leaseBased" }, /CheckQuorum/],
     ] as const) {
       assert.throws(() => start(config), text);

@@ -104,20 +104,29 @@ describe("Raft message validation", () => {
       validateMessage(state, makeMessage({ type, from, to: leader.id, term, ...fields })) ?? "";
     const { app, appResp, heartbeat, prop, readIndex, vote, snap, hup, storageAppendResp } = messageType;
     assert.match(reasonFor(vote, { from: 0n }), /not a valid member id/);
-    assert.match(reasonFor(vote, { from: leader.id }), /this member's own id/);
+    assert.match(reasonFor(vote, { from: leader.id }), /from this member itself/);
     assert.match(reasonFor(vote, { term: 0 }), /no term/);
     assert.match(reasonFor(vote, { term: term + 2 ** 32 + 1 }), /too far ahead/);
     assert.match(reasonFor(vote, { term: END }), /too far ahead/);
-    assert.match(reasonFor(prop, { entries: [entry(0, 0)] }), /must not have a term/);
+    assert.match(reasonFor(prop, { entries: [entry(0, 0)] }), /must have Raft term 0/);
     assert.match(reasonFor(prop, { term: 0 }), /proposal has no entries/);
     assert.match(reasonFor(readIndex, { term: 0 }), /exactly one entry/);
-    assert.match(reasonFor(app, { index: 3, logTerm: 1, entries: [entry(5, 1)] }), /not consecutive/);
-    assert.match(reasonFor(app, { index: 3, logTerm: 2, entries: [entry(4, 1)] }), /terms decrease/);
-    assert.match(reasonFor(app, { index: 3, logTerm: 1, entries: [entry(4, term + 1)] }), /too high/);
+    assert.match(
+      reasonFor(app, { index: 3, logTerm: 1, entries: [entry(5, 1)] }),
+      /not have consecutive indexes/,
+    );
+    assert.match(
+      reasonFor(app, { index: 3, logTerm: 2, entries: [entry(4, 1)] }),
+      /lower term than the entry before/,
+    );
+    assert.match(
+      reasonFor(app, { index: 3, logTerm: 1, entries: [entry(4, term + 1)] }),
+      /higher term than the message/,
+    );
     assert.match(reasonFor(heartbeat, { commit: END }), /beyond the end of the log/);
-    assert.match(reasonFor(appResp, { index: last + 1 }), /beyond the end of the log/);
-    assert.match(reasonFor(snap, {}), /has no snapshot/);
-    for (const type of [hup, storageAppendResp]) assert.match(reasonFor(type, {}), /type is local/);
+    assert.match(reasonFor(appResp, { index: last + 1 }), /beyond the end of the leader's log/);
+    assert.match(reasonFor(snap, {}), /carries no snapshot/);
+    for (const type of [hup, storageAppendResp]) assert.match(reasonFor(type, {}), /only within a member/);
     const membersOf = (voters: bigint[], learners: bigint[]): string => {
       const confState = { ...emptyConfState, voters, learners };
       return reasonFor(snap, { snapshot: { metadata: { index: 9, term, confState }, data: nothing } });

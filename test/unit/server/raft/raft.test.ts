@@ -351,7 +351,7 @@ describe("Raft: synchronous storage writes", () => {
     assert.throws(() => raw.ready(), /before the previous batch was reported as done/);
     raw.advance();
     raw.advance();
-    assert.throws(() => setUp().raw.advance(), /storage writes are asynchronous/);
+    assert.throws(() => setUp().raw.advance(), /asynchronous storage writes/);
   });
 });
 

@@ -21,9 +21,7 @@ describe("The cluster version", () => {
   it("is rejected in a log entry, database or snapshot if it is newer than this release supports", async () => {
     const isVersionError = (error: unknown): boolean =>
       error instanceof UsageError &&
-      /later than 3\.7\.0, which is the newest version that this MetaStore build supports/.test(
-        error.message,
-      );
+      /later than 3\.7\.0, and this MetaStore build supports only versions up to 3\.7\.0/.test(error.message);
     const version = clusterVersionKnown + 1;
     assert.throws(() => createState().apply({ kind: "clusterVersion", version }), isVersionError);
     const meta = { ...createState().meta(), clusterVersion: version };

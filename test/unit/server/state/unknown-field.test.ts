@@ -13,7 +13,7 @@ describe("Decoding a Raft log entry", () => {
       assert.throws(
         () => decode(newer),
         (error) =>
-          error instanceof UnknownFieldError && / unknown field 31: .*newer version/.test(error.message),
+          error instanceof UnknownFieldError && / unknown field 31; .*newer version/.test(error.message),
       );
       assert.throws(
         () => decode(Buffer.from([0x08])),

@@ -113,7 +113,7 @@ describe("MemoryEngine", () => {
     const engine = new MemoryEngine();
     const replacement = engine.beginReplacement();
     for (let i = 0; i < records.length; i += 500) await replacement.append(records.slice(i, i + 500));
-    assert.throws(() => replacement.commit(), /before it has finished preparing/);
+    assert.throws(() => replacement.commit(), /before prepare\(\) had finished/);
     await replacement.prepare(nextIteration);
     replacement.commit();
     const whole = { start: EMPTY, end: OPEN_END };

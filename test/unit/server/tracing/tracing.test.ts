@@ -69,7 +69,7 @@ describe("openTracing", () => {
     const { port } = silent.address() as AddressInfo;
     const reasons = {
       "127.0.0.1:1": /^[^\n{]*ECONNREFUSED[^\n]*$/,
-      [`127.0.0.1:${port}`]: /^the collector did not respond$/,
+      [`127.0.0.1:${port}`]: /^the OpenTelemetry collector did not respond in time during shutdown$/,
     };
     for (const [address, expected] of Object.entries(reasons)) {
       const config = { address, serviceName: "store", instanceId: "", samplesPerMillion: 1_000_000 };

@@ -143,10 +143,12 @@ export class HpackDecoder {
     let count = 0;
     while (this.#position < end && source[this.#position]! >>> 5 === TABLE_SIZE_UPDATE >>> 5) {
       if (++count > TABLE_SIZE_UPDATES_MAX)
-        throw new HpackError("more than two table size updates in one block");
+        throw new HpackError("more than two HPACK table size updates in one header block");
       const bytesMax = this.#readInteger(source, end, TABLE_SIZE_UPDATE_MASK);
       if (bytesMax > this.#tableBytesMax)
-        throw new HpackError(`table size update to ${bytesMax} bytes exceeds the advertised limit`);
+        throw new HpackError(
+          `HPACK table size update to ${bytesMax} bytes exceeds the server's limit of ${this.#tableBytesMax} bytes`,
+        );
       this.#table.resize(bytesMax);
       this.#cache.clear();
     }
@@ -167,7 +169,9 @@ export class HpackDecoder {
         this.#addLiteral(source, end, WITH_INDEXING_MASK, true);
         isCacheable = false;
       } else if (first >= TABLE_SIZE_UPDATE) {
-        throw new HpackError("table size update after a header field");
+        throw new HpackError(
+          "HPACK table size update after a header field; it must come first in the header block",
+        );
       } else {
         this.#addLiteral(source, end, WITHOUT_INDEXING_MASK, false);
         // A never-indexed field may be a secret (RFC 7541 section 7.1.3), so the cache must not keep a copy.
@@ -245,11 +249,12 @@ export class HpackDecoder {
    * records its decoded length and returns "".
    */
   #readString(source: Buffer, end: number, isNeeded: boolean): string {
-    if (this.#position >= end) throw new HpackError("header block ends before a string");
+    if (this.#position >= end)
+      throw new HpackError("HPACK header block is truncated: a header name or value is missing");
     const isHuffman = source[this.#position]! >= HUFFMAN;
     const length = this.#readInteger(source, end, STRING_LENGTH_MASK);
     const start = this.#position;
-    if (length > end - start) throw new HpackError("header block ends inside a string");
+    if (length > end - start) throw new HpackError("HPACK header block ends inside a string");
     this.#position = start + length;
     if (!isNeeded) {
       this.#stringBytes = isHuffman ? huffmanDecodedLength(source, start, this.#position) : length;
@@ -275,13 +280,13 @@ export class HpackDecoder {
     let value = mask;
     let factor = 1;
     for (let count = 0; count < INTEGER_BYTES_MAX; count++) {
-      if (this.#position >= end) throw new HpackError("header block ends inside an integer");
+      if (this.#position >= end) throw new HpackError("HPACK header block ends inside an integer");
       const byte = source[this.#position++]!;
       value += (byte & 0x7f) * factor;
       if (value > INTEGER_MAX) throw new HpackError("integer is too large");
       if (byte < 0x80) return value;
       factor *= 128;
     }
-    throw new HpackError("integer has too many bytes");
+    throw new HpackError("an integer in the HPACK header block has too many bytes");
   }
 }

@@ -94,7 +94,8 @@ function decodeInto(target: Buffer, source: Buffer, start: number, end: number):
     if ((low & EMITS) !== 0) target[length++] = low >>> SYMBOL_SHIFT;
     state = low & 0xff;
   }
-  if (isEnd[state] === 0) throw new HpackError("Huffman string has invalid padding");
+  if (isEnd[state] === 0)
+    throw new HpackError("a Huffman-encoded HTTP/2 header name or value has invalid padding");
   return length;
 }
 

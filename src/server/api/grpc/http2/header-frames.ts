@@ -124,7 +124,7 @@ export class HeaderFrames {
     if (list.sizeBytes > HEADER_BOMB_FACTOR * this.#options.headerBytesMax)
       failConnection(
         http2Error.enhanceYourCalm,
-        `header list of ${list.sizeBytes} bytes is far above the limit`,
+        `request headers of ${list.sizeBytes} bytes are far above the limit of ${this.#options.headerBytesMax} bytes`,
       );
     const known = this.#streams.get(streamId);
     if (known !== undefined) {
@@ -140,7 +140,7 @@ export class HeaderFrames {
       if (this.#streams.findClosed(streamId) === undefined && !(block.isEnd && areTrailers(list.fields)))
         failConnection(
           http2Error.protocolError,
-          `HEADERS on stream ${streamId}, which was skipped or closed long ago`,
+          `HEADERS cannot open stream ${streamId}: a new stream needs a higher id than all earlier streams`,
         );
       this.#streams.onFrameOfClosed(streamId, undefined);
       return;

@@ -63,7 +63,7 @@ export function tooSlow(): HttpError {
     status: 503,
     code: "UNAVAILABLE",
     message:
-      "the server has too many uploads in progress and dropped this one, the oldest of the large uploads",
+      "the server dropped this request to free memory, because too many request bodies are being uploaded at the same time",
     hint: "nothing was stored; retry in a moment, with fewer concurrent uploads",
     headers: { "Retry-After": "1" },
   });

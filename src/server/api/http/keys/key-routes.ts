@@ -122,7 +122,10 @@ async function read(operations: KeyOperations, req: Request, res: Response, cloc
   if (booleanOption(options, "prefix")) return list(operations, key, options, req, res, clock);
   for (const name of ["keysOnly", "limit", "after"]) {
     if (options.has(name))
-      throw badRequest(`the option ${name} can only be used together with prefix`, `use ?prefix&${name}=...`);
+      throw badRequest(
+        `the query parameter ${name} can only be used together with ?prefix`,
+        `use ?prefix&${name}=...`,
+      );
   }
   requireKey(key);
   const request = { ...readRequest(options), key };

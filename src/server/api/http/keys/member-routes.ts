@@ -158,7 +158,7 @@ function notStarted(text: string, unstarted: readonly Member[]): HttpError {
     status: 404,
     code: "NOT_FOUND",
     message: `no key or member named ${text} exists`,
-    hint: `a member that has never started has no number yet; remove it by its id: ${ids.join(", ")}`,
+    hint: `a member that was added but never started cannot be removed by its --id number; use its hexadecimal member id instead: ${ids.join(", ")}`,
   });
 }
 

@@ -67,7 +67,7 @@ function issuedRevision(tag: string): number {
 function revisionOfTag(tag: string): number | undefined {
   if (tag.includes(",")) {
     throw badRequest(
-      "a conditional write supports only one entity tag",
+      "If-Match and If-None-Match support only one entity tag (ETag) in a write request",
       'send a single tag in double quotes, for example If-Match: "42"',
     );
   }

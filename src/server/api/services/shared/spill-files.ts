@@ -47,7 +47,8 @@ export class SpillFiles {
       await this.#fs.createDirectory(this.#directory);
       const leftBytes = (await this.#freeBytes(this.#directory)) - this.#reservedBytes;
       // Leave space for this member's next snapshot, which is about as large as the backup.
-      if (leftBytes < sizeBytes + limits.backupFreeBytesMin) throw new Error("not enough free disk space");
+      if (leftBytes < sizeBytes + limits.backupFreeBytesMin)
+        throw new Error("not enough free disk space for a temporary copy of the backup");
       const path = join(this.#directory, `${number}.tmp`);
       const file = await this.#fs.open(path, { access: "create", durable: true });
       await this.#fs.unlink(path);
@@ -55,7 +56,7 @@ export class SpillFiles {
     } catch (error) {
       this.#reservedBytes -= sizeBytes;
       this.#log.warn(
-        "could not buffer a slow backup download on disk; compaction frees no space until the download ends",
+        "could not write a temporary file for a client that downloads a backup slowly; compaction cannot free space until the download ends",
         {
           error,
         },

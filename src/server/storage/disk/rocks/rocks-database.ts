@@ -230,7 +230,7 @@ class RocksDatabase implements DiskDatabase {
     const neededBytes = this.sizeBytes() + this.#reserveBytes;
     const freeBytes = await this.#fs.freeBytes(this.#path);
     if (freeBytes < neededBytes)
-      throw noSpaceToRewrite(`${neededBytes} bytes are needed and ${freeBytes} are free`);
+      throw noSpaceToRewrite(`${neededBytes} bytes of disk space are needed, but only ${freeBytes} are free`);
     try {
       // The binding treats a Buffer as second argument as its options, so this compacts from `start` to the
       // last key.

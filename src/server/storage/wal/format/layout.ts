@@ -14,6 +14,7 @@ export function writeUint64(target: Buffer, at: number, value: number): void {
 /** Reads a number written by writeUint64. Throws DecodeError if it is not below 2^53. */
 export function readUint64(source: Buffer, at: number): number {
   const high = source.readUInt32LE(at + 4);
-  if (high > 0x1f_ffff) throw new DecodeError(`the 64-bit number at byte ${at} is not below 2^53`);
+  if (high > 0x1f_ffff)
+    throw new DecodeError(`the 64-bit number at byte ${at} is too large: it must be below 2^53`);
   return high * 0x1_0000_0000 + source.readUInt32LE(at);
 }

@@ -134,7 +134,7 @@ export function decodeRecords(source: Buffer, start: number, end: number, sink: 
     if (kind === recordKind.entries) at = decodeRun(source, at, end, sink);
     else if (kind === recordKind.hardState) at = decodeHardState(source, at, end, sink);
     else if (kind === recordKind.snapshotRecord) at = decodeSnapshotRecord(source, at, end, sink);
-    else throw new DecodeError(`unknown record kind ${kind} at byte ${at}`);
+    else throw new DecodeError(`the WAL record at byte ${at} has the unknown record kind ${kind}`);
   }
 }
 
@@ -150,7 +150,7 @@ function readUint32(source: Buffer, at: number, end: number): number {
 function assertAvailable(at: number, bytes: number, end: number): void {
   if (at + bytes > end)
     throw new DecodeError(
-      `record data of ${bytes} bytes at byte ${at} exceeds the end of the data at byte ${end}`,
+      `a WAL record is truncated: it needs ${bytes} bytes at byte ${at}, but the data ends at byte ${end}`,
     );
 }
 
@@ -181,7 +181,7 @@ function decodeRun(source: Buffer, at: number, end: number, sink: RecordSink): n
 
 function entryTypeOf(value: number, at: number): EntryType {
   if (value === 0 || value === 1 || value === 2) return value;
-  throw new DecodeError(`unknown entry type ${value} at byte ${at}`);
+  throw new DecodeError(`the Raft log entry at byte ${at} has the unknown entry type ${value}`);
 }
 
 function decodeSnapshotRecord(source: Buffer, at: number, end: number, sink: RecordSink): number {

@@ -130,7 +130,12 @@ describe("GET /livez and /readyz", () => {
     const ready = await fixture.call("GET", "/readyz?exclude=non_learner&exclude=nonsense&verbose");
     assert.equal(ready.status, 200);
     assert.match(ready.text, /\[\+\]non_learner excluded: ok\n/);
-    assert.ok(fixture.lines.some(({ message }) => message === "cannot skip health checks that do not exist"));
+    assert.ok(
+      fixture.lines.some(
+        ({ message }) =>
+          message === "ignoring unknown health check names in the request's ?exclude= parameter",
+      ),
+    );
   });
 
   it("serve a single check by name, and 404 for an unknown name", async () => {

@@ -106,7 +106,7 @@ describe("The reader of etcd database files", () => {
     ])
       await assert.rejects(
         recordsOf(await open({ key: [record(5, changed)] })),
-        /revision 5 \(sub-revision 0\) has an invalid/,
+        /revision 5 \(sub-revision 0\) is inconsistent/,
       );
     await assert.rejects(open({ key: [["short", "x"]] }), /a revision key is malformed/);
     await assert.rejects(open({ meta: [["term", "short"]] }), /a 64-bit number is truncated/);

@@ -231,8 +231,8 @@ describe("Transfer of Raft snapshots between members", () => {
         /does not begin with its metadata/,
       ],
       [[...otherState(), chunk({ meta })], /twice/],
-      [[chunk({ meta, records: [record] })], /newer than its revision/],
-      [[chunk({ meta: { ...meta, compactRevision: 9 } })], /inconsistent current and compaction revisions/],
+      [[chunk({ meta, records: [record] })], /newer than the snapshot's revision/],
+      [[chunk({ meta: { ...meta, compactRevision: 9 } })], /inconsistent revisions/],
     ];
     for (const [chunks, reason] of invalid) {
       await assert.rejects(transfer.receive(message, stream(chunks)), {

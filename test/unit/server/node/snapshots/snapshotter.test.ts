@@ -432,7 +432,9 @@ describe("Snapshotter with snapshot files", () => {
     assert.deepEqual(begun, [false, true, false, true, false]);
     assert.deepEqual(
       errors,
-      Array(2).fill("failed to read the previous snapshot; writing the next snapshot in full"),
+      Array(2).fill(
+        "failed to read the previous snapshot file to reuse its data; writing the new snapshot entirely from memory",
+      ),
     );
     assert.deepEqual(failures, []);
   });

@@ -76,10 +76,10 @@ describe("Fetching the member list from peer URLs", () => {
     assert.ok(error instanceof UsageError);
     for (const part of [
       `${silent}: no response within 100 ms`,
-      `${other}: the response has no cluster ID header`,
+      `${other}: the peer's response to GET /members has no cluster ID header`,
       `${broken}: the member list is not valid JSON`,
       `${failing}: unexpected HTTP status 500`,
-      `${endless}: the member list is too large`,
+      `${endless}: the peer's member list is too large: the limit is ${peerLimits.membersBytesMax} bytes`,
       "http://127.0.0.1:1: connect ECONNREFUSED",
     ]) {
       assert.ok(error.message.includes(part), `${part}\n${error.message}`);

@@ -73,9 +73,9 @@ describe("Raft configuration changes", () => {
   it("can start from a saved configuration (ConfState) with ids in any order, but not from an inconsistent one", () => {
     assert.deepEqual(of({ voters: [3n, 1n, 2n], learners: [9n, 5n] }).config.incoming, [1n, 2n, 3n]);
     assert.deepEqual(of({}).config, emptyTrackerConfig);
-    assert.throws(() => of({ voters: [1n], learnersNext: [2n] }), /differs from the given ConfState/);
-    assert.throws(() => of({ voters: [1n, 2n], learners: [2n] }), /differs from the given ConfState/);
-    assert.throws(() => of({ voters: [1n], autoLeave: true }), /differs from the given ConfState/);
+    assert.throws(() => of({ voters: [1n], learnersNext: [2n] }), /differ from those in the given ConfState/);
+    assert.throws(() => of({ voters: [1n, 2n], learners: [2n] }), /differ from those in the given ConfState/);
+    assert.throws(() => of({ voters: [1n], autoLeave: true }), /differ from those in the given ConfState/);
   });
 
   it("may add or remove at most one voter unless they use joint consensus", () => {

@@ -139,12 +139,20 @@ describe("DiskEngine", () => {
       for (const wrong of [undefined, null, {}, "1.5", -0.5]) {
         if (name === "side" && typeof wrong === "string") continue;
         await writeRoot({ ...root, [name]: wrong });
-        await assert.rejects(open(database), /database is corrupt: the root entry/, `${name}: ${wrong}`);
+        await assert.rejects(
+          open(database),
+          /database is corrupt: the database's main metadata record/,
+          `${name}: ${wrong}`,
+        );
       }
     }
     for (const other of [{ ...root, format: undefined }, null, 1, "root", [], {}]) {
       await writeRoot(other);
-      await assert.rejects(open(database), /database is corrupt: the root entry/, JSON.stringify(other));
+      await assert.rejects(
+        open(database),
+        /database is corrupt: the database's main metadata record/,
+        JSON.stringify(other),
+      );
     }
     await writeRoot(root);
     await (await open(database)).close();

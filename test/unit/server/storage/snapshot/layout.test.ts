@@ -50,11 +50,11 @@ describe("The file format of Raft snapshots", () => {
     hardState.writeUInt32LE(1, 0);
     assert.throws(
       () => decodeSnapshotHeader(headerWith(hardState), "file"),
-      /a record that is not a snapshot record/,
+      /a record other than the snapshot's Raft metadata/,
     );
     assert.throws(
       () => decodeSnapshotHeader(headerWith(Buffer.alloc(0)), "file"),
-      /the header contains no snapshot record/,
+      /the file header lacks the snapshot's Raft metadata/,
     );
     assert.throws(() => decodeSnapshotHeader(headerWith(Buffer.alloc(4, 9)), "file"), StorageFailure);
   });
@@ -63,7 +63,7 @@ describe("The file format of Raft snapshots", () => {
     for (const bytes of [0, 35, 0xffff_ffff]) {
       const copy = Buffer.from(header);
       copy.writeUInt32LE(bytes, 12);
-      assert.throws(() => snapshotHeaderBytes(copy, "file"), /the header declares an invalid size/);
+      assert.throws(() => snapshotHeaderBytes(copy, "file"), /the snapshot header declares an invalid size/);
     }
   });
 
@@ -79,7 +79,7 @@ describe("The file format of Raft snapshots", () => {
     );
     await assert.rejects(
       readWithFooter((footer) => footer.fill(0xff, chunkHeaderBytes)),
-      /footer: the 64-bit number at byte \d+ is not below 2\^53/,
+      /footer: the 64-bit number at byte \d+ is too large: it must be below 2\^53/,
     );
   });
 

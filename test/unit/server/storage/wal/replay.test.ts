@@ -96,14 +96,14 @@ describe("The write-ahead log", () => {
     );
     await assert.rejects(
       opened({ frameSequence: 2 ** 60 }),
-      /segment header: the 64-bit number at byte \d+ is not below 2\^53/,
+      /segment header: the 64-bit number at byte \d+ is too large: it must be below 2\^53/,
     );
     await opened({});
     const second = `${walDirectory}/0000000000000001-0000000000000001.wal`;
     await assert.rejects(opened({ sequence: 1, salt: 2 }, second), /belongs to a different log/);
     await assert.rejects(
       opened({ sequence: 1, chain: 9 }, second),
-      /expects the previous segment to end with frame 0/,
+      /does not continue the previous segment: .*expected frame 0/,
     );
   });
 

@@ -69,6 +69,6 @@ describe("BodyBudget (memory limit for HTTP bodies)", () => {
       `${responses.length} of ${count} uploads were evicted`,
     );
     for (const response of responses)
-      assert.match(response, /^HTTP\/1.1 503 [\s\S]*too many uploads in progress/);
+      assert.match(response, /^HTTP\/1.1 503 [\s\S]*too many request bodies are being uploaded/);
   });
 });
