@@ -1,10 +1,10 @@
 /**
- * Assembles the Express application that serves a member's HTTP/1.1 endpoints, such as health checks,
- * metrics, etcd's JSON gateway and the HTTP key API. Each port serves only some of them.
+ * Routes a member's HTTP/1.1 requests to etcd's JSON gateway or to an Express application with the other
+ * endpoints, such as health checks, metrics and the HTTP key API. Each port serves only some of them.
  */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import express, { type ErrorRequestHandler, type Request, type Response } from "express";
+import express, { type NextFunction, type Request, type Response } from "express";
 import { AssertionError } from "../../../lib/assert.ts";
 import { grpcCode } from "../../../lib/errors.ts";
 import type { Logger } from "../../../lib/logger.ts";
@@ -13,7 +13,7 @@ import { clusterVersionText } from "../../state/index.ts";
 import { corsHeaders, hostCheck } from "./cors-and-host-check.ts";
 import { debugVars } from "./debug-vars.ts";
 import { sendBody, sendError, sendPlainError, toHttpError } from "./errors.ts";
-import { createGateway, type GatewayOptions } from "./gateway/gateway.ts";
+import { createGateway, type GatewayHandler, type GatewayOptions } from "./gateway/gateway.ts";
 import { type CheckKind, createHealthChecks, type HealthObserver, isGet } from "./health.ts";
 import { parseRequestTarget } from "./io/request-target.ts";
 import { createPlainKeyRouter, keysPath, type PlainKeyOptions } from "./keys/key-routes.ts";
@@ -63,8 +63,12 @@ function pointToGateway(_req: IncomingMessage, res: ServerResponse): void {
   sendBody(res, "application/json", JSON.stringify({ code: grpcCode.unimplemented, message }));
 }
 
-/** Returns the handler of `/v3/...`, or undefined if the JSON gateway is disabled. */
-function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions) {
+/** Matches the request targets that belong to the JSON gateway. */
+const gatewayTarget = /^\/v3(?:beta)?(?:[/?]|$)/;
+
+/** Returns the handler of `/v3/...`, or undefined if the port has none. */
+function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions): GatewayHandler | undefined {
+  if (surface === "metrics") return undefined;
   return surface === "keys" ? pointToGateway : gateway && createGateway(gateway, corsOrigins);
 }
 
@@ -73,6 +77,24 @@ function gatewayOf({ surface, gateway, corsOrigins }: HttpAppOptions) {
  * or a metrics port. The listener never throws; a malformed URL gets status 400.
  */
 export function createHttpApp(options: HttpAppOptions): RequestListener {
+  const checkHost = hostCheck(options.hostWhitelist, options.surface === "keys");
+  const applyCors = corsHeaders(options.corsOrigins);
+  const gateway = gatewayOf(options);
+  const app = createExpressApp(options);
+  return async (req, res) => {
+    try {
+      if (!normalizeTarget(req, res) || !checkHost(req, res) || !applyCors(req, res)) return;
+      // The gateway has its own route table, and Express would add much to the CPU time of each call.
+      if (gateway !== undefined && gatewayTarget.test(req.url ?? "")) await gateway(req, res);
+      else app(req, res);
+    } catch (error) {
+      handleError(error, req, res, options.log);
+    }
+  };
+}
+
+/** Creates the Express application, which serves every endpoint except the JSON gateway. */
+function createExpressApp(options: HttpAppOptions): RequestListener {
   const { node, surface, metrics, serverVersion, log } = options;
   const app = express();
   app.disable("x-powered-by");
@@ -80,9 +102,6 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
   app.set("query parser", false);
   app.enable("case sensitive routing");
   app.enable("strict routing");
-
-  app.use(hostCheck(options.hostWhitelist, surface === "keys"));
-  app.use(corsHeaders(options.corsOrigins));
 
   const checks = createHealthChecks(node, options.health, log);
   const get = (path: string | RegExp, serve: (req: Request, res: Response) => Promise<void>): void => {
@@ -110,8 +129,6 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
       const body = JSON.stringify({ etcdserver: serverVersion, etcdcluster: cluster, storage: cluster });
       sendBody(res, "application/json", body);
     });
-    const gateway = gatewayOf(options);
-    if (gateway !== undefined) app.all(/^\/v3(?:beta)?(?:\/.*)?$/, (req, res) => gateway(req, res));
   }
   if (surface === "client") {
     get("/debug/vars", async (_req, res) => {
@@ -122,30 +139,27 @@ export function createHttpApp(options: HttpAppOptions): RequestListener {
     app.use(createPlainKeyRouter({ ...options.keys, corsOrigins: options.corsOrigins }));
   }
   app.use((_req, res) => notFound(res));
-  app.use(errorHandler(log));
-
-  return withCheckedTarget(app);
+  // Express recognizes an error handler by its four parameters.
+  app.use((error: unknown, req: Request, res: Response, _next: NextFunction) =>
+    handleError(error, req, res, log),
+  );
+  return app;
 }
 
 /**
- * Validates and normalizes the request target before Express sees it, because Express routes with its own URL
- * parser.
+ * Reduces `req.url` to its path and query, so that Express's own URL parser cannot interpret it differently.
+ * Responds with 400 and returns false if the request target is invalid.
  */
-function withCheckedTarget(app: RequestListener): RequestListener {
-  return (req, res) => {
-    const url = req.method === "OPTIONS" && req.url === "*" ? "/" : (req.url ?? "");
-    const target = parseRequestTarget(url);
-    if (target === undefined) {
-      sendPlainError(
-        res,
-        400,
-        `400 Bad Request: ${JSON.stringify(url.slice(0, 200))} is not a valid request path`,
-      );
-      return;
-    }
-    req.url = target.query === "" ? target.path : `${target.path}?${target.query}`;
-    app(req, res);
-  };
+function normalizeTarget(req: IncomingMessage, res: ServerResponse): boolean {
+  const url = req.method === "OPTIONS" && req.url === "*" ? "/" : (req.url ?? "");
+  const target = parseRequestTarget(url);
+  if (target === undefined) {
+    const shown = JSON.stringify(url.slice(0, 200));
+    sendPlainError(res, 400, `400 Bad Request: ${shown} is not a valid request path`);
+    return false;
+  }
+  req.url = target.query === "" ? target.path : `${target.path}?${target.query}`;
+  return true;
 }
 
 /**
@@ -173,16 +187,14 @@ function notFound(res: Response): void {
   sendPlainError(res, 404, "404 page not found");
 }
 
-function errorHandler(log: Logger): ErrorRequestHandler {
-  return (error: unknown, req, res, _next) => {
-    if (error instanceof AssertionError) {
-      // Express would turn a thrown error into a response, but a broken invariant must terminate the process.
-      queueMicrotask(() => {
-        throw error;
-      });
-      res.destroy();
-      return;
-    }
-    sendError(req, res, toHttpError(error, log));
-  };
+function handleError(error: unknown, req: IncomingMessage, res: ServerResponse, log: Logger): void {
+  if (error instanceof AssertionError) {
+    // Express would turn a thrown error into a response, but a broken invariant must terminate the process.
+    queueMicrotask(() => {
+      throw error;
+    });
+    res.destroy();
+    return;
+  }
+  sendError(req, res, toHttpError(error, log));
 }

@@ -1,20 +1,23 @@
 /**
- * Express middleware that controls which web pages may call a member: CORS headers, and a Host header check
- * against DNS rebinding.
+ * Controls which web pages may call a member: CORS headers, and a Host header check against DNS rebinding.
+ * Both apply to every request before it is routed.
  */
 
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
-import type { RequestHandler } from "express";
 import { validateHostHeader } from "../../../lib/host-whitelist.ts";
 import { sendPlainError } from "./errors.ts";
 
+/** A step that precedes routing. Returns true if the request may proceed, or false if it has sent the response. */
+type RequestFilter = (req: IncomingMessage, res: ServerResponse) => boolean;
+
 /**
- * Returns middleware that sends the same CORS headers as etcd and responds to preflight requests. In
+ * Returns a filter that sets the same CORS headers as etcd and responds to preflight requests. In
  * `origins`, "*" allows every origin; an empty list disables the headers.
  */
-export function corsHeaders(origins: readonly string[]): RequestHandler {
+export function corsHeaders(origins: readonly string[]): RequestFilter {
   const allowed = new Set(origins);
-  return (req, res, next) => {
+  return (req, res) => {
     if (allowed.size > 0) {
       const origin = req.headers.origin;
       if (allowed.has("*")) res.setHeader("Access-Control-Allow-Origin", "*");
@@ -26,22 +29,20 @@ export function corsHeaders(origins: readonly string[]): RequestHandler {
         res.setHeader("Access-Control-Allow-Headers", "accept, content-type, authorization");
       }
     }
-    if (req.method !== "OPTIONS") {
-      next();
-      return;
-    }
+    if (req.method !== "OPTIONS") return true;
     res.setHeader("Content-Length", "0");
     res.statusCode = 200;
     res.end();
+    return false;
   };
 }
 
 /** Rejects requests that fail {@link validateHostHeader}. Requests over TLS are exempt, because the certificate names the host. */
-export function hostCheck(hosts: readonly string[], isAddressAllowed: boolean): RequestHandler {
-  return (req, res, next) => {
+export function hostCheck(hosts: readonly string[], isAddressAllowed: boolean): RequestFilter {
+  return (req, res) => {
     const isTls = (req.socket as Partial<TLSSocket>).encrypted === true;
     const message = isTls ? undefined : validateHostHeader(req.headers.host, hosts, isAddressAllowed);
-    if (message === undefined) next();
-    else sendPlainError(res, 421, message);
+    if (message !== undefined) sendPlainError(res, 421, message);
+    return message === undefined;
   };
 }

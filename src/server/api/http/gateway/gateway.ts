@@ -70,16 +70,15 @@ interface RoutedRequest extends GatewayCallOptions {
   readonly log: Logger;
 }
 
+export type GatewayHandler = (req: IncomingMessage, res: ServerResponse) => void | Promise<void>;
+
 type StreamingMethod = Exclude<MethodHandler, { readonly kind: "unary" }>;
 
 /**
  * Creates etcd's JSON gateway, which serves RPCs as POST /v3/... by calling the gRPC handlers in this
  * process. Streaming RPCs are also served over WebSocket, to pages from the origins in `corsOrigins`.
  */
-export function createGateway(
-  options: GatewayOptions,
-  corsOrigins: readonly string[],
-): (req: IncomingMessage, res: ServerResponse) => void | Promise<void> {
+export function createGateway(options: GatewayOptions, corsOrigins: readonly string[]): GatewayHandler {
   const { methods, acceptsCertificateUser, observer, clock, log } = options;
   const messageBytesMax = jsonBytesMax(options.messageBytesMax);
 
@@ -99,8 +98,17 @@ export function createGateway(
     // A browser presents its certificate for any page, so a page of another origin must bring a token.
     const commonName = acceptsCertificateUser && !isCrossOrigin(req) ? commonNameOf(req) : undefined;
     const routed: RoutedRequest = {
-      ...{ req, res, path, requestType, responseType, timeoutMs, commonName },
-      ...{ messageBytesMax, observer, clock, log },
+      req,
+      res,
+      path,
+      requestType,
+      responseType,
+      timeoutMs,
+      commonName,
+      messageBytesMax,
+      observer,
+      clock,
+      log,
     };
     if (method.kind === "unary") return void serveUnary(routed, method.handle);
     return isWebSocket ? serveWebSocket(routed, method, corsOrigins) : serveStream(routed, method);

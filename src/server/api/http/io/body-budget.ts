@@ -6,6 +6,8 @@
 import { limits } from "../../../../lib/limits.ts";
 import { perMember } from "../../per-member.ts";
 
+const NOTHING = Buffer.alloc(0);
+
 /** An HTTP request or response body that counts against a memory budget. */
 interface Holder {
   readonly heldBytes: number;
@@ -83,7 +85,7 @@ export class PartialBody {
   readonly #budget: BodyBudget;
   readonly #bytesMax: number;
   readonly #onEvicted: () => void;
-  #buffer = Buffer.alloc(0);
+  #buffer = NOTHING;
   #length = 0;
   #isEnded = false;
   heldBytes = 0;
@@ -119,7 +121,7 @@ export class PartialBody {
     const arrived = this.#buffer.subarray(0, this.#length);
     this.#isEnded = true;
     this.#budget.release(this);
-    this.#buffer = Buffer.alloc(0);
+    this.#buffer = NOTHING;
     this.#length = 0;
     return arrived;
   }

@@ -39,13 +39,17 @@ export function readBody(
       body.end();
       rejectBody(tooLarge(bytesMax));
     });
-    req.once("end", () => resolve(body.end()));
     const onDisconnect = (): void => {
       body.end();
       reject(clientGone());
     };
-    req.once("error", onDisconnect);
-    req.once("close", onDisconnect);
+    req.on("error", onDisconnect);
+    req.on("close", onDisconnect);
+    req.on("end", () => {
+      // "close" also follows a complete body, and creating an error with its stack trace is expensive.
+      req.off("close", onDisconnect);
+      resolve(body.end());
+    });
   });
 }
 

@@ -55,11 +55,24 @@ describe("createHttpApp", () => {
 
   it("responds with 501 to JSON gateway paths on the port of the key API", async () => {
     const fixture = await start({ surface: "keys" });
-    for (const path of ["/v3/kv/range", "/v3beta/kv/put", "/v3"]) {
+    for (const path of ["/v3/kv/range", "/v3beta/kv/put", "/v3", "/v3?prefix"]) {
       const response = await fixture.call("POST", path, { body: "{}" });
       assert.equal(response.status, 501, path);
       assert.equal((JSON.parse(response.text) as { code: number }).code, 12);
     }
+  });
+
+  it("applies the Host check and CORS to JSON gateway calls, which bypass Express", async () => {
+    const fixture = await start({ surface: "client", hostWhitelist: ["member"], corsOrigins: ["http://a"] });
+    const put = (method: string, host: string) =>
+      fixture.call(method, "/v3/kv/put", { body: '{"key":"aw=="}', headers: { host, origin: "http://a", "content-length": "14" } });
+    assert.equal((await put("POST", "rebound.example")).status, 421);
+    assert.equal((await put("OPTIONS", "member")).status, 200);
+    assert.deepEqual(fixture.observed, []);
+    const accepted = await put("POST", "member");
+    assert.equal(accepted.status, 200);
+    assert.equal(accepted.headers["access-control-allow-origin"], "http://a");
+    assert.equal(fixture.node.commands.length, 1);
   });
 
   it("serves /health on a metrics listener, but neither /version nor keys", async () => {
