@@ -274,7 +274,7 @@ async function toUser(
   if (file !== undefined) {
     if (flags.user !== undefined && inName !== undefined) {
       throw new UsageError(
-        `more than one password for ${JSON.stringify(name)}`,
+        `more than one password was given for user ${JSON.stringify(name)}`,
         "use either --password-file or --user name:password",
       );
     }

@@ -72,12 +72,15 @@ With --if-rev or --if-value, one key is deleted only if the condition holds. Oth
     const isRange = flags.prefix || flags["from-key"] || flags["range-end"] !== undefined;
     if (isRange && keys.length > 1) {
       throw new UsageError(
-        "a range takes exactly one KEY",
+        `deleting a range requires exactly one KEY, but ${keys.length} were given`,
         "specify only one key, or omit --prefix, --from-key and --range-end",
       );
     }
     if (isRange && keys[0] === "" && flags["range-end"] === undefined && !flags.yes && !flags["dry-run"]) {
-      throw new UsageError("this would delete every key in the store", "add --yes to confirm");
+      throw new UsageError(
+        "an empty KEY with --prefix or --from-key would delete every key in the store",
+        "add --yes to confirm",
+      );
     }
     const isConditional = flags["if-rev"] !== undefined || flags["if-value"] !== undefined;
     if (isConditional && (isRange || keys.length > 1)) {

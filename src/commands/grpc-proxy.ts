@@ -86,7 +86,10 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
     const syncMs = parseDuration(flags["endpoints-auto-sync-interval"]);
     // The proxy forwards requests unchanged, so it could enforce neither a namespace nor a read-only context.
     if (flags.context !== undefined)
-      throw new UsageError("this proxy does not support --context", "name the members with --endpoints");
+      throw new UsageError(
+        "this proxy does not support --context",
+        "specify the members' addresses with --endpoints",
+      );
     const { library, options } = await this.connect({ ...flags, context: null });
     assertNoCommonName(options);
     const stopped = stopRequested();
@@ -112,7 +115,9 @@ For compatibility with etcd, "grpc-proxy start" is also accepted. etcd's --names
       );
       if (updated === undefined) return;
       upstream.setEndpoints(updated);
-      out.notice(`updated the endpoints: ${updated.map(({ name }) => name).join()}`);
+      out.notice(
+        `updated the endpoints from the cluster's member list: ${updated.map(({ name }) => name).join()}`,
+      );
     };
     const failed = (error: Error): void => out.notice(`cannot refresh the endpoints: ${error.message}`);
     const timer = syncMs === 0 ? undefined : new SystemClock().every(syncMs, () => void sync().catch(failed));

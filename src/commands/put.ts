@@ -61,7 +61,7 @@ To make the write conditional, use one of --if-absent, --if-rev and --if-value. 
       exclusive: ["if-rev", "if-value"],
     }),
     "if-rev": wholeNumberFlag(
-      "Write only if the key was last modified at this revision (0: the key does not exist).",
+      "Write only if the key was last modified at this revision (with 0, only if the key does not exist).",
       "<revision>",
     ),
     "if-value": Flags.string({
@@ -155,7 +155,7 @@ async function readValue(
   const given = [text !== undefined, file !== undefined, ignoreValue].filter(Boolean).length;
   if (given > 1)
     throw new UsageError(
-      "the value is specified more than once",
+      "more than one source was given for the value to store",
       "use only one of VALUE, --file and --ignore-value",
     );
   if (given === 0)

@@ -335,17 +335,17 @@ export const limits = {
 
 assert(
   limits.httpWriteOverheadBytes < limits.requestSizeBytesMin,
-  "the smallest allowed request size limit must exceed the encoding overhead of an HTTP write",
+  `the minimum for --max-request-bytes (${limits.requestSizeBytesMin}) is too low: every HTTP write needs ${limits.httpWriteOverheadBytes} bytes besides its key and value; raise requestSizeBytesMin in src/lib/limits.ts`,
 );
 assert(
   limits.requestSizeBytesMax < limits.proposalBytesInFlightMax,
-  "the maximum size of one request must be below the maximum total size of all pending proposals",
+  `the limit for all pending Raft proposals (${limits.proposalBytesInFlightMax} bytes) must be larger than the limit for one request (${limits.requestSizeBytesMax} bytes); raise proposalBytesInFlightMax in src/lib/limits.ts`,
 );
 assert(
   limits.httpHeadersTimeoutMs <= limits.httpRequestTimeoutMs,
-  "the timeout for receiving HTTP headers must not exceed the timeout for receiving the whole request",
+  `the timeout for HTTP headers (${limits.httpHeadersTimeoutMs} ms) is longer than the timeout for the whole request (${limits.httpRequestTimeoutMs} ms); lower httpHeadersTimeoutMs in src/lib/limits.ts`,
 );
 assert(
   limits.watchQueueBytesMax > limits.requestSizeBytesMax,
-  "the limit on the bytes queued for a watch stream must exceed the maximum size of a write request",
+  `a watch stream's queue (${limits.watchQueueBytesMax} bytes) is too small for the event of the largest write (${limits.requestSizeBytesMax} bytes); raise watchQueueBytesMax in src/lib/limits.ts`,
 );

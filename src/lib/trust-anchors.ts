@@ -37,7 +37,7 @@ export function validateServerIdentity(host: string, certificate: PeerCertificat
   const reason =
     names === undefined
       ? `it has no subjectAltName extension, and the common name is ignored; reissue it with ${host} in subjectAltName`
-      : `its subjectAltName is ${names}; use one of these, or reissue it with ${host} in subjectAltName`;
+      : `its subjectAltName is ${names}; connect with one of those names, or reissue the certificate with ${host} in subjectAltName`;
   const error = new Error(`the certificate is not valid for ${host}: ${reason}`);
   return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 }

@@ -61,5 +61,7 @@ export function checkOptions(call: string, options: object, ownRules: Record<str
 export function checkReservedFlags(call: string, flags: object, reserved: readonly string[]): void {
   const name = reserved.find((each) => Object.hasOwn(flags, each));
   if (name !== undefined)
-    throw new TypeError(`${call}: remove the flag "${name}", because ${call} controls that setting`);
+    throw new TypeError(
+      `${call}: remove "${name}" from the flags option, because ${call} sets that server flag itself`,
+    );
 }

@@ -129,7 +129,7 @@ function issuerProblem(certificate: X509Certificate, issuer: X509Certificate): s
   const remedy = "reissue it from this CA certificate with authorityKeyIdentifier=keyid";
   const trimmed = (serial: string): string => serial.replace(/^(00)+(?=.)/, "");
   if (authoritySerial !== undefined && trimmed(authoritySerial) !== trimmed(issuer.serialNumber))
-    return `its authorityKeyIdentifier names the CA certificate with serial number ${trimmed(authoritySerial)}, but the CA certificate has serial number ${issuer.serialNumber}, and OpenSSL requires a match; ${remedy} and without "issuer"`;
+    return `its authorityKeyIdentifier names the CA certificate with serial number ${trimmed(authoritySerial)}, but the CA certificate has serial number ${issuer.serialNumber}, and OpenSSL requires a match; ${remedy} (omit the "issuer" option of that extension)`;
   if (authorityKeyId !== undefined && subjectKeyId !== undefined && authorityKeyId !== subjectKeyId)
     return `its authorityKeyIdentifier has the key id ${authorityKeyId}, but the CA certificate's subjectKeyIdentifier is ${subjectKeyId}, and OpenSSL requires a match; ${remedy}`;
   if (authorityKeyId === undefined && certificate.subject === certificate.issuer)

@@ -109,7 +109,9 @@ async function save({ client, library }: Connected, edit: Edit, signals: EditSig
   const latest = responses[0]?.kind === "range" ? responses[0].kvs[0] : undefined;
   const change = latest === undefined ? "deleted" : `changed at revision ${latest.modRevision}`;
   const merge =
-    latest === undefined ? "to create the key again" : "merge the other change into the file, then";
+    latest === undefined
+      ? "to create the key again from your edited file, run"
+      : "merge the other client's change into your edited file, then run";
   throw new CommandError(
     "CONDITION_FAILED",
     exitCode.conditionFailed,

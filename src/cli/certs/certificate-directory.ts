@@ -157,7 +157,7 @@ function assertUniqueNames(names: readonly string[]): void {
   if (duplicate === undefined) return;
   throw new UsageError(
     `${duplicate} is specified more than once`,
-    `separate its hosts with commas: ${duplicate}=HOST,HOST`,
+    `to give one member several hosts, separate them with commas: ${duplicate}=HOST,HOST`,
   );
 }
 
@@ -278,7 +278,7 @@ async function reserve(path: string): Promise<void> {
     if (error.code !== "EEXIST") throw error;
     throw new UsageError(
       `${path} was created by another process while this command was running`,
-      "check the file, then run this command again",
+      "check the file that the other process created, then run this command again",
     );
   });
 }

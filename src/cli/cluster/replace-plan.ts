@@ -80,13 +80,13 @@ function assertNotAlreadyReplaced(old: Member, name: string): void {
   const id = old.id.toString(16);
   if (old.isLearner) {
     throw new UsageError(
-      `${memberLabel(old)} is a learner that is already running at this address`,
+      `${memberLabel(old)} is a learner that is already running at the address given in --peer-urls`,
       `to finish an interrupted replacement, run "metastore member promote ${id}"; to replace this learner, stop it first`,
     );
   }
   if (old.name !== name) return;
   throw new UsageError(
-    `${memberLabel(old)} is already running at this address`,
+    `${memberLabel(old)} is already running at the address given in --peer-urls`,
     'if an earlier "member replace" added this member, there is nothing left to do; to replace the member again, stop it first',
   );
 }

@@ -43,7 +43,7 @@ export const contextFlags = {
   color: Flags.option({ options: contextColors, description: "Color of the context in `context list`." })(),
   "from-etcdctl-env": Flags.boolean({
     description:
-      "Take missing settings from the METASTORE_* and ETCDCTL_* variables, except for the password.",
+      "Take the settings that no flag specifies from the METASTORE_* and ETCDCTL_* environment variables. The password is never stored.",
   }),
 };
 

@@ -19,7 +19,9 @@ export function contextInUse(
 ): string | undefined {
   const name = environment["METASTORE_CONTEXT"] || current;
   if (name !== current)
-    out.notice(`METASTORE_CONTEXT selects the context ${JSON.stringify(name)} in this shell`);
+    out.notice(
+      `METASTORE_CONTEXT is set, so commands in this shell use the context ${JSON.stringify(name)} by default`,
+    );
   if (name !== undefined && environmentSetting(environment, "ENDPOINTS") !== undefined)
     out.notice(
       "METASTORE_ENDPOINTS or ETCDCTL_ENDPOINTS is set, so commands without --context connect to those servers",

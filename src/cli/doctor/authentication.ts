@@ -9,7 +9,9 @@ export async function checkAuthentication(examination: Examination): Promise<Out
   const { commands, deadline } = examination;
   const voter = (await examination.progress).find((each) => isInSync(each) && !each.member.isLearner);
   if (!(await examination.hasQuorum) || voter === undefined)
-    return [{ notChecked: "the setting can be read only from a voting member with a quorum" }];
+    return [
+      { notChecked: "reading the authentication status requires a quorum and an up-to-date voting member" },
+    ];
   const { auth } = voter.member.client;
   let roles: readonly string[] | undefined;
   try {
@@ -32,7 +34,8 @@ export async function checkAuthentication(examination: Examination): Promise<Out
     const text = "Write a new password to the file root.password, and add the user root.";
     fix.push(step(text, "user", "add", "root", "--new-password-file", "root.password"));
   }
-  if (!roles?.includes("root")) fix.push(step("Give root the root role.", "user", "grant", "root", "root"));
+  if (!roles?.includes("root"))
+    fix.push(step("Grant the role root to the user root.", "user", "grant", "root", "root"));
   fix.push(step("Enable authentication.", "auth", "enable"));
   const message =
     "Authentication is off, so every client that can connect may read and change all keys and members.";

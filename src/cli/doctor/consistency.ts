@@ -54,7 +54,11 @@ export async function checkHashes(examination: Examination): Promise<Outcome[]> 
       .map(({ member }) => ({ notChecked: `${member.label} has not caught up` })),
     ...silentMembers(examination),
   ];
-  if (current.length < 2) return [...outcomes, { notChecked: "fewer than two members can be compared" }];
+  if (current.length < 2)
+    return [
+      ...outcomes,
+      { notChecked: "comparing data requires at least two members that respond and are up to date" },
+    ];
   const members = current.map(({ member }) => member);
   let revision = Math.min(...current.map((each) => each.revision));
   for (let attempt = 1; attempt <= hashAttemptsMax; attempt++) {
@@ -71,7 +75,9 @@ export async function checkHashes(examination: Examination): Promise<Outcome[]> 
   }
   return [
     ...outcomes,
-    { notChecked: `the members had compacted different revisions in each of ${hashAttemptsMax} attempts` },
+    {
+      notChecked: `hashes are comparable only if all members are compacted to the same revision, and they were not in any of ${hashAttemptsMax} attempts`,
+    },
   ];
 }
 
@@ -97,7 +103,9 @@ function hashFailure({
   readonly error: MetaStoreError;
 }): Outcome {
   const cause = failureText(error);
-  const advice = isLateText(cause) ? "; hashing reads all data, so raise --timeout" : "";
+  const advice = isLateText(cause)
+    ? "; a member reads all of its data to compute the hash, so raise --timeout"
+    : "";
   return { notChecked: `${member.label} returned no hash (${cause})${advice}` };
 }
 
@@ -117,11 +125,11 @@ function mismatches(hashes: readonly Hash[], examination: Examination): Finding[
   const parts = groups.map(
     ([hash, group]) => `${hash} on ${listText(group.map(({ member }) => member.label))}`,
   );
-  const values = `At revision ${hashes[0]!.revision}, the hash is ${parts.join("; ")}.`;
+  const values = `At revision ${hashes[0]!.revision}, the hash of the data is ${parts.join("; ")}.`;
   const [, largest] = groups[0]!;
   const voters = examination.members.filter(({ isLearner }) => !isLearner);
   if (2 * largest.filter(({ member }) => !member.isLearner).length <= voters.length) {
-    const message = `The members have different data, and no majority is known to agree. ${values}`;
+    const message = `The members have different data, and no majority of the voting members reported the same hash. ${values}`;
     const retry = { text: "Start any member that is down, and run doctor again to look for a majority." };
     return [
       {

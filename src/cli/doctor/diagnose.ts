@@ -157,12 +157,13 @@ async function unreachable(
   { deadline }: Tools,
 ): Promise<Finding> {
   const causes = statuses.map(async ({ endpoint, error }) => {
-    if (error === undefined) return `${endpoint} (it responded too late, or without the member list)`;
+    if (error === undefined)
+      return `${endpoint} (the server responded, but did not return the member list in time)`;
     return `${endpoint} (${(await deadline.race(causeText(error, connected))) ?? failureText(error)})`;
   });
   return {
     id: "cluster-unreachable",
-    message: `No member could be examined at ${listText(await Promise.all(causes))}.`,
+    message: `Cannot examine the cluster through ${listText(await Promise.all(causes))}.`,
     fix: [
       { text: "Check --endpoints and the TLS flags. On a slow network, raise --timeout." },
       {

@@ -27,7 +27,7 @@ export async function checkQuorum(examination: Examination): Promise<Outcome[]> 
     const silent = voters.filter(({ status }) => status === undefined).map(({ label }) => label);
     const cause =
       silent.length === 0
-        ? "All of them respond to this host, so they probably cannot reach each other."
+        ? "All voting members respond to this host, so the likely cause is that they cannot reach each other."
         : `There is no response from ${listText(silent)}.`;
     const message = `The cluster has no quorum: no member served a linearizable read in time, which needs ${quorum} of ${countText(voters.length, "voting member")}. ${cause}`;
     return [{ id: "no-quorum", message, fix: noQuorumFix }];
@@ -75,7 +75,7 @@ async function checkSize(
     : [
         {
           id: "even-voters",
-          message: `${size}. It survives ${countText(voters - quorum, "failure")}, no more than it would with ${voters - 1}.`,
+          message: `${size}. It survives ${countText(voters - quorum, "failure")}, the same as a cluster of ${voters - 1}, so the even number adds no fault tolerance.`,
           fix,
         },
       ];
@@ -105,14 +105,17 @@ async function silentMember(member: ListedMember, examination: Examination): Pro
   const hasQuorum = await examination.hasQuorum;
   if (member.clientUrls.length === 0) {
     const remove = {
-      text: "If it was added by mistake, remove it.",
+      text: "If the member was added by mistake, remove it.",
       command: commands.connected(["member", "remove", label]),
     };
     return {
       id: "member-not-started",
       member: label,
       message: `Member ${label} was added with the peer URL ${listText(peerUrls)}, but has never started.`,
-      fix: [{ text: 'Start it with the command that "member add" printed.' }, ...(hasQuorum ? [remove] : [])],
+      fix: [
+        { text: 'Start the member with the command that "member add" printed.' },
+        ...(hasQuorum ? [remove] : []),
+      ],
     };
   }
   const start = {
@@ -126,7 +129,7 @@ async function silentMember(member: ListedMember, examination: Examination): Pro
     fix: [
       start,
       ...(isReplaceable
-        ? [replaceStep(`Only if the data of ${label} is lost, replace it.`, member, examination)]
+        ? [replaceStep(`Replace ${label} only if its data is lost.`, member, examination)]
         : []),
     ],
   };
@@ -155,7 +158,7 @@ export function replaceStep(
   { commands }: Examination,
 ): Step {
   return {
-    text: `${text} The command prints how to start the new member with an empty data directory, and waits for it.`,
+    text: `${text} The following command prints how to start the new member with an empty data directory, and waits until that member has caught up.`,
     command: commands.connected([
       "member",
       "replace",
@@ -174,7 +177,7 @@ export async function checkLag(examination: Examination): Promise<Outcome[]> {
   const outcomes = behind.map(({ member: { label }, hasLeader, missing, waitedMs }): Outcome => {
     if (!hasLeader) return { notChecked: `${label} knows no leader` };
     if (waitedMs < lagMsMin)
-      return { notChecked: `${label} could not be observed for long enough; raise --timeout` };
+      return { notChecked: `there was too little time to tell whether ${label} is lagging; raise --timeout` };
     return {
       id: "member-lagging",
       member: label,

@@ -26,7 +26,7 @@ export function checkHeap(examination: Examination): Promise<Outcome[]> {
   const { http, deadline } = examination;
   return checkMetrics(examination, async ({ label, address }, { heapUsedBytes, heapLimitBytes }) => {
     if (heapUsedBytes === undefined || heapLimitBytes === undefined)
-      return [{ notApplicable: "etcd has no heap limit" }];
+      return [{ notApplicable: "etcd members have no JavaScript heap to check" }];
     // The used size includes garbage, so the lowest of several readings counts.
     let usedBytes = heapUsedBytes;
     for (let i = 1; i < heapReadings && usedBytes > heapLimitBytes * heapRatioMax; i++) {

@@ -83,12 +83,12 @@ function corruptAlarm(memberId: string | undefined, disarm: Step, examination: E
   if (memberId !== undefined)
     return {
       id: "alarm-corrupt",
-      message: `${active} It is about member ${memberId}, which has been removed.`,
+      message: `${active} The alarm was raised for member ${memberId}, which has since been removed from the cluster.`,
       fix: [disarm],
     };
   return {
     id: "alarm-corrupt",
-    message: `${active} No majority of the members had the same data.`,
+    message: `${active} The members' data differed, and no majority of them agreed, so it is unknown whose data is correct.`,
     fix: [noMajorityStep],
   };
 }
@@ -105,7 +105,7 @@ export function checkQuota(examination: Examination): Outcome[] {
   const hasAlarm = alarmsOf(examination).some(({ name }) => name === "NOSPACE");
   const message = `${usageText(usage)}${hasAlarm ? "" : " At 100%, the cluster rejects writes that add data."}`;
   const fix = hasAlarm
-    ? [{ text: "Follow the steps for alarm-nospace." }]
+    ? [{ text: "Free space as described under the finding alarm-nospace in this report." }]
     : freeSpaceSteps(usage, examination);
   return [{ id: "quota-high", member: usage.member.label, message, fix }, ...outcomes];
 }
@@ -135,7 +135,7 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
       ? compact
       : [
           {
-            text: `Current data takes ${formatSize(status.inUseBytes)}, so a compaction alone does not free enough. Either ${grow}.`,
+            text: `The current keys and values take ${formatSize(status.inUseBytes)}, so compacting the history does not free enough space. Either ${grow}.`,
           },
         ];
   }
@@ -152,7 +152,7 @@ function freeSpaceSteps({ member, quotaBytes, ratio }: Usage, examination: Exami
       ...(!isEveryMember && { endpoints: addresses }),
     }),
   };
-  return [...compact, defragment, { text: `If that does not free enough, ${grow}.` }];
+  return [...compact, defragment, { text: `If the previous steps do not free enough space, ${grow}.` }];
 }
 
 /** Checks that the history is compacted, either automatically or by a client such as Kubernetes. */
@@ -182,6 +182,6 @@ export function checkCompaction({ live, commands }: Examination): Outcome[] {
       text: `Start the members with --auto-compaction-retention, for example 1h${isOff ? "" : ", unless it is already set"}.`,
     },
   ];
-  const message = `The history ${when} and holds ${formatCount(revision - compacted)} revisions. Without compaction, it grows until it fills the storage quota.`;
+  const message = `The key history ${when} and holds ${formatCount(revision - compacted)} revisions. Without compaction, it grows until it fills the storage quota.`;
   return [{ id: "compaction-missing", message, fix }];
 }

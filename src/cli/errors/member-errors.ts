@@ -48,7 +48,7 @@ export const memberErrorTexts: Partial<Readonly<Record<ErrorName, { message: str
     hint: 'find the unreachable member with "metastore cluster health --cluster", then start it, or remove it with "metastore member remove" before adding another. A member counts as healthy after it has been connected for 5 seconds',
   },
   notLeader: {
-    message: "that member is not the leader",
+    message: "the request must be sent to the leader, but the contacted member is not the leader",
     hint: "metastore leader show",
   },
   badLeaderTransferee: {

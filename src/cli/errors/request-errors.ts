@@ -20,12 +20,12 @@ export const tooLargeHint = `start the servers with a larger --max-request-bytes
 export const requestErrorTexts: Partial<Readonly<Record<ErrorName, RequestErrorText>>> = {
   compacted: {
     exitCode: exitCode.compacted,
-    message: "that revision has been compacted",
+    message: "the requested revision has been compacted",
     hint: "specify a later revision, or omit --rev to read the current state",
   },
   futureRevision: {
     exitCode: runtime,
-    message: "that revision does not exist yet",
+    message: "the requested revision does not exist yet",
     hint: 'specify an earlier revision, or omit --rev to read the current state; "metastore cluster status --once -o json" shows the current revision',
   },
   noSpace: {

@@ -38,7 +38,10 @@ export function parseSince(text: string, flag: string): Date {
 export function parseRevision(text: string, flag: string): number {
   const revision = parseWholeNumber(text, flag);
   if (revision > 0) return revision;
-  throw new UsageError(`${flag} must be at least 1`, "use revision 1 for the empty store");
+  throw new UsageError(
+    `${flag} must be at least 1`,
+    "revisions start at 1, which is the empty store before the first write",
+  );
 }
 
 /** Parses "A..B", "A.." or "A". The last two forms leave `to` undefined. */

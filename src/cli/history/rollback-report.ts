@@ -163,7 +163,7 @@ function failure(error: MetaStoreError, rollback: Rollback, plan: Plan, counts: 
     hint = "restore the remaining keys from a backup, because the rollback cannot be resumed";
   return new ExplainedError(error, {
     message: `the rollback stopped: ${callReport(error).message}`,
-    why: `${written} of ${planned} are known to be rolled back${unknown}`,
+    why: `${written} of ${planned} were confirmed as rolled back${unknown}`,
     hint,
     ...(written > 0 && { outcome: "unknown", retryable: false }),
   });

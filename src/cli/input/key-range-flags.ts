@@ -40,7 +40,7 @@ export function toTarget(
 ): KeyTarget {
   if ([rangeEnd !== undefined, flags.prefix, flags["from-key"]].filter(Boolean).length > 1)
     throw new UsageError(
-      "the range is specified in more than one way",
+      "conflicting options were given for the key range",
       "use only one of RANGE_END, --prefix and --from-key (in a YAML or JSON transaction: rangeEnd, prefix and fromKey)",
     );
   if (flags.prefix) return helpers.prefix(key);

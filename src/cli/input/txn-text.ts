@@ -21,7 +21,7 @@ export function parseTxnText(text: string): TxnSpec {
   if (blocks.length > 3) {
     const extra = blocks.slice(3).find((block) => block.length > 0)!;
     throw new UsageError(
-      `line ${extra[0]!.number}: a transaction has at most three blocks`,
+      `line ${extra[0]!.number}: a transaction has at most three blocks of lines, but an empty line starts another block here`,
       "separate the comparisons, the success operations and the failure operations with one empty line each",
     );
   }

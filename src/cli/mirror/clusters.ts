@@ -57,7 +57,7 @@ export async function assertDistinct({ source, destination, range }: Clusters): 
     if (error.code !== "PERMISSION_DENIED") throw error;
     throw new UsageError(
       `--from and --to have the same cluster ID, ${to.clusterId.toString(16)}, and may be the same cluster`,
-      "allow the command to grant a lease at the destination, so that it can check; for a read-only context, add --force-write",
+      "the mirror tells the clusters apart by creating a temporary lease at the destination, which was denied; use a user that may create leases, or add --force-write if the context is read-only",
     );
   });
   // After a linearizable read, the member has applied the grant if it belongs to the same cluster.

@@ -65,7 +65,7 @@ export class Continuity {
       throw discontinuityError(`the cluster ID of the ${side} changed ${ids}`);
     }
     if (revision < known)
-      throw discontinuityError(`the ${side} went back from revision ${known} to ${revision}`);
+      throw discontinuityError(`the revision of the ${side} cluster decreased from ${known} to ${revision}`);
     this.#clusterIds[side] = clusterId;
     this.noteRevision(side, revision);
     return revision;
@@ -101,7 +101,7 @@ export class Continuity {
     const isSame = kv ? kv.modRevision === modRevision && kv.value.equals(change.value) : version === 0;
     if (isSame) return true;
     throw discontinuityError(
-      `the source's history no longer has the change of key ${quoted(key)} at revision ${modRevision}`,
+      `a change that was mirrored earlier (key ${quoted(key)}, revision ${modRevision}) is now missing from the source's history`,
     );
   }
 }

@@ -78,7 +78,11 @@ export async function runMirror(clusters: Clusters, options: MirrorOptions): Pro
   let attempt = new AbortController();
   signal.addEventListener("abort", () => attempt.abort(signal.reason));
   const onLateWrite = () =>
-    attempt.abort(new Interruption("the destination applied a write whose outcome was unknown"));
+    attempt.abort(
+      new Interruption(
+        "a write that had timed out or lost its connection was applied late at the destination",
+      ),
+    );
   const watcher = destination.watch(range, { startRevision: revision + 1, signal });
   watcher.on("disconnected", ({ message }) =>
     attempt.abort(new Interruption(`the watch on the destination was disconnected: ${message}`)),
@@ -129,7 +133,7 @@ async function confirmOverwrites(
 
 async function rejectOverwrites({ changed, extra }: Overwrites): Promise<void> {
   throw discontinuityError(
-    `it would overwrite or delete ${countText(changed + extra, "key")}, and after a compaction it cannot rule out that the source was replaced or restored`,
+    `continuing would overwrite or delete ${countText(changed + extra, "key")} at the destination. The source may have been replaced or restored; this cannot be checked, because its history has been compacted`,
   );
 }
 

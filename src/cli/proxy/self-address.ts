@@ -52,8 +52,8 @@ export async function assertNoSelfEndpoint(endpoints: readonly Endpoint[], liste
   for (const endpoint of endpoints) {
     if (!(await isSelfEndpoint(endpoint, listen))) continue;
     throw new UsageError(
-      `the endpoint ${endpoint.name} is this process's own listen address`,
-      "list only members in --endpoints, or choose another --listen-addr",
+      `the endpoint ${endpoint.name} is the address that this proxy listens on, so the proxy would forward to itself`,
+      "remove the proxy's own address from --endpoints, or choose another --listen-addr",
     );
   }
 }

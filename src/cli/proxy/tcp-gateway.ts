@@ -98,7 +98,7 @@ export class TcpGateway {
     // DNS may have changed since start-up so that the name now resolves to the gateway.
     server.on("lookup", (error, address) => {
       if (!error && this.#isSelf(target, address))
-        server.destroy(new Error("the name resolves to the gateway itself"));
+        server.destroy(new Error("the endpoint's host name resolves to the gateway's own address"));
     });
     const onConnectError = (error: Error): void => {
       this.#markUnavailable(target, error.message);

@@ -147,6 +147,8 @@ async function release(lock: Lock, title: string, out: Output): Promise<void> {
   // A lost lock is about to expire, so waiting long for an unreachable cluster would gain nothing.
   const limit = lock.signal.aborted ? [sleep(1_000)] : [];
   await Promise.race([lock.release(), ...limit]).catch((error: Error) =>
-    out.notice(`the release of ${title} was not confirmed (${error.message}); it expires with its lease`),
+    out.notice(
+      `the server did not confirm the release of ${title} (${error.message}); it is released at the latest when its lease expires`,
+    ),
   );
 }

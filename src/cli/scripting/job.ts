@@ -193,7 +193,10 @@ function startError(program: string, { code, message }: NodeJS.ErrnoException): 
   }
   const [reason, hint] =
     code === "E2BIG"
-      ? ["its arguments and environment are too large", "shorten them, or raise the limit with ulimit -s"]
+      ? [
+          "the command's arguments and environment variables exceed the operating system's size limit",
+          "shorten the arguments or the environment variables, or raise the limit with ulimit -s",
+        ]
       : [code === "EACCES" ? "permission denied" : message, "check that the file is an executable program"];
   const reportCode = code === "E2BIG" ? "COMMAND_TOO_LARGE" : "COMMAND_NOT_STARTED";
   return new CommandError(reportCode, exitCode.commandNotStarted, `${start}: ${reason}`, hint);

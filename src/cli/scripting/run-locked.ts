@@ -69,7 +69,7 @@ export async function runLocked({
   void watchdog.exited.then((hasTerminatedJob) => {
     if (isOver || hasTerminatedJob) return;
     out.notice(
-      "the watchdog process has exited; the command will outlive the lock if this process is killed",
+      "the watchdog process has exited; if metastore is now killed, nothing will stop the command, and it will keep running without the lock",
     );
   });
   if (lock.signal.aborted) throw lockLostError(lock, "the command was not started");

@@ -59,7 +59,12 @@ export class Watchdog {
       const fail = (reason: string): void => {
         const message = `cannot start the watchdog process (${reason}), so the command was not run`;
         reject(
-          new CommandError("WATCHDOG", exitCode.runtime, message, "check the process and memory limits"),
+          new CommandError(
+            "WATCHDOG",
+            exitCode.runtime,
+            message,
+            "check that the host has free memory and that the limit on processes (ulimit -u) is not reached",
+          ),
         );
       };
       child.once("message", () => resolve());

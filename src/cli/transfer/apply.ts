@@ -129,7 +129,7 @@ class Written {
     const { create, update, delete: deleted } = this.#counts;
     const { counts } = this.#plan;
     const total = countText(counts.create + counts.update + counts.delete, "change");
-    return `${create + update + deleted} of ${total} were written (${create} created, ${update} updated, ${deleted} deleted), in key order up to ${changeText(this.#last)} at revision ${this.revision}`;
+    return `${create + update + deleted} of ${total} were written (${create} created, ${update} updated, ${deleted} deleted), in key order; the last one was ${changeText(this.#last)} at revision ${this.revision}`;
   }
 }
 

@@ -74,7 +74,7 @@ export async function makePlan(store: Store, input: SortedInput, options: PlanOp
   }
   if (options.prunes && input.count === 0) {
     throw new UsageError(
-      "cannot prune, because the input has no keys",
+      "the input has no keys, so --prune would delete every key under the prefix",
       "check the command that produced the input; to delete all keys under a prefix, use del --prefix",
     );
   }

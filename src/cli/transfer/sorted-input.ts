@@ -71,7 +71,7 @@ export class SortedInput implements EntrySink, Iterable<InputKey> {
         const other = originText(previous.origin);
         throw inputError(
           each.origin,
-          `key ${quoted(toBytes(each.key))} has a different value or lease in ${other}`,
+          `key ${quoted(toBytes(each.key))} appears twice in the input with different values or leases; the other occurrence is in ${other}`,
         );
       }
       previous = each;

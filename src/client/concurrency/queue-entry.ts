@@ -108,7 +108,8 @@ export class QueueEntry {
     }
     this.#untilDeleted(this.key, this.revision, result.header.revision, this.signal).then(
       () => this.markDeleted(),
-      (error: Error) => this.#lose(`its key can no longer be watched (${error.message})`, error),
+      (error: Error) =>
+        this.#lose(`the watch that detects the deletion of its key has failed (${error.message})`, error),
     );
     return firstOf(result, 1)?.createRevision === this.revision;
   }
@@ -135,7 +136,7 @@ export class QueueEntry {
         const predecessor = firstOf(result, 0);
         if (predecessor === undefined) return;
         if (predecessor.lease === 0n) {
-          const message = `the key ${JSON.stringify(scope.fullKey(predecessor.key))} has no lease, so it would block the queue forever; use a name under which no other keys are stored`;
+          const message = `the key ${JSON.stringify(scope.fullKey(predecessor.key))} has no lease, so it never expires and would block this lock or election forever; choose a name that is not a prefix of other keys`;
           throw new MetaStoreError({ grpc: grpcCode.failedPrecondition, message, endpoint: "" });
         }
         // Each waiter watches only its predecessor, so that a release wakes one waiter and not all.

@@ -137,7 +137,10 @@ export class Mirror<T> extends Emitter<MirrorEvents<T>> implements Iterable<[str
     this.#freshness = new Freshness(readRevision, options.probeIntervalMs ?? 1_000);
     this.signal.addEventListener("abort", () => {
       this.#loaded.reject(
-        this.#error(grpcCode.canceled, scope.closing.aborted ? closedText : "the initial load was aborted"),
+        this.#error(
+          grpcCode.canceled,
+          scope.closing.aborted ? closedText : "the mirror was aborted before it had loaded the keys",
+        ),
       );
     });
     abortWith(this.#ended, options.signal, scope.closing);

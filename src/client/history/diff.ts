@@ -49,7 +49,7 @@ export interface Difference {
 }
 
 const revisionOrTime: Kind = {
-  description: "a revision of at least 1 or a valid Date",
+  description: "a revision (1 or greater) or a valid Date",
   matches: (value) => kinds.count.matches(value) || kinds.date.matches(value),
 };
 

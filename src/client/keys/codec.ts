@@ -136,7 +136,7 @@ function toFunction<T>(
 }
 
 const codecKind: Kind = {
-  description: "a codec such as json() or text",
+  description: "a value codec (such as the exported json() or text)",
   matches: (value) => {
     const codec = value as Partial<Codec<unknown>> | undefined;
     // A zod schema has methods with these names too, but it does not convert bytes.

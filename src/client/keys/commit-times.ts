@@ -36,7 +36,7 @@ export class TimeCompactedError extends MetaStoreError {
   constructor(operation: string, time: Date, oldestRevision: number, oldestTime: Date | undefined) {
     const available = oldestTime
       ? `the earliest available time is ${oldestTime.toISOString()}`
-      : "no time has been recorded yet";
+      : "the server has not recorded the time of any revision yet";
     const message = `the history does not reach back to ${time.toISOString()}: ${available}, and the oldest available revision is ${oldestRevision}`;
     super({ grpc: errorTable.compacted.grpc, message, endpoint: "", operation });
     this.oldestRevision = oldestRevision;

@@ -132,7 +132,7 @@ export class View<T> {
     const attempt = async (): Promise<Entry<T>> => {
       const kv = await scope.kv.get(key, callOptions());
       if (kv === undefined && options.initial === undefined) {
-        const message = "the key does not exist; pass the option initial to create it";
+        const message = 'the key does not exist; to create it, pass a starting value in the "initial" option';
         throw new NotFoundError("update", scope.fullKey(key), message);
       }
       const old = kv ? (await decodeEntry(scope, this.#codec, "update", kv)).value : options.initial!;
@@ -226,7 +226,7 @@ function withinLimits<T>(
   let cleanUp = (): void => undefined;
   return new Promise<T>((resolve, reject) => {
     const fail = (grpc: number, what: string) => () => {
-      const message = `${what} before the function returned, and nothing was written`;
+      const message = `${what} while the update function was still running; nothing was written`;
       reject(new MetaStoreError({ grpc, message, endpoint: "" }));
     };
     const cancel = fail(grpcCode.canceled, "the call was aborted");

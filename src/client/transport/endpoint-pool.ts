@@ -102,7 +102,13 @@ export class EndpointPool {
         const { bytesRead } = other;
         await other.probe();
         if (other.bytesRead > bytesRead)
-          reject(new CallFailure(grpcCode.unavailable, "the server is slow to accept a connection", false));
+          reject(
+            new CallFailure(
+              grpcCode.unavailable,
+              "the server had not accepted the connection by the time another endpoint responded",
+              false,
+            ),
+          );
       };
       timer = setTimeout(() => {
         for (const other of this.#connections) if (other !== connection) dial(other).catch(() => undefined);

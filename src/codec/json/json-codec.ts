@@ -70,7 +70,9 @@ function writeMessage(writer: Writer, type: string, json: unknown, budget: ListB
     // A protobuf decoder keeps only the last field of a oneof, so an operation with both a range and a put
     // could run as a write.
     if (kind === "oneof" && isOneofSet)
-      throw new DecodeError(`${name} cannot be combined with another field of the same oneof`);
+      throw new DecodeError(
+        `the field ${name} cannot be set, because another field of the same protobuf oneof is already set`,
+      );
     isOneofSet ||= kind === "oneof";
     if (kind !== "list") {
       writeField(writer, field, value, budget, depth);

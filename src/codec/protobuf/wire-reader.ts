@@ -134,7 +134,8 @@ export class Reader {
     const high = this.#high;
     if (high === 0) return this.#low;
     const value = (high | 0) * TWO_TO_32 + this.#low;
-    if (!Number.isSafeInteger(value)) throw new DecodeError(`the integer ${this.#signed()} is out of range`);
+    if (!Number.isSafeInteger(value))
+      throw new DecodeError(`the integer ${this.#signed()} is out of range for a JavaScript number`);
     return value;
   }
 
@@ -163,7 +164,9 @@ export class Reader {
     this.#varint();
     const value = this.#high * TWO_TO_32 + this.#low;
     if (!Number.isSafeInteger(value)) {
-      throw new DecodeError(`the integer ${BigInt.asUintN(64, this.#signed())} is out of range`);
+      throw new DecodeError(
+        `the integer ${BigInt.asUintN(64, this.#signed())} is out of range for a JavaScript number`,
+      );
     }
     return value;
   }

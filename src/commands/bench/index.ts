@@ -98,7 +98,9 @@ Failed requests are counted by error, and make the exit code 1. Ctrl-C prints th
         );
     } finally {
       await lease.revoke().catch(({ message }: Error) => {
-        out.notice(`Warning: the keys under ${prefix} may remain until their lease expires: ${message}`);
+        out.notice(
+          `Warning: could not delete the benchmark's keys under ${prefix}; they may remain until their lease expires: ${message}`,
+        );
       });
     }
   }
@@ -125,13 +127,13 @@ function toLoad(
   const durationMs = duration === undefined ? Number.POSITIVE_INFINITY : parseDuration(duration);
   for (const [name, value] of Object.entries({ clients, total, rate, duration: durationMs })) {
     if (value === 0)
-      throw new UsageError(`--${name} must be greater than zero`, "omit it to use the default");
+      throw new UsageError(`--${name} must be greater than zero`, "omit the flag to use its default");
   }
   if (clients > CLIENTS_MAX)
     throw new UsageError(`--clients is too large: ${clients}`, `the maximum is ${CLIENTS_MAX}`);
   if (clients * valueBytes > VALUES_BYTES_MAX) {
     throw new UsageError(
-      `${countText(clients, "value")} of ${valueBytes} bytes would exceed ${VALUES_BYTES_MAX} bytes`,
+      `--clients (${clients}) times --value-size (${valueBytes}) exceeds the limit of ${VALUES_BYTES_MAX} bytes`,
       "lower --clients or --value-size",
     );
   }

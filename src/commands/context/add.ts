@@ -29,7 +29,7 @@ If the context has a user but no password command, commands ask for the password
   static override flags = {
     ...contextFlags,
     ...configFlags,
-    use: Flags.boolean({ description: "Also make it the current context." }),
+    use: Flags.boolean({ description: "Also make the new context the one that commands use by default." }),
     replace: Flags.boolean({ description: "Replace all settings of an existing context with this name." }),
   };
 

@@ -22,7 +22,9 @@ export default class ContextUse extends BaseCommand {
   static override args = { context: Args.string({ ignoreStdin: true, description: "Name of the context." }) };
   static override flags = {
     ...configFlags,
-    none: Flags.boolean({ description: "Use no context by default." }),
+    none: Flags.boolean({
+      description: "Clear the current context, so that commands use a context only if one is named.",
+    }),
   };
 
   protected override async execute(): Promise<void> {

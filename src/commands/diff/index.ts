@@ -54,7 +54,10 @@ export default class Diff extends ConnectedCommand {
     const range = flags.rev === undefined ? undefined : parseRevisionRange(flags.rev, "--rev");
     const start = flags.since === undefined ? range?.from : parseSince(flags.since, "--since");
     if (start === undefined)
-      throw new UsageError("no state to compare with is specified", "add --rev 100..200 or --since 1h");
+      throw new UsageError(
+        "diff needs an earlier revision or time to compare with",
+        "add --rev 100..200 or --since 1h",
+      );
     const { client, library } = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
     const target = library.prefix(args.prefix ?? "");
     try {

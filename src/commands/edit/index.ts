@@ -28,7 +28,10 @@ The key keeps its lease, and a missing key is created. If the value did not end 
     if (args.key === "") throw new UsageError("the key is empty", "specify a key of at least one byte");
     const configured = process.env["VISUAL"] || process.env["EDITOR"];
     if (!configured && !(process.stdin.isTTY && out.isTerminal)) {
-      throw new UsageError("the default editor needs a terminal", "set EDITOR, or store the value with put");
+      throw new UsageError(
+        "neither VISUAL nor EDITOR is set, and the default editor needs a terminal",
+        "set EDITOR, or store the value with put",
+      );
     }
     const editor = configured || (process.platform === "win32" ? "notepad" : "vi");
     const connected = await this.connect(flags);

@@ -57,7 +57,10 @@ ${holderHelp}`;
       });
     }
     if (value !== undefined || command !== undefined)
-      throw new UsageError("--listen takes no VALUE and no COMMAND", "metastore elect --listen NAME");
+      throw new UsageError(
+        "--listen only observes the election, so it cannot be combined with VALUE or COMMAND",
+        "metastore elect --listen NAME",
+      );
     const out = this.outputFor(flags);
     const election = (await this.connect(flags)).client.election(name);
     await this.exitWhenPipeCloses();

@@ -77,6 +77,6 @@ function notFound(key: string, compactRevision: number | null): CommandError {
   const reason =
     compactRevision === null
       ? "has never existed"
-      : `has not existed since revision ${compactRevision}, and earlier revisions are compacted`;
+      : `did not exist at any revision from ${compactRevision} on; earlier revisions have been compacted`;
   return new CommandError("NOT_FOUND", exitCode.notFound, `key ${JSON.stringify(key)} ${reason}`);
 }

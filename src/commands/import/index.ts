@@ -79,12 +79,15 @@ Changes are written in key order, deletions last, in transactions of up to ${lim
     const { args, flags } = await this.parse(Import);
     const out = this.outputFor(flags);
     if ((args.file === undefined) === (flags.dir === undefined)) {
-      throw new UsageError("import needs exactly one input", "specify FILE, - for stdin, or --dir");
+      throw new UsageError(
+        "import needs either FILE or --dir, but not both",
+        "specify FILE, - for stdin, or --dir",
+      );
     }
     if (flags.prune && !flags.prefix) {
       throw new UsageError(
         "--prune requires a --prefix that is not empty",
-        "add the prefix under which keys may be deleted",
+        "add --prefix PREFIX; --prune deletes the keys under it that are not in the input",
       );
     }
     const connected = await this.connect(flags, { responseBytesMax: limits.bulkResponseBytesMax });
@@ -172,7 +175,7 @@ async function printPlan(out: Output, plan: Plan): Promise<void> {
       } else {
         const diff = unifiedDiff({ key, before, after }, out);
         await (diff === ""
-          ? out.line(`Only the lease of ${toLine(key)} changes, to ${lease}`)
+          ? out.line(`Key ${toLine(key)} keeps its value; its lease changes to ${lease}`)
           : out.bytes(diff));
       }
     }

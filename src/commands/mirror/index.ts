@@ -165,7 +165,7 @@ function confirmOverwrites(out: Output, { changed, extra, examples }: Overwrites
   );
   if (changed + extra > details.length)
     details.push(`and ${changed + extra - details.length} more (see --verify)`);
-  const action = `overwrite ${countText(changed, "key")} and delete ${extra} at the destination`;
+  const action = `overwrite ${countText(changed, "key")} and delete ${countText(extra, "key")} at the destination`;
   return confirm({ action, details, yes: false });
 }
 
@@ -189,7 +189,7 @@ function eventPrinter(out: Output, clusters: Clusters): (event: MirrorEvent) => 
         `Warning: source revision ${event.revision} (${event.keys} keys) is too large for one transaction, and is written in parts.`,
       );
     } else {
-      const text = `At source revision ${event.revision}, lag ${countText(event.lagRevisions, "revision")}, at most ${event.lagMs} ms`;
+      const text = `Mirrored up to source revision ${event.revision}; behind by ${countText(event.lagRevisions, "revision")} and at most ${event.lagMs} ms`;
       if (process.stderr.isTTY) return out.progress(text);
       if (performance.now() - lagPrintedMs < LAG_LINE_INTERVAL_MS) return;
       lagPrintedMs = performance.now();

@@ -97,8 +97,8 @@ function parseTarget(
     const { from, to } = parseRevisionRange(resume, "--resume");
     if (to !== undefined && from <= to && from === (revision ?? from)) return { point: from, base: to };
     throw new UsageError(
-      `--resume ${resume} is incomplete or does not match --to-rev`,
-      "use the value that the interrupted rollback printed",
+      `--resume ${resume} is invalid: it must be two revisions A..B, where A is at most B and equals --to-rev if that is given`,
+      "use the --resume value that the interrupted rollback printed",
     );
   }
   const point = toTime === undefined ? revision : parseTime(toTime, "--to-time");

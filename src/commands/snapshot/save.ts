@@ -112,7 +112,7 @@ With --data-dir, the snapshot is made from the data directory of a stopped membe
     const { file, report, removed, protectedFiles } = await saving.finally(() => out.progress(undefined));
     if (protectedFiles.length > 0) {
       out.notice(
-        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, from another cluster, or ahead of the snapshot after it. Check that the cluster has not lost data, then move or delete those files.`,
+        `warning: --keep does not remove ${protectedFiles.at(-1)} or earlier snapshots (${protectedFiles.length} in total), because that file is unreadable, is from another cluster, or has a higher revision, Raft term or Raft index than the next snapshot. Check that the cluster has not lost data, then move or delete those files.`,
       );
     }
     const from = source.name();
@@ -146,7 +146,7 @@ function targetOf(file: string | undefined, dir: string | undefined): string {
   if (file !== undefined && dir !== undefined)
     throw new UsageError("FILE and --dir cannot be combined", hint);
   const target = file ?? dir;
-  if (target === undefined) throw new UsageError("the file to save to is missing", hint);
+  if (target === undefined) throw new UsageError("no destination for the snapshot was given", hint);
   if (target === "")
     throw new UsageError(`the ${dir === undefined ? "file" : "directory"} name is empty`, hint);
   return target;

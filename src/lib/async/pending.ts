@@ -44,7 +44,7 @@ export class Pending<T> implements PromiseLike<T> {
   listen(listener: PendingListener<T>): void {
     assert(
       this.#listener === undefined,
-      "a second callback was registered for the result of an asynchronous operation that supports only one callback",
+      "listen() was called twice on the same pending result, which supports only one listener",
     );
     this.#listener = listener;
     if (this.#isSettled) this.#notify(listener);

@@ -197,7 +197,7 @@ function sortedLabels(family: MetricFamily, labels: Labels): Record<string, stri
   const names = labelNames(family);
   assert(
     Object.keys(labels).length === names.length,
-    `the metric ${family.name} takes the labels ${names.join(", ")}, but was given a different number of labels`,
+    `the metric ${family.name} takes the labels ${names.join(", ")}, but was given ${Object.keys(labels).join(", ") || "none"}`,
   );
   const sorted: Record<string, string> = {};
   for (const name of [...names].sort()) {

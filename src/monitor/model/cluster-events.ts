@@ -89,7 +89,7 @@ function memberChanges(known: MemberModel, member: MemberModel, next: ModelWitho
 }
 
 function recoveryEvents({ state }: MemberModel, { name }: MemberModel, lasted: string): EventText[] {
-  if (state === "slow") return [{ member: name, text: `is no longer slow after ${lasted}`, tone: "good" }];
+  if (state === "slow") return [{ member: name, text: `recovered; was slow for ${lasted}`, tone: "good" }];
   if (state === "late") return [{ member: name, text: `is responding again after ${lasted}`, tone: "good" }];
   if (state === "catchingUp") return [{ member: name, text: `caught up in ${lasted}`, tone: "good" }];
   // A new leader or a cleared alarm is reported once for the cluster, not for each member.

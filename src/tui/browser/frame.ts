@@ -94,7 +94,7 @@ function emptyLines({ search, tree, treeError, root }: BrowserState): StyledLine
     return say([toned(`You do not have permission to list ${scope}.`, "bad")], hint);
   }
   if (treeError !== undefined) {
-    return say([toned("Cannot read the keys.", "bad")], "They will appear here when the request succeeds.");
+    return say([toned("Cannot read the keys.", "bad")], "The keys will appear once they can be read.");
   }
   if (tree.revision === 0) return [[toned("Loading.", "dim")]];
   const empty = root === "" ? "The store has no keys." : `No key starts with ${keyText(root)}.`;
@@ -210,16 +210,14 @@ function helpLines(canWrite: boolean, width: number): StyledLine[] {
   const definitions: Definition[] = [
     ["↑ ↓, k j", "move through the keys, or scroll the value"],
     ["PgUp PgDn", "move by one screen"],
-    ["g G", "go to the start, or to the end of what has been read"],
+    ["g G", "go to the start, or to the end of the loaded part"],
     ["Enter, → l", "expand a prefix, or move into the value"],
     ["← h", "collapse a prefix, go to the parent, or leave the value"],
     ["/", "search for keys that contain a text, ignoring case"],
     ["v", "show the value as text, JSON or hex"],
     ["[ ]", "step to an older or newer change of the key"],
-    ...(canWrite
-      ? writes
-      : [["e, d, r", "edit, delete and restore need: metastore browse --write"] as const]),
-    ["Esc", "leave the help, the history, the value or the search"],
+    ...(canWrite ? writes : [["e, d, r", "edit, delete, restore (only with browse --write)"] as const]),
+    ["Esc", "close the help, history, value view or search"],
     ["Tab", "switch between the keys and the cluster"],
     ["q, Ctrl-C", "quit"],
     ["", ""],

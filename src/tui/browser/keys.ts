@@ -102,7 +102,7 @@ function move({ search, tree }: BrowserState, step: number): BrowserOutcome {
   const cursor = clamp(list.cursor + step, list.rows.length - 1);
   if (search !== undefined) return { search: { ...search, cursor } };
   if (step === -Infinity) return { tree: selectFirst(tree) };
-  if (cursor === 0 && step < 0 && !tree.hasStart) return warn("Press g to read the earlier keys again.");
+  if (cursor === 0 && step < 0 && !tree.hasStart) return warn("Press g to reload from the first key.");
   return { tree: { ...tree, cursor } };
 }
 

@@ -20,7 +20,7 @@ export function throughputLines(model: ClusterModel, width: number, rows: number
     const log = throughput.filter(({ name }) => name === "log");
     return [
       ...log.map((series) => seriesLine({ ...series, name: "log" }, width, rate)),
-      [{ text: "other rates need /metrics access", tone: "dim" as const }],
+      [{ text: "more charts need /metrics access", tone: "dim" as const }],
     ].slice(0, rows);
   }
   return order

@@ -32,10 +32,10 @@ export function helpLines(
     ["q, Ctrl-C", "quit"],
   ];
   const terms: [string, string][] = [
-    ["LAG", "log entries left to apply to match the most advanced member"],
+    ["LAG", "log entries by which it trails the most advanced member"],
     ["RESPONSE", "response time of the member's last status request"],
-    ["FSYNC p99", "p99 log sync time over 10 samples; ! means 25 ms or more"],
-    ["SLOW", "fsync ≥ 100 ms, response ≥ 500 ms or lag, for 3 samples in a row"],
+    ["FSYNC p99", "p99 WAL fsync time in the last 10 polls; ! marks ≥ 25 ms"],
+    ["SLOW", "3 polls in a row with lag, fsync ≥ 100 ms or response ≥ 500 ms"],
     ["n/m voters", "n of the m voting members respond and know a leader"],
   ];
   return definitionLines([...keys, ["", ""], ...terms], width);

@@ -141,7 +141,10 @@ describe("metastore import (loads keys from a file)", function () {
   it("reports exactly what it wrote before a conflict", async () => {
     const planned = await plan(numbered(32));
     await store.client.put("p/20", "theirs");
-    assert.match(await reportOf(apply(planned)), /16 of 32 changes were written .* up to the put of "p\/15"/);
+    assert.match(
+      await reportOf(apply(planned)),
+      /16 of 32 changes were written .* the last one was the put of "p\/15"/,
+    );
     assert.deepEqual(await keys(), [...numbered(16).map(({ key }) => key), "p/20"]);
   });
 

@@ -300,7 +300,7 @@ describe("CLI commands against a single server", function () {
     assert.equal((await run(["watch", "h", "--rev", String(first)])).exitCode, 8);
     const future = await run(["get", "h", "--rev", "99999"]);
     assert.equal(future.exitCode, 1);
-    assert.match(future.stderr, /^Error: that revision does not exist yet\nTry: /);
+    assert.match(future.stderr, /^Error: the requested revision does not exist yet\nTry: /);
     const { header } = await client.kv.put("h", "3");
     assert.equal(await text(["compact", "now"]), `compacted revision ${header.revision}\n`);
   });

@@ -266,7 +266,7 @@ describe("metastore grpc-proxy", function () {
       const flags = [`--endpoints=${server.endpoint},localhost:${port}`, `--listen-addr=127.0.0.1:${port}`];
       const { exitCode, stderr } = await metastore([command, "start", ...flags]);
       assert.equal(exitCode, 2);
-      assert.match(stderr, /^Error: the endpoint localhost:\d+ is this process's own listen address/);
+      assert.match(stderr, /^Error: the endpoint localhost:\d+ is the address that this proxy listens on/);
     }
   });
 

@@ -344,7 +344,7 @@ describe("snapshot commands", function () {
       [["snapshot", "status", join(folder, "none")], /cannot read .*none/],
       [["snapshot", "save", folder], /is a directory/],
       [["snapshot", "save", ""], /the file name is empty/],
-      [["snapshot", "save"], /the file to save to is missing/],
+      [["snapshot", "save"], /no destination for the snapshot was given/],
       [["snapshot", "save", "-", "--dir", folder], /FILE and --dir cannot be combined/],
       [["snapshot", "save", "--dir", folder, "--keep", "0"], /greater than or equal to 1/],
       [["snapshot", "save", backup, "--keep", "1"], /--dir/],

@@ -177,11 +177,11 @@ describe("metastore mirror (copies keys to another cluster)", function () {
   });
 
   const replacements = [
-    ["source", "comes back empty", 0, /source went back from revision 3 to 1/],
+    ["source", "comes back empty", 0, /source cluster decreased from 3 to 1/],
     ["source", "has another ID", 3, /cluster ID of the source changed/],
-    ["source", "is restored and reuses its revisions", 3, /history no longer has the change of key/],
+    ["source", "is restored and reuses its revisions", 3, /is now missing from the source's history/],
     ["source", "is restored and compacted", 3, /would overwrite or delete 2 keys/],
-    ["destination", "comes back empty", 0, /destination went back from revision 2 to 1/],
+    ["destination", "comes back empty", 0, /destination cluster decreased from 2 to 1/],
     ["destination", "has another ID", 0, /cluster ID of the destination changed/],
   ] as const;
   for (const [side, change, puts, message] of replacements) {
@@ -290,7 +290,7 @@ describe("metastore mirror (copies keys to another cluster)", function () {
     ]);
     assert.deepEqual([listed.exitCode, unconfirmed.exitCode, same.exitCode], [6, 2, 2]);
     assert.equal(listed.stdout.toString(), `missing\t${tests}/a\nchanged\t${tests}/b\nextra\t${tests}/c\n`);
-    assert.match(unconfirmed.stderr, /would overwrite 1 key and delete 1 at the destination/);
+    assert.match(unconfirmed.stderr, /would overwrite 1 key and delete 1 key at the destination/);
     assert.match(same.stderr, /are the same cluster/);
     assert.deepEqual(await contents(destination, ""), ["b=2", "c=2"]);
   });

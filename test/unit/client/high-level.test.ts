@@ -116,7 +116,10 @@ describe("Argument validation in the client's high-level calls", () => {
     [() => client.create("a", "1", { ifRevision: 1 } as never), /^create: unknown option "ifRevision"/],
     [() => client.delete(allKeys, { ifRevision: 1 }), /^delete: ifRevision requires a single key/],
     [() => client.list(allKeys, { pageSize: 0 }), /^list: pageSize must be a positive integer/],
-    [() => client.view("a/", z.string() as never), /^view: the codec must be a codec such as json\(\)/],
+    [
+      () => client.view("a/", z.string() as never),
+      /^view: the codec must be a value codec \(such as the exported json\(\)/,
+    ],
     [() => client.auth.userDelete(1 as never), /^auth.userDelete: name must be a string/],
     [() => client.watch(undefined as never), /^watch: the key must be a string or a Uint8Array/],
     [() => client.atomic((tx) => tx.putJson("a", undefined)), /^tx.putJson: JSON cannot represent undefined/],

@@ -30,7 +30,7 @@ describe("Host name matching", () => {
       for (const host of rejected)
         assert.match(
           String(validateServerIdentity(host, presented)),
-          /reissue it with .* in subjectAltName/,
+          /reissue (it|the certificate) with .* in subjectAltName/,
           host,
         );
     });

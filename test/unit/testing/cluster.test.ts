@@ -227,7 +227,7 @@ describe("The in-process test cluster (startCluster)", function () {
   it("rejects invalid options and names them", async () => {
     await assert.rejects(startCluster({ members: 0 }), /members must be an integer from 1 to 9, not 0/);
     await assert.rejects(startCluster({ size: 3 } as ClusterOptions), /unknown option "size"/);
-    await assert.rejects(startCluster({ flags: { "data-dir": "x" } }), /remove the flag "data-dir"/);
+    await assert.rejects(startCluster({ flags: { "data-dir": "x" } }), /remove "data-dir" from the flags/);
     await assert.rejects(startCluster({ flags: { "max-txn-ops": "many" } }), UsageError);
   });
 });

@@ -69,6 +69,9 @@ describe("startServer for embedding", function () {
   it("rejects missing and conflicting options", async () => {
     await assert.rejects(startServer({} as ServerOptions), /dataDir must be a path, not undefined/);
     const flags = { "listen-client-urls": "http://127.0.0.1:0" };
-    await assert.rejects(startServer({ dataDir, port: 0, flags }), /remove the flag "listen-client-urls"/);
+    await assert.rejects(
+      startServer({ dataDir, port: 0, flags }),
+      /remove "listen-client-urls" from the flags/,
+    );
   });
 });

@@ -58,11 +58,12 @@ export async function writeDirectory(
       fs.writeFileSync(join(path, names.at(-1)!), value, { flag: "wx", mode: 0o600 });
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      if (code === "ENAMETOOLONG") throw unrepresentable(key, "the name is too long for the file system");
+      if (code === "ENAMETOOLONG")
+        throw unrepresentable(key, "its file name would be too long for the file system");
       if (code === "EEXIST")
         throw unrepresentable(
           key,
-          "its file name collides with that of another key, as on a case-insensitive file system",
+          "another key already has the same file name; the file system may be case-insensitive",
         );
       throw error;
     }
@@ -128,7 +129,8 @@ export async function readDirectory(root: string, sink: EntrySink): Promise<void
       if (gitName.test(name)) continue;
       const path = Buffer.concat([folder, Buffer.from(sep + name, "latin1")]);
       const origin = path.toString();
-      if (name === INCOMPLETE) throw inputError(origin, "the export did not finish", "export the keys again");
+      if (name === INCOMPLETE)
+        throw inputError(origin, "this file marks an export that did not finish", "export the keys again");
       const own = name === OWN_VALUE ? levels : [...levels, fromFileName(name)];
       const stats = fs.lstatSync(path);
       if (stats.isDirectory()) await visit(path, own);

@@ -105,7 +105,7 @@ export function keyText(key: Buffer): string {
 
 /** Decodes input. Invalid UTF-8 is rejected, because replacing it would silently change the data. */
 export function decodeText(bytes: Buffer, line: number): string {
-  if (!isUtf8(bytes)) throw inputError(line, "the text is not valid UTF-8");
+  if (!isUtf8(bytes)) throw inputError(line, "the input is not valid UTF-8");
   return bytes.toString();
 }
 
@@ -129,7 +129,7 @@ export function base64Bytes(text: unknown, name: string, line: number): Buffer {
 
 export function assertEntrySize(sizeBytes: number, origin: Origin): void {
   if (sizeBytes > ENTRY_BYTES_MAX)
-    throw inputError(origin, `the entry is longer than ${ENTRY_BYTES_MAX} bytes`);
+    throw inputError(origin, `the input for a single key exceeds the limit of ${ENTRY_BYTES_MAX} bytes`);
 }
 
 /** Calls `onLine` with each line, without its \n, and its number. */

@@ -25,7 +25,10 @@ export const envFile: Format = {
   write({ key, value }, prefix) {
     const name = key.toString("latin1", prefix.length);
     if (!/^[A-Za-z_]\w*$/.test(name)) {
-      throw unrepresentable(key, "the part after --prefix is not a valid name for an environment variable");
+      throw unrepresentable(
+        key,
+        "the key, without its prefix, is not a valid environment variable name (letters, digits and underscores, not starting with a digit)",
+      );
     }
     if (!isUtf8(value) || value.includes(0)) throw unrepresentable(key, "the value is binary");
     return `${name}='${value.toString().replaceAll("'", "'\\''")}'`;
@@ -77,7 +80,7 @@ class QuotedValue {
       else if (character === "'" || character === '"') this.#quote = character;
       else if (character === "\\" && next === "'") this.text += source[++index];
       else if (/^\s+(#|$)/.test(source.slice(index))) break;
-      else throw inputError(line, "unquoted text follows the closing quote");
+      else throw inputError(line, "unexpected text after the closing quote of the value");
     }
     if (this.#quote !== undefined) this.text += "\n";
     return this.#quote === undefined;

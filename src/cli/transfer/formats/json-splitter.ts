@@ -78,7 +78,7 @@ class Splitter {
     else if (place === "after") {
       throw inputError(
         this.#line,
-        "text follows the JSON object",
+        "unexpected text after the end of the JSON object",
         "write one record per line, as jq -c does",
       );
     } else if (this.#depth === 0 && (token === "," || token === (place === "array" ? "]" : "}"))) {

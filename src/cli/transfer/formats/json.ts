@@ -81,7 +81,8 @@ async function readObject(chunks: AsyncIterable<Buffer>, sink: EntrySink): Promi
     },
     onElement(text, line) {
       kind ??= "get";
-      if (kind === "mapping") throw inputError(line, 'the value of "kvs" is not a string');
+      if (kind === "mapping")
+        throw inputError(line, 'the key "kvs" has an array as its value, but values must be strings');
       sink.add(kind === "get" ? fromRecord(parse(text, line), line) : fromEtcdctl(text, line));
     },
   });
@@ -92,12 +93,16 @@ function fromRecord(record: unknown, line: number): Entry {
   const { type = "put", lease } = record;
   if (type !== "put") throw inputError(line, `the record's type is ${JSON.stringify(type)}, not "put"`);
   if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{1,16}$/i.test(lease))) {
-    throw inputError(line, '"lease" is not a string of hexadecimal digits');
+    throw inputError(line, 'the field "lease" must be a lease id, as a string of 1 to 16 hexadecimal digits');
   }
   const field = (name: string): Buffer => {
     const encoded = record[`${name}B64`];
     if (encoded === undefined) return textBytes(record[name], `"${name}"`, line);
-    if (name in record) throw inputError(line, `the record has both "${name}" and "${name}B64"`);
+    if (name in record)
+      throw inputError(
+        line,
+        `the record has both "${name}" and its base64 form "${name}B64", but only one is allowed`,
+      );
     return base64Bytes(encoded, `"${name}B64"`, line);
   };
   const id = lease === undefined ? undefined : toHexId(BigInt(`0x${lease}`));
@@ -107,7 +112,7 @@ function fromRecord(record: unknown, line: number): Entry {
 /** Converts an element of `kvs` in etcd's JSON, which omits empty values and encodes all bytes in base64. */
 function fromEtcdctl(text: string, line: number): Entry {
   const record = parse(text, line);
-  if (!isObject(record)) throw inputError(line, 'an element of "kvs" is not a JSON object');
+  if (!isObject(record)) throw inputError(line, 'each element of the "kvs" array must be a JSON object');
   // The id is taken from the text, because it has more digits than a JavaScript number can hold.
   const lease = toHexId(BigInt(/"lease"\s*:\s*"?(-?\d+)/.exec(text)?.[1] ?? 0));
   const key = base64Bytes(record["key"], '"key"', line);

@@ -36,7 +36,7 @@ describe('The safety check of "metastore member replace"', () => {
 
   it("rejects the replacement if the command is repeated after the new member has started", () => {
     assert.throws(() => replace(members(3), [1n, 2n, 3n], "http://h:2", "m2"), {
-      message: /^m2 \(2\) is already running at this address$/,
+      message: /^m2 \(2\) is already running at the address given in --peer-urls$/,
       hint: /nothing left to do/,
     });
     replace(members(3), [1n, 3n], "http://h:2", "m2");
@@ -48,7 +48,7 @@ describe('The safety check of "metastore member replace"', () => {
     });
     assert.throws(() => replace(members(4, 4n), [1n, 2n, 3n]), { message: /^m4 \(4\) is still a learner$/ });
     assert.throws(() => replace(members(2, 2n), [1n, 2n], "http://h:2"), {
-      message: /^m2 \(2\) is a learner that is already running at this address/,
+      message: /^m2 \(2\) is a learner that is already running at the address given in --peer-urls/,
       hint: /run "metastore member promote 2";/,
     });
   });

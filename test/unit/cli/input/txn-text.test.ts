@@ -192,7 +192,7 @@ describe("toTxnRequest", () => {
   it("rejects an operation with conflicting range options, such as --prefix together with --from-key", () => {
     for (const line of ["del a --prefix --from-key", "get a b --prefix", "del a b --from-key"]) {
       const request = () => toTxnRequest(library, parseTxnText(`\n${line}`));
-      assert.throws(request, /the range is specified in more than one way/, line);
+      assert.throws(request, /conflicting options were given for the key range/, line);
     }
   });
 });

@@ -154,7 +154,7 @@ describe("TcpGateway", () => {
     const server = await startEchoServer("a", a);
     try {
       assert.equal(await send(await gateway.listen(host, own), "1"), "a:1");
-      assert.deepEqual(reasons, ["the name resolves to the gateway itself"]);
+      assert.deepEqual(reasons, ["the endpoint's host name resolves to the gateway's own address"]);
     } finally {
       gateway.close();
       server.close();

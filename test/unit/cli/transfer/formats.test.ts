@@ -134,7 +134,7 @@ describe("The file formats of the CLI's export and import commands", function ()
   it("export fails on a key or value that the format cannot represent", async () => {
     await assert.rejects(exported("json", [["\xff", ""]]), /key "\\xff": the key is not valid UTF-8/);
     await assert.rejects(exported("yaml", [["\xff", ""]]), /not valid UTF-8/);
-    await assert.rejects(exported("env", [["p/a/b", ""]]), /not a valid name/);
+    await assert.rejects(exported("env", [["p/a/b", ""]]), /not a valid environment variable name/);
     await assert.rejects(exported("env", [["p/A", "\0"]]), /binary/);
     await assert.rejects(writeDirectory(folder, prefix, kvsOf([[`p/${"a".repeat(300)}`, ""]])), /too long/);
   });
@@ -169,7 +169,7 @@ describe("The file formats of the CLI's export and import commands", function ()
     ["a JSON value that is not a string", '{\n"a": "1",\n"b": 2\n}', /line 3: the value of "b"/],
     ["a missing comma", '{\n"a": "1"\n"b": "2"\n}', /line 2: invalid JSON/],
     ["a trailing comma", '{\n"a": "1",\n}', /line 3: invalid JSON/],
-    ["a second JSON document", '{\n"a": "1"\n}\n{}', /line 4: text follows/],
+    ["a second JSON document", '{\n"a": "1"\n}\n{}', /line 4: unexpected text after/],
     ["nested YAML", "a: 1\nb:\n  c: 2\n", /line 2: the value of "b"/],
     ["a second YAML document", "a: 1\n---\nb: 2\n", /line 2: invalid YAML/],
     [

@@ -240,7 +240,7 @@ describe("The dashboard's measure of member lag", () => {
     assert.equal(after.members[2]!.state, "healthy");
     assert.deepEqual(eventTexts(after).slice(1), [
       "n3: is slow: response 1 ms, 5000 entries behind",
-      "n3: is no longer slow after 3 s",
+      "n3: recovered; was slow for 3 s",
     ]);
   });
 
