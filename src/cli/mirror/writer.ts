@@ -175,6 +175,6 @@ function foreignWriteError(kv: KeyValue): CommandError {
     "CONDITION_FAILED",
     exitCode.conditionFailed,
     `the mirror stopped, because another client changed key ${quoted(kv.key)} at the destination (revision ${kv.modRevision})`,
-    "if the applications now use the destination, leave the mirror stopped; otherwise stop that client and start the mirror again",
+    "if the applications now use the destination, leave the mirror stopped; otherwise stop the client that writes to the destination, and start the mirror again",
   );
 }

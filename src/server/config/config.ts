@@ -47,7 +47,7 @@ export interface Config extends Topology {
   readonly snapshotCount: number;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
-  /** A Raft log entry that takes longer than this to apply causes a warning (--warning-apply-duration). */
+  /** A command that takes longer than this to apply causes a warning (--warning-apply-duration). */
   readonly slowApplyMs: number;
   /**
    * A unary gRPC request that takes at least this long is logged as slow. These log messages are

@@ -5,7 +5,7 @@ import { DecodeError } from "../../../lib/errors.ts";
 import { crc32c } from "../../../lib/hash/crc32c.ts";
 import { decodeMember } from "./values.ts";
 
-/** The cluster that `etcdutl snapshot restore` created, with etcd's ids. */
+/** The cluster id and the members that `etcdutl snapshot restore` recorded in an etcd data directory. */
 export interface RestoredLog {
   readonly clusterId: bigint;
   readonly memberId: bigint;

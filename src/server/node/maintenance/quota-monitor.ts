@@ -73,8 +73,8 @@ export class QuotaMonitor {
    */
   #checksBelowThreshold = 0;
   /**
-   * Number of consecutive quota checks that found enough free space and no NOSPACE alarm, after the storage quota had
-   * been full or nearly full.
+   * Counts consecutive quota checks that found enough free space and no NOSPACE alarm. When the count reaches
+   * `CHECKS_AWAITING_ALARM`, the member forgets that its quota was full. Used only with `--quota-auto-clear`.
    */
   #checksAwaitingAlarm = 0;
   #isWarned = false;

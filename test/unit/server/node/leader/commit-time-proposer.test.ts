@@ -95,7 +95,7 @@ for (const hasDatabase of [false, true]) {
       await assertOnEveryMember([first, await write(member)]);
     });
 
-    it("cost one extra Raft log entry per second with writes, and none while idle or at an older cluster version", async () => {
+    it("add one Raft log entry for each second that has writes, and none while idle or at an older cluster version", async () => {
       await begin([1n], false);
       const { node } = cluster.leader;
       const entriesOf = async (work: () => Promise<unknown>): Promise<number> => {
