@@ -3,7 +3,14 @@
  * so need no Raft log entry.
  */
 
-import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from "../../../../codec/index.ts";
+import {
+  type RangeRequest,
+  type RangeResponse,
+  sortOrder,
+  sortTarget,
+  type TxnRequest,
+  type TxnResponse,
+} from "../../../../codec/index.ts";
 import { andThen, type MaybePromise } from "../../../../lib/async/maybe-promise.ts";
 import { EMPTY } from "../../../../lib/bytes.ts";
 import type { Clock } from "../../../../lib/clock.ts";
@@ -22,6 +29,17 @@ import type { RangeEncoder } from "./range-encoder.ts";
  * which limits how many large results are in memory.
  */
 const IMMEDIATE_KEYS_MAX = 4_096;
+/** Number of keys that are read to estimate the size of a list. */
+const SAMPLED_KEYS = 16;
+
+const unsortedAndUnfiltered = {
+  sortOrder: sortOrder.none,
+  sortTarget: sortTarget.key,
+  minModRevision: 0,
+  maxModRevision: 0,
+  minCreateRevision: 0,
+  maxCreateRevision: 0,
+} as const;
 
 /**
  * Serves Range requests and read-only transactions from the local store and returns the encoded responses.
@@ -69,23 +87,28 @@ export class KvReads {
   async #readQueued(request: RangeRequest, call: CallContext): Promise<Buffer> {
     const isCapped = request.limit <= 0 || request.limit > MEDIUM_KEYS_MAX;
     const page = isCapped ? { ...request, limit: MEDIUM_KEYS_MAX } : request;
+    // An attempt that exceeds the medium size is cheap only for a page, or for a list in key order in memory.
+    const isEstimated = !isPage(page) || (isCapped && !this.#node.kv.isInMemory);
     const readMedium = async (): Promise<RangeResponse> => {
+      if (isEstimated && !(await this.#seemsMedium(request))) throw new RequestError("responseTooLarge");
       const response = await this.#readFromStore(page, !isCapped, MEDIUM_BYTES_MAX);
       if ((isCapped && response.more) || !fitsMedium(response.kvs))
         throw new RequestError("responseTooLarge");
       return response;
     };
-    // A list in key order first tries the queue for medium-sized responses. Sorted and filtered lists do not,
-    // because they read the whole range whatever the size of their result.
-    // A failed attempt is cheap in memory, but wastes a long read on disk. There, only pages are tried.
-    if (isPage(page) && (this.#node.kv.isInMemory || !isCapped)) {
-      try {
-        return await this.#encoder.readAndEncodeMedium(readMedium, call);
-      } catch (error) {
-        if (!(error instanceof RequestError && error.code === "responseTooLarge")) throw error;
-      }
-    }
-    return await this.#encoder.readAndEncode(() => this.#readFromStore(request), call);
+    return await unlessTooLarge(this.#encoder.readAndEncodeMedium(readMedium, call), () =>
+      this.#encoder.readAndEncode(() => this.#readFromStore(request), call),
+    );
+  }
+
+  /**
+   * Estimates whether all keys in a request's range would fit in a medium response, from their current number and
+   * the size of the first few.
+   */
+  async #seemsMedium(request: RangeRequest): Promise<boolean> {
+    const sample = { ...request, ...unsortedAndUnfiltered, revision: 0, limit: SAMPLED_KEYS };
+    const { kvs, count } = await this.#readFromStore(sample, true, MEDIUM_BYTES_MAX);
+    return fitsMedium(kvs, count);
   }
 
   txn(request: TxnRequest, call: CallContext): MaybePromise<Buffer> {
@@ -94,7 +117,11 @@ export class KvReads {
     const read = (loadedBytesMax?: number) => andThen(kv.readTxn(request, loadedBytesMax), this.#complete);
     const encode = (response: TxnResponse) => encoder.encodeTxn(response, call);
     if (kv.isInMemory) return andThen(read(), encode);
-    const readAlone = () => encoder.readAndEncodeTxn(read, call);
+    const readAlone = () =>
+      unlessTooLarge(
+        encoder.readAndEncodeMediumTxn(() => read(MEDIUM_BYTES_MAX), call),
+        () => encoder.readAndEncodeTxn(read, call),
+      );
     const valueBytesMax = this.#valueBytesMax;
     return respondFromDisk(this.#clock, {
       keyCount: unseenKeysOfTxn(request),
@@ -111,5 +138,15 @@ export class KvReads {
     loadedBytesMax?: number,
   ): MaybePromise<RangeResponse> {
     return andThen(this.#node.kv.range(request, isCounted, loadedBytesMax), this.#complete);
+  }
+}
+
+/** Resolves with the result of `attempt`, or with that of `retry` if the attempt fails with `responseTooLarge`. */
+async function unlessTooLarge(attempt: Promise<Buffer>, retry: () => Promise<Buffer>): Promise<Buffer> {
+  try {
+    return await attempt;
+  } catch (error) {
+    if (error instanceof RequestError && error.code === "responseTooLarge") return await retry();
+    throw error;
   }
 }

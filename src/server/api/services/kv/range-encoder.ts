@@ -17,6 +17,7 @@ import type { Clock } from "../../../../lib/clock.ts";
 import { type ResponseBudget, responseBudgetOf } from "../../transport/response-budget.ts";
 import {
   fitsMedium,
+  fitsMediumTxn,
   isLarge,
   isLargeTxn,
   isLong,
@@ -46,7 +47,7 @@ export class RangeEncoder {
   encode(response: RangeResponse, call: Call): MaybePromise<Buffer> {
     const { kvs } = response;
     if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs))) return encodeRangeResponse(response);
-    return this.#queueFor(response).enqueue(() => partsOfRange(response), call);
+    return this.#queueFor(fitsMedium(kvs)).enqueue(() => partsOfRange(response), call);
   }
 
   /** Encodes a range response as one message of KV.RangeStream. */
@@ -54,20 +55,20 @@ export class RangeEncoder {
     const { kvs } = response;
     if (!isLong(kvs) && !(this.#budget.isFull && isLarge(kvs)))
       return encodeRangeStreamResponse({ rangeResponse: response });
-    return this.#queueFor(response).enqueue(() => partsOfChunk(response), call);
+    return this.#queueFor(fitsMedium(kvs)).enqueue(() => partsOfChunk(response), call);
   }
 
   encodeDeleteRange(response: DeleteRangeResponse, call: Call): MaybePromise<Buffer> {
     const { prevKvs } = response;
     if (!isLong(prevKvs) && !(this.#budget.isFull && isLarge(prevKvs)))
       return encodeDeleteRangeResponse(response);
-    return this.#queue.enqueue(() => partsOfDeleteRange(response), call);
+    return this.#queueFor(fitsMedium(prevKvs)).enqueue(() => partsOfDeleteRange(response), call);
   }
 
   encodeTxn(response: TxnResponse, call: Call): MaybePromise<Buffer> {
     if (!isLongTxn(response) && !(this.#budget.isFull && isLargeTxn(response)))
       return encodeTxnResponse(response);
-    return this.#queue.enqueue(() => partsOfTxn(response), call);
+    return this.#queueFor(fitsMediumTxn(response)).enqueue(() => partsOfTxn(response), call);
   }
 
   /**
@@ -96,7 +97,16 @@ export class RangeEncoder {
     return this.#queue.enqueue(async () => partsOfTxn(await read()), call);
   }
 
-  #queueFor({ kvs }: RangeResponse): LargeResponseQueue {
-    return fitsMedium(kvs) ? this.#mediumQueue : this.#queue;
+  /**
+   * Queues a medium-sized read-only transaction and resolves with the encoded response.
+   *
+   * @param read - Runs the transaction. Must throw if it would load more than 16 MiB.
+   */
+  readAndEncodeMediumTxn(read: () => MaybePromise<TxnResponse>, call: Call): Promise<Buffer> {
+    return this.#mediumQueue.enqueue(async () => partsOfTxn(await read()), call);
+  }
+
+  #queueFor(isMedium: boolean): LargeResponseQueue {
+    return isMedium ? this.#mediumQueue : this.#queue;
   }
 }

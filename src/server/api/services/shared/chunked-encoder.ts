@@ -37,7 +37,7 @@ const KEY_OVERHEAD_BYTES = 64;
 export const LARGE_BYTES = 1 << 16;
 
 /**
- * Maximum size of a medium range response, in bytes. Medium responses, such as the pages of a paged list,
+ * Maximum size of a medium response, in bytes. Medium responses, such as the pages of a paged list,
  * have their own queue, so that they do not wait for larger ones.
  */
 export const MEDIUM_BYTES_MAX = 16 << 20;
@@ -118,11 +118,17 @@ export function isLong(kvs: readonly KeyValue[]): boolean {
 /**
  * Returns whether a Range result has at most 16 MiB and 10,000 keys. Such results have their own encoding
  * queue, so that they do not wait behind larger ones.
+ *
+ * @param count - The number of keys in the result, if `kvs` is only a sample of them.
  */
-export function fitsMedium(kvs: readonly KeyValue[]): boolean {
-  return (
-    kvs.length <= MEDIUM_KEYS_MAX && kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) <= MEDIUM_BYTES_MAX
-  );
+export function fitsMedium(kvs: readonly KeyValue[], count = kvs.length): boolean {
+  if (count > MEDIUM_KEYS_MAX) return false;
+  return count * kvs.reduce((bytes, kv) => bytes + bytesOf(kv), 0) <= kvs.length * MEDIUM_BYTES_MAX;
+}
+
+/** Returns whether a transaction's results are small enough (under 16 MiB) for the queue of medium responses. */
+export function fitsMediumTxn(response: TxnResponse): boolean {
+  return bytesOfTxn(response, MEDIUM_BYTES_MAX) < MEDIUM_BYTES_MAX;
 }
 
 /** Returns whether a list of keys is large enough (over about 1 MiB) to be encoded in several batches. */

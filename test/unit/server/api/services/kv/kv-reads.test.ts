@@ -1,18 +1,21 @@
 import assert from "node:assert/strict";
 import {
   decodeRangeResponse,
+  encodeDeleteRangeRequest,
   encodeRangeRequest,
   encodeRangeResponse,
+  encodeTxnRequest,
   type RangeRequest,
 } from "../../../../../../src/codec/index.ts";
 import { createDeferred } from "../../../../../../src/lib/async/deferred.ts";
 import { fromUtf8 } from "../../../../../../src/lib/bytes.ts";
 import { createPrng } from "../../../../../../src/lib/prng.ts";
 import { completeHeader } from "../../../../../../src/server/api/response-header.ts";
+import { MEDIUM_KEYS_MAX } from "../../../../../../src/server/api/services/shared/chunked-encoder.ts";
 import { DiskEngine, MemoryEngine } from "../../../../../../src/server/storage/index.ts";
 import { SimDiskDatabase } from "../../../../../simulation/environment/disk-database.ts";
 import { keyOf, putsOf } from "../../../mvcc/history-fixture.ts";
-import { yieldControl } from "../../../mvcc/store-fixture.ts";
+import { deleteOf, op, txnOf, yieldControl } from "../../../mvcc/store-fixture.ts";
 import { FakeApi } from "../../fake-call.ts";
 import { FakeNode } from "../../fake-node.ts";
 import { rangeRequest } from "../../requests.ts";
@@ -55,7 +58,7 @@ for (const kind of ["memory", "disk"] as const) {
       }
     });
 
-    it("serves small and paginated ranges while the read of a large range is blocked", async () => {
+    it("serves responses of up to 16 MiB while the read of a large range is blocked", async () => {
       const { kv } = node;
       const { range } = kv;
       const [blocked, released] = [createDeferred<void>(), createDeferred<void>()];
@@ -73,9 +76,35 @@ for (const kind of ["memory", "disk"] as const) {
       assert.equal(await lengthOf(list(0, 3_000)), 3_000);
       assert.equal(await lengthOf(list(0, KEYS, { limit: 5_000 })), 5_000);
       assert.equal(await lengthOf(list(SMALL_KEYS, KEYS, { limit: 50 })), 50);
+      assert.equal(await lengthOf(list(0, 5_000)), 5_000);
+      assert.equal(await lengthOf(list(SMALL_KEYS, SMALL_KEYS + 50)), 50);
+      assert.equal(await lengthOf(list(0, 5_000, { sortOrder: 2 })), 5_000);
+      assert.equal(await lengthOf(list(SMALL_KEYS, SMALL_KEYS + 50, { sortOrder: 2, limit: 1 })), 1);
+      const read = { case: "range", request: list(SMALL_KEYS, SMALL_KEYS + 50) } as const;
+      for (const success of [[read], [op.put("other"), read]]) {
+        const response = await api.call("/etcdserverpb.KV/Txn", encodeTxnRequest(txnOf({ success })));
+        assert.ok(response.length > 5_000_000);
+      }
+      await node.propose({ kind: "txn", request: putsOf(KEYS, KEYS + 20, "v".repeat(100_000)) });
+      const removal = encodeDeleteRangeRequest(deleteOf(keyOf(KEYS), keyOf(KEYS + 20), true));
+      assert.ok((await api.call("/etcdserverpb.KV/DeleteRange", removal)).length > 2_000_000);
       released.resolve();
       assert.equal(decodeRangeResponse(await large).kvs.length, KEYS);
       kv.range = range;
+    });
+
+    it("does not first read a large list as a medium one if that read would be expensive", async () => {
+      const { kv } = node;
+      const { range } = kv;
+      const limits: number[] = [];
+      kv.range = (request, ...rest) => {
+        limits.push(request.limit);
+        return range.call(kv, request, ...rest);
+      };
+      await call(list(0, SMALL_KEYS, { sortOrder: 2 }));
+      if (kind === "disk") await call(list(SMALL_KEYS, KEYS));
+      kv.range = range;
+      assert.ok(!limits.includes(MEDIUM_KEYS_MAX), `the limits of the reads were ${limits}`);
     });
   });
 }
