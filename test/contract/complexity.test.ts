@@ -58,6 +58,11 @@ async function writeNear({ driver }: Subject, index: number): Promise<void> {
   await driver.txn(txnOf({ success: [op.del(created), op.put(`${created}+`)] }));
 }
 
+/** Creates keys that take more than the 4 MiB in which an engine remembers recent creations and deletions. */
+function overflowCountHistory({ driver }: Subject): Promise<void> {
+  return driver.fill(`/long/${driver.store.currentRevision}${"x".repeat(50_000)}`, 100);
+}
+
 /**
  * Returns the steps of reads that start in the first half of the keys and extend to their end. Keys in the range are
  * written before each read. With `isPast`, the read is at the revision before those writes.
@@ -229,15 +234,35 @@ for (const engine of ["memory", "rocksdb"] as const) {
 
       scales(
         "for the next page of a list, however many keys were created since its revision",
-        async ({ driver }) => {
-          const { store } = driver;
+        async (subject) => {
+          const { store } = subject.driver;
           const page = { rangeEnd: "/keys0", limit: PAGE_KEYS, revision: store.currentRevision };
           const { kvs } = await store.range(rangeOf("/keys/", page));
-          // These keys take more than the 4 MiB in which an engine remembers recent creations and deletions.
-          await driver.fill(`/long/${"x".repeat(50_000)}`, 100);
+          await overflowCountHistory(subject);
           return await stepsOf(() => store.range(rangeOf(`${kvs.at(-1)?.key}\0`, page)));
         },
       );
+
+      if (engine === "rocksdb")
+        scales(
+          "for a count at a revision whose later creations and deletions are no longer in memory",
+          async (subject) => {
+            const { store } = subject.driver;
+            const request = rangeOf("/keys/", { rangeEnd: "/keys0", countOnly: true });
+            const { count } = await store.range(request);
+            const revision = store.currentRevision;
+            await writeNear(subject, 7);
+            await subject.driver.deleteRange(deleteOf(keyAt(300), keyAt(305)));
+            await overflowCountHistory(subject);
+            await writeNear(subject, 9);
+            return await stepsOf(async () => {
+              const counted = store.range({ ...request, revision });
+              // This write arrives while the count is running.
+              await writeNear(subject, 11);
+              assert.equal((await counted).count, count);
+            });
+          },
+        );
 
       // This test comes last, because it removes the history that the others read.
       scales("for a compaction that removes few records", async ({ driver }) => {
@@ -245,6 +270,8 @@ for (const engine of ["memory", "rocksdb"] as const) {
         const compact = async (): Promise<void> => {
           while (!(await records.compactStep(store.currentRevision, 1_000)));
         };
+        // A deletion at the compact revision would be left for the second compaction.
+        await driver.put(putOf("/other"));
         await compact();
         for (let i = 0; i < 100; i++) await driver.put(putOf(keyAt(i), "again"));
         await driver.flush();
@@ -256,3 +283,20 @@ for (const engine of ["memory", "rocksdb"] as const) {
     },
   );
 }
+
+(rocksSkipReason === undefined ? describe : describe.skip)("A count at a past revision on RocksDB", () => {
+  it("is correct and does not read all of the later history if that is longer than the range", async () => {
+    const driver = await MeteredStore.open("rocksdb");
+    try {
+      await driver.fill("/keys/", 1_000);
+      const revision = driver.store.currentRevision;
+      await driver.fill(`/long/${"x".repeat(1_000)}`, 5_000);
+      await driver.deleteRange(deleteOf(keyAt(0), keyAt(10)));
+      const request = rangeOf("/keys/", { rangeEnd: "/keys0", countOnly: true, revision });
+      const steps = await stepsOf(async () => assert.equal((await driver.store.range(request)).count, 1_000));
+      assert.ok(steps < 4_000, `${steps} steps`);
+    } finally {
+      await driver.close();
+    }
+  });
+});

@@ -166,7 +166,7 @@ export class RecordStore {
     this.#options = options;
     this.#cache = new RecordCache(options.cacheSizeBytes);
     this.#countHistory = new CountHistory(options.totals.last.modRevision);
-    this.#reader = new ViewReader(this.#cache, this.counts, this.#countHistory, () => this.#appends);
+    this.#reader = new ViewReader(this.#cache, this.counts, this.#countHistory, () => this.#appends, this);
     this.#totals = options.totals;
     this.#stored = options.totals;
     this.#storedCheckpoint = options.storedCheckpoint;

@@ -7,18 +7,20 @@ import type { MaybePromise } from "../../../lib/async/maybe-promise.ts";
 import { EMPTY, OPEN_END } from "../../../lib/bytes.ts";
 import type { CountHistory } from "../count-history.ts";
 import {
+  isBeforeEnd,
   type KeyInterval,
   type KeyPrefetchRequest,
   keysLoadedMin,
   type PrefetchRequest,
+  type RecordCursor,
   type VersionedRecord,
 } from "../engine.ts";
 import { costOf } from "../record-cost.ts";
 import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
-import { decodeNewest } from "./layout.ts";
+import { decodeNewest, type RecordPosition } from "./layout.ts";
 import type { LoadedReads } from "./loaded-reads.ts";
 import type { RecordCache } from "./record-cache.ts";
-import { newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
+import { isBefore, newestInLayers, newestOldVersion, type ReadPoint, scan, scanKeys } from "./scan.ts";
 import { readSuperseded } from "./superseded.ts";
 
 /**
@@ -37,6 +39,17 @@ const PAGE_BYTES_MAX = 1_048_576;
  * Otherwise the range is scanned.
  */
 const CHANGES_PER_KEY = 16;
+/** Number of records in one read of the history, when a count at a past revision is derived from it. */
+const HISTORY_PAGE_RECORDS = 256;
+/** Reading this many bytes of values takes about as long as reading one more small record. */
+const VALUE_BYTES_PER_RECORD = 2_048;
+
+/** The records of the disk engine in revision order. */
+interface StoredHistory {
+  /** `last` is the position of the newest record. */
+  readonly totals: { readonly last: RecordPosition };
+  records(fromRevision: number, toRevision: number): RecordCursor;
+}
 
 /**
  * Loads the keys, ranges and key counts that a request needs into memory, within a memory limit. All data
@@ -48,16 +61,24 @@ export class ViewReader {
   readonly #counts: KeyCounts;
   readonly #countHistory: CountHistory;
   readonly #appendCount: () => number;
+  readonly #history: StoredHistory;
 
   /**
    * Creates a reader that loads keys from disk into memory. The `appendCount` callback returns the number of
    * writes to the store so far, so that a read can detect a concurrent write.
    */
-  constructor(cache: RecordCache, counts: KeyCounts, countHistory: CountHistory, appendCount: () => number) {
+  constructor(
+    cache: RecordCache,
+    counts: KeyCounts,
+    countHistory: CountHistory,
+    appendCount: () => number,
+    history: StoredHistory,
+  ) {
     this.#cache = cache;
     this.#counts = counts;
     this.#countHistory = countHistory;
     this.#appendCount = appendCount;
+    this.#history = history;
   }
 
   /**
@@ -265,15 +286,16 @@ export class ViewReader {
     const current = this.#counts.count(interval.start, interval.end);
     const changesMax = CHANGES_PER_KEY * (current.count + BUCKET_KEYS_MAX);
     const growth = isNewest ? 0 : this.#countHistory.growthSince(interval, revision, changesMax);
-    const { count, rest } = growth === undefined ? { count: 0, rest: [interval] } : current;
-    const scannedRevision = growth === undefined ? revision : point.revision;
-    const parts = rest.map(({ start, end }) => {
+    const { last } = this.#history.totals;
+    // Each later revision has at least one record, so the history may already be known to be too long.
+    const isScanned = growth === undefined && point.revision - revision > current.count;
+    const parts = (isScanned ? [] : current.rest).map(({ start, end }) => {
       const part = { start, end: end === EMPTY ? OPEN_END : end };
-      return { ...part, keys: scanKeys(point, part, scannedRevision) };
+      return { ...part, keys: scanKeys(point, part, point.revision) };
     });
     return {
       end: async (first: readonly VersionedRecord[]): Promise<number> => {
-        let total = count - (growth ?? 0);
+        let total = current.count;
         // Records from a past revision say nothing about the current number of keys in a bucket.
         const lastKey = (isNewest ? first.at(-1)?.key : undefined) ?? EMPTY;
         const counting = parts.map(({ start, end, keys }) => {
@@ -282,12 +304,49 @@ export class ViewReader {
           return keys.drop();
         });
         await Promise.all(counting);
-        return total;
+        const grown = isScanned
+          ? undefined
+          : (growth ?? (await this.#growthIn(interval, revision, last, current.count)));
+        if (grown !== undefined) return total - grown;
+        let scanned = 0;
+        await scanKeys(point, interval, revision).visit(() => scanned++);
+        return scanned;
       },
       drop: (): void => {
         for (const { keys } of parts) keys.drop();
       },
     };
+  }
+
+  /**
+   * Returns by how much the number of keys in a range grew after `revision`, by reading the stored records from
+   * there up to the position `last`. Returns undefined if that would take longer than reading `recordsMax` small
+   * records, or if a snapshot replaces the store meanwhile.
+   */
+  async #growthIn(
+    { start, end }: KeyInterval,
+    revision: number,
+    last: RecordPosition,
+    recordsMax: number,
+  ): Promise<number | undefined> {
+    const cursor = this.#history.records(revision + 1, last.modRevision);
+    let growth = 0;
+    try {
+      for (let recordsLeft = recordsMax; recordsLeft > 0; ) {
+        const page = await cursor.next(HISTORY_PAGE_RECORDS);
+        if (page.length === 0) break;
+        for (const record of page) {
+          const { key, tombstone, version, value } = record;
+          // A put with version 1 creates its key.
+          if (key >= start && isBeforeEnd(key, end)) growth += tombstone ? -1 : Number(version === 1);
+          if (!isBefore(record, last)) return growth;
+          recordsLeft -= 1 + value.length / VALUE_BYTES_PER_RECORD;
+        }
+      }
+      return undefined;
+    } finally {
+      cursor.close();
+    }
   }
 }
 
