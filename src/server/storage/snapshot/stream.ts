@@ -84,7 +84,7 @@ export async function* encodeSnapshot(
  * Starts reading a snapshot from `blocks`, a stream of buffers of any size. Resolves with the verified header
  * and an iterator over the data chunks. `name` identifies the snapshot in error messages.
  *
- * The input stream is closed on an error, or when the caller has started and then ended the iteration.
+ * The input stream is closed on an error, or when the caller ends the iteration, even before the first chunk.
  *
  * @throws StorageFailure if the header is corrupt or has an unsupported format. Errors from the input stream
  *   propagate.
@@ -99,13 +99,17 @@ export async function readSnapshot(
     const rest = await reader.take(snapshotHeaderBytes(preamble, name) - preambleBytes, "header");
     const bytes = Buffer.concat([preamble, rest]);
     const header = decodeSnapshotHeader(bytes, name);
-    return { header, chunks: readChunks(reader, name, headerChecksum(bytes)) };
+    const chunks = readChunks(reader, name, headerChecksum(bytes));
+    // return() skips the `finally` block of a generator that has not started, which would leave the input open.
+    await chunks.next();
+    return { header, chunks };
   } catch (error) {
     await reader.close();
     throw error;
   }
 }
 
+/** Yields an empty buffer without reading anything, and then the snapshot's verified chunks. */
 async function* readChunks(
   reader: SnapshotReader,
   name: string,
@@ -115,6 +119,7 @@ async function* readChunks(
   let chunkCount = 0;
   let dataBytes = 0;
   try {
+    yield new Uint8Array(0);
     for (;;) {
       const start = reader.position;
       const head = await reader.take(chunkHeaderBytes, `chunk ${chunkCount}`);

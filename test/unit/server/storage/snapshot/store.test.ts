@@ -224,17 +224,27 @@ describe("FileSnapshotStore", () => {
     await store.removeBefore(5);
   });
 
-  it("rejects a snapshot that belongs to another member or does not match its file name", async () => {
+  it("rejects a snapshot that belongs to another member or does not match its file name, and closes the file", async () => {
     const { fs, store } = await newStore();
     await store.write(metadata(3), [Buffer.from("x")]);
+    const open = fs.open.bind(fs);
+    let closes = 0;
+    fs.open = async (path, options) => {
+      const file = await open(path, options);
+      const close = file.close.bind(file);
+      file.close = () => close().then(() => void closes++);
+      return file;
+    };
     const other = new FileSnapshotStore({ fs, directory: snapshotDirectory, ...identity, memberId: 5n });
     await assert.rejects(other.open(metadata(3)), /belongs to member abc of cluster c1, not to member 5/);
+    assert.equal(closes, 1);
     const [name] = await fs.readDirectory(snapshotDirectory);
     await fs.rename(
       `${snapshotDirectory}/${name}`,
       `${snapshotDirectory}/0000000000000008-0000000000000001.snap`,
     );
     await assert.rejects(store.open(metadata(8)), /the snapshot header is for log entry 3/);
+    assert.equal(closes, 2);
   });
 
   it("rejects a snapshot with a newer format", async () => {
