@@ -346,6 +346,7 @@ const coveredElsewhere: Record<string, string> = {
   "src/server/backup/chunk-stats.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/chunk-source.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup/digest-check.ts": "test/unit/server/backup/save.test.ts",
+  "src/server/backup/hashed-file.ts": "test/unit/server/backup/restore.test.ts",
   "src/server/backup/etcd-source.ts": "test/unit/server/backup/reader.test.ts",
   "src/server/backup-format/bolt/elements.ts": "test/unit/server/backup-format/bolt/reader.test.ts",
   "src/server/backup-format/bolt/layout.ts": "test/unit/server/backup-format/bolt/reader.test.ts",

@@ -12,6 +12,11 @@ export interface ChunkSource {
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
   /**
+   * The SHA-256 hash of the database in the backup. It is empty if the source is an etcd data directory
+   * instead of a backup file.
+   */
+  readonly sha256: Buffer;
+  /**
    * The backup's leases and then its key-value records, in chunks. Iteration throws StorageFailure if the
    * backup is corrupt. The caller must iterate to the end or call `return()`.
    */
@@ -28,17 +33,10 @@ export interface SourceChunk {
 }
 
 /**
- * Information about a backup file that is available once the whole file has been read, such as its size and
- * hash.
+ * Information about a backup file that is available once the whole file has been read, such as its size.
  */
 export interface BackupEnd {
   readonly sizeBytes: number;
-  /**
-   * The SHA-256 hash of the database in the backup. It is read from the end of the backup file, or computed
-   * if hash verification is turned off. It is empty if the source is an etcd data directory instead of a
-   * backup file.
-   */
-  readonly sha256: Buffer;
   /** etcd's storage version of the data. Empty if the backup does not record one. */
   readonly storageVersion: string;
   /** The metadata that MetaStore adds to its backups. Undefined if etcd wrote the backup. */

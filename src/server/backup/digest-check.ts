@@ -26,7 +26,12 @@ export async function checkDigest(blocks: AsyncIterable<Uint8Array>, name: strin
     tail = bytes.subarray(end);
   }
   const sha256 = Buffer.from(tail);
-  if (!sha256.equals(digest.finish()))
-    throw corruptBackupError(name, "the file's SHA-256 does not match its contents");
+  assertDigestsMatch(sha256, digest.finish(), name);
   return { sizeBytes, sha256 };
+}
+
+/** Throws StorageFailure if the SHA-256 at the end of the backup `name` is not the one that was computed. */
+export function assertDigestsMatch(stated: Buffer, computed: Uint8Array, name: string): void {
+  if (!stated.equals(computed))
+    throw corruptBackupError(name, "the file's SHA-256 does not match its contents");
 }

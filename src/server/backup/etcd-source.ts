@@ -4,13 +4,14 @@
  */
 
 import { StorageFailure } from "../../lib/errors.ts";
-import { createDigest, digestBytes } from "../../lib/hash/sha256.ts";
+import { digestBytes } from "../../lib/hash/sha256.ts";
 import { EtcdReader, type Origin } from "../backup-format/index.ts";
 import { type BackupMetadata, encodeStateChunk, type StateChunk } from "../state/index.ts";
-import { blocksOf, snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
+import { snapshotChunkBytesMax, type VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { asCorruptBackupError, type BackupEnd, type ChunkSource, type SourceChunk } from "./chunk-source.ts";
-import { type BackupDigest, checkDigest } from "./digest-check.ts";
+import { assertDigestsMatch, type BackupDigest } from "./digest-check.ts";
+import { HashedFile } from "./hashed-file.ts";
 
 const CHUNK_BYTES = 262_144;
 /**
@@ -27,18 +28,19 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
   const { name, sizeBytes } = file;
   const hasHash = sizeBytes % ALIGNMENT_BYTES === digestBytes;
   const databaseBytes = hasHash ? sizeBytes - digestBytes : sizeBytes;
-  if (skipsHashCheck) {
-    const digest = createDigest();
-    for await (const block of blocksOf(file, databaseBytes)) digest.update(block);
-    return await sourceOf(file, databaseBytes, { sizeBytes, sha256: Buffer.from(digest.finish()) });
-  }
-  if (!hasHash) {
+  if (!hasHash && !skipsHashCheck) {
     throw new StorageFailure(
       `cannot verify the snapshot ${name}: there is no SHA-256 at its end`,
       "If it is the member/snap/db file of a stopped etcd, run metastore snapshot restore with --skip-hash-check. Otherwise the file is truncated or corrupt: copy it again or use another backup.",
     );
   }
-  return await sourceOf(file, databaseBytes, await checkDigest(blocksOf(file, sizeBytes), name));
+  const database = await HashedFile.of(file, databaseBytes);
+  if (!skipsHashCheck) {
+    const stated = Buffer.alloc(digestBytes);
+    await file.read(stated, databaseBytes);
+    assertDigestsMatch(stated, database.sha256, name);
+  }
+  return await sourceOf(database, name, databaseBytes, { sizeBytes, sha256: database.sha256 });
 }
 
 /**
@@ -47,19 +49,19 @@ export async function openEtcdSource(file: BackupFile, skipsHashCheck: boolean):
  */
 export async function openEtcdDatabase(file: BackupFile): Promise<ChunkSource> {
   const { sizeBytes } = file;
-  return await sourceOf(file, sizeBytes, { sizeBytes, sha256: Buffer.alloc(0) });
+  return await sourceOf(file, file.name, sizeBytes, { sizeBytes, sha256: Buffer.alloc(0) });
 }
 
 async function sourceOf(
-  file: BackupFile,
+  file: Pick<BackupFile, "read">,
+  name: string,
   databaseBytes: number,
-  backupDigest: BackupDigest,
+  { sizeBytes, sha256 }: BackupDigest,
 ): Promise<ChunkSource> {
-  const { name } = file;
   try {
     const reader = await EtcdReader.open(file, databaseBytes, snapshotChunkBytesMax);
     const { header, meta } = reader.metadata;
-    return { header, meta, chunks: chunksOf(reader, name, backupDigest) };
+    return { header, meta, sha256, chunks: chunksOf(reader, name, sizeBytes) };
   } catch (error) {
     throw asCorruptBackupError(name, error);
   }
@@ -68,7 +70,7 @@ async function sourceOf(
 async function* chunksOf(
   reader: EtcdReader,
   name: string,
-  backupDigest: BackupDigest,
+  sizeBytes: number,
 ): AsyncGenerator<SourceChunk, BackupEnd> {
   try {
     for await (const leases of reader.leases()) {
@@ -82,7 +84,7 @@ async function* chunksOf(
   }
   const { origin, storageVersion } = reader.metadata;
   const note = origin && noteOf(origin, storageVersion);
-  return { ...backupDigest, storageVersion, note };
+  return { sizeBytes, storageVersion, note };
 }
 
 function noteOf({ productVersion, takenAtMs, memberName }: Origin, storageVersion: string): BackupMetadata {

@@ -86,7 +86,7 @@ async function convert(
   const reader = await BackupReader.ofDatabase(database);
   const plan: NewMember = { identity, ...initialStateOf(reader, members, 0) };
   const populate = async (paths: MemberPaths): Promise<void> => {
-    await writeSnapshot(fs, paths, plan, reader.chunks(undefined, orphans));
+    await writeSnapshot(fs, paths, plan, reader);
     await writeLog(fs, paths, plan);
     // Check again, because MetaStore's lock does not stop etcd from starting on the directory.
     await readUnusedLog(fs, path, wal);

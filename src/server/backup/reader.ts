@@ -7,7 +7,7 @@ import type { AlarmMember, Member } from "../../codec/index.ts";
 import { toUtf8 } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/hash/crc32c.ts";
 import { isBolt, metaPageBytes } from "../backup-format/index.ts";
-import { encodeStateChunk, type StateChunk, type StateMeta } from "../state/index.ts";
+import type { StateMeta } from "../state/index.ts";
 import type { SnapshotHeader, VersionedRecord } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
 import { type BackupEnd, type ChunkSource, corruptBackupError } from "./chunk-source.ts";
@@ -15,7 +15,7 @@ import { ChunkStats, type OrphanedKey } from "./chunk-stats.ts";
 import { openEtcdDatabase, openEtcdSource } from "./etcd-source.ts";
 
 /** Summary of a backup that has been fully validated. */
-export interface BackupReport extends BackupEnd {
+export interface BackupReport extends BackupEnd, Pick<ChunkSource, "sha256"> {
   /**
    * CRC-32C of the backup's key-value records. Two backups of one cluster have the same checksum if their
    * revisions and compact revisions match, unless one was taken during a compaction.
@@ -46,18 +46,21 @@ export interface BackupReport extends BackupEnd {
 }
 
 /**
- * Reads a backup once, in order, and validates its encoding and record order. `open` also verifies the
- * SHA-256 by default. The data can be trusted only after chunks() has finished without an error.
+ * Reads a backup in two passes. `open` computes the SHA-256 and by default verifies it. `chunks` reads the
+ * records and validates their encoding and order. The data can be trusted only after `chunks` has finished
+ * without an error.
  */
 export class BackupReader {
   readonly header: SnapshotHeader;
   readonly meta: StateMeta;
+  readonly sha256: Buffer;
   readonly #name: string;
   readonly #source: ChunkSource;
 
   private constructor(name: string, source: ChunkSource) {
     this.header = source.header;
     this.meta = source.meta;
+    this.sha256 = source.sha256;
     this.#name = name;
     this.#source = source;
   }
@@ -88,15 +91,9 @@ export class BackupReader {
    * returns a summary of the backup when it ends. A backup can be iterated only once.
    *
    * @param onRecord - Called with each key-value record, oldest first.
-   * @param orphans - Keys whose lease is missing from the backup. These keys are yielded with no lease
-   *   attached.
    * @throws StorageFailure if the backup is corrupt.
    */
-  async *chunks(
-    onRecord?: (record: VersionedRecord) => void,
-    orphans: readonly OrphanedKey[] = [],
-  ): AsyncGenerator<Uint8Array, BackupReport> {
-    const detached = new Set(orphans.map(revisionOf));
+  async *chunks(onRecord?: (record: VersionedRecord) => void): AsyncGenerator<Uint8Array, BackupReport> {
     const stats = new ChunkStats(this.meta);
     const { chunks } = this.#source;
     let hash = 0;
@@ -113,14 +110,15 @@ export class BackupReader {
         if (problem !== undefined) throw corruptBackupError(this.#name, problem);
         if (state.records.length > 0) hash = crc32c(bytes, hash);
         if (onRecord !== undefined) for (const record of state.records) onRecord(record);
-        yield detached.size === 0 ? bytes : encodeStateChunk(withoutLeases(state, detached));
+        yield bytes;
       }
     } finally {
       await chunks.return(undefined as never);
     }
-    const { meta, header } = this;
+    const { meta, header, sha256 } = this;
     return {
       ...end,
+      sha256,
       hash,
       revision: meta.currentRevision,
       compactRevision: meta.compactRevision,
@@ -168,15 +166,4 @@ export function orphanWarning({ key, lease }: OrphanedKey): string {
     `key ${JSON.stringify(toUtf8(key))} refers to lease ${BigInt.asUintN(64, lease).toString(16)}, which is not in the backup; ` +
     "it is restored without a lease and will not expire"
   );
-}
-
-function revisionOf({ modRevision, sub }: OrphanedKey): string {
-  return `${modRevision}/${sub}`;
-}
-
-function withoutLeases(chunk: StateChunk, revisions: ReadonlySet<string>): StateChunk {
-  const records = chunk.records.map((record) =>
-    revisions.has(revisionOf(record)) ? { ...record, lease: 0n } : record,
-  );
-  return { ...chunk, records };
 }

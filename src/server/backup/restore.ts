@@ -26,7 +26,12 @@ import {
   withResolvedHosts,
 } from "../config/index.ts";
 import { emptyConfState, type SnapshotMetadata } from "../raft/index.ts";
-import { assertClusterVersionKnown, encodeStateChunk, type StateMeta } from "../state/index.ts";
+import {
+  assertClusterVersionKnown,
+  decodeStateChunk,
+  encodeStateChunk,
+  type StateMeta,
+} from "../state/index.ts";
 import {
   createWal,
   DataDir,
@@ -37,12 +42,14 @@ import {
   openWal,
 } from "../storage/index.ts";
 import type { BackupFile } from "./backup-file.ts";
-import { BackupReader, type BackupReport, orphanWarning, readToEnd } from "./reader.ts";
+import type { OrphanedKey } from "./chunk-stats.ts";
+import { BackupReader, type BackupReport, orphanWarning } from "./reader.ts";
 
 export interface RestoreOptions {
   readonly fs: Fs;
   /**
-   * The backup file to restore. It is read twice: first to validate it, and then to write the data directory.
+   * The backup file to restore. It is read twice: first to verify its SHA-256, and then to validate its
+   * records and write them to the data directory.
    */
   readonly backup: BackupFile;
   /**
@@ -95,8 +102,9 @@ const SEGMENT_BYTES = 65_536;
  * The key history is preserved too, unless --bump-revision is used. The members and ids are new, and alarms
  * are cleared.
  *
- * The backup is validated before anything is created. The directory becomes usable in one final, atomic
- * rename. After a failure, the restore tries to remove the files that it wrote.
+ * The backup's SHA-256 and metadata are checked before anything is created, and its records as they are
+ * written. The directory becomes usable in one final, atomic rename. After a failure, the restore tries to
+ * remove the files that it wrote.
  *
  * @throws UsageError if the flags or the directory are unsuitable, if the backup needs a newer MetaStore, or
  *   if the backup file changes during the restore.
@@ -113,10 +121,9 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
   if (named.mismatch !== undefined) throw named.mismatch.error;
   const configFile = configFileOf(settings, named.self.name);
   const storage = storageOf(settings, memoryBudgetOf(options.input.memory ?? availableMemory()), warnings);
-  const checked = await readToEnd((await BackupReader.open(options.backup, skipsHashCheck)).chunks());
   const reader = await BackupReader.open(options.backup, skipsHashCheck);
-  const plan = planOf(reader, checked.sha256, settings, named, bumpRevision);
-  const backup = await makeDirectory(fs, dataDir, plan, reader, checked, options.backup.name);
+  const plan = planOf(reader, settings, named, bumpRevision);
+  const backup = await makeDirectory(fs, dataDir, plan, reader);
   return {
     ...plan.identity,
     engine: plan.engine,
@@ -129,8 +136,8 @@ export async function restoreSnapshot(options: RestoreOptions): Promise<Restored
     configFile,
     warnings: [
       ...warnings,
-      ...checked.orphans.map(orphanWarning),
-      ...quotaWarnings(checked.storeBytes, storage),
+      ...backup.orphans.map(orphanWarning),
+      ...quotaWarnings(backup.storeBytes, storage),
     ],
   };
 }
@@ -175,8 +182,7 @@ interface RestorePlan extends NewMember {
  * ids only if they are restored from the same backup with matching flags.
  */
 function planOf(
-  { header, meta }: BackupReader,
-  sha256: Buffer,
+  { header, meta, sha256 }: BackupReader,
   settings: Settings,
   named: InitialMembers,
   bumpRevision: number,
@@ -236,10 +242,7 @@ async function makeDirectory(
   path: string,
   plan: RestorePlan,
   reader: BackupReader,
-  checked: BackupReport,
-  name: string,
 ): Promise<BackupReport> {
-  const chunks = reader.chunks(undefined, checked.orphans);
   const existed = (await fs.stat(path)) !== undefined;
   let directory: DataDir | undefined;
   try {
@@ -248,13 +251,7 @@ async function makeDirectory(
     await assertUnusedDirectory(fs, path);
     let backup: BackupReport | undefined;
     const populate = async (paths: MemberPaths): Promise<void> => {
-      backup = await writeSnapshot(fs, paths, plan, chunks);
-      if (!checked.sha256.equals(backup.sha256)) {
-        throw new UsageError(
-          `${name} changed during the restore`,
-          "Wait until the file is no longer being written, then restore again.",
-        );
-      }
+      backup = await writeSnapshot(fs, paths, plan, reader);
       await writeLog(fs, paths, plan);
     };
     const format = dataFormatOf(plan.meta.clusterVersion);
@@ -266,22 +263,25 @@ async function makeDirectory(
     );
     return backup;
   } catch (error) {
-    await chunks.return(undefined as never).catch(() => undefined);
     await cleanUp(fs, directory, existed);
     throw asRestoreFailure(path, error);
   }
 }
 
+/**
+ * Validates the leases and records of a backup and writes them as the first snapshot of a restored member.
+ * Keys whose lease is missing from the backup are detached from that lease.
+ */
 export async function writeSnapshot(
   fs: Fs,
   { snapshots }: MemberPaths,
   { identity, metadata, meta }: NewMember,
-  chunks: AsyncGenerator<Uint8Array, BackupReport>,
+  reader: BackupReader,
 ): Promise<BackupReport> {
   let backup: BackupReport | undefined;
   async function* restored(): AsyncGenerator<Uint8Array> {
     yield encodeStateChunk({ meta, leases: [], records: [] });
-    backup = yield* chunks;
+    backup = yield* reader.chunks();
   }
   const store = new FileSnapshotStore({ fs, directory: snapshots, ...identity });
   await store.write(metadata, restored());
@@ -289,7 +289,26 @@ export async function writeSnapshot(
     backup !== undefined,
     "internal error: the restore wrote its snapshot file without reading the whole backup",
   );
+  // Only the end of the history shows which keys still refer to a missing lease. Such keys are rare.
+  if (backup.orphans.length > 0) await store.write(metadata, withoutLeases(store, metadata, backup.orphans));
   return backup;
+}
+
+/** Yields the chunks of a stored snapshot, with no lease in the records that `orphans` identifies. */
+async function* withoutLeases(
+  store: FileSnapshotStore,
+  metadata: SnapshotMetadata,
+  orphans: readonly OrphanedKey[],
+): AsyncGenerator<Uint8Array> {
+  const revisionOf = ({ modRevision, sub }: OrphanedKey): string => `${modRevision}/${sub}`;
+  const revisions = new Set(orphans.map(revisionOf));
+  for await (const bytes of (await store.open(metadata)).chunks) {
+    const chunk = decodeStateChunk(bytes);
+    const records = chunk.records.map((record) =>
+      revisions.has(revisionOf(record)) ? { ...record, lease: 0n } : record,
+    );
+    yield encodeStateChunk({ ...chunk, records });
+  }
 }
 
 /** Creates the WAL of a restored member. It has no entries and starts right after the restored snapshot. */

@@ -20,11 +20,8 @@ import {
  */
 const DEPTH_MAX = 32;
 
-/**
- * Size of the read-ahead buffer for a bbolt file, in bytes. Reading ahead pays off because the pages of a
- * bucket are usually adjacent.
- */
-const WINDOW_BYTES = 1 << 16;
+/** Maximum number of bytes to read ahead when the next leaves of a bucket are adjacent in the file. */
+const READ_AHEAD_BYTES_MAX = 1 << 18;
 
 /**
  * Identifies a B+ tree page in a bbolt file. It is normally a page id. For a small bucket that bbolt stores
@@ -45,7 +42,10 @@ export class BoltReader {
    */
   readonly #runBytesMax: number;
   readonly #buckets = new Map<string, PageLocation>();
-  #window = { position: 0, bytes: Buffer.alloc(0) };
+  /** The pages that were read last, starting with page `id`. */
+  #window = { id: 0, bytes: Buffer.alloc(0) };
+  /** The leaf that `last` found. It can be large, so it is kept for the traversal of its bucket. */
+  #lastLeaf: { readonly location: PageLocation; readonly page: Buffer } | undefined;
 
   private constructor(file: Pick<FsFile, "read">, meta: BoltMeta, runBytesMax: number) {
     this.#file = file;
@@ -55,7 +55,7 @@ export class BoltReader {
 
   /** Opens the bbolt database that is stored in the first `sizeBytes` bytes of the file. */
   static async open(file: Pick<FsFile, "read">, sizeBytes: number, runBytesMax: number): Promise<BoltReader> {
-    const first = decodeMetaPage(await readAt(file, 0, metaPageBytes));
+    const first = decodeMetaPage(await readInto(Buffer.alloc(metaPageBytes), file, 0));
     const second = await readMeta(file, first.pageBytes);
     const meta = second !== undefined && second.transaction > first.transaction ? second : first;
     if (meta.pageCount * meta.pageBytes > sizeBytes) {
@@ -87,7 +87,10 @@ export class BoltReader {
     let location = this.#buckets.get(bucket);
     for (let depth = 0; location !== undefined && depth < DEPTH_MAX; depth++) {
       const page: Buffer = await this.#pageAt(location);
-      if (readPageHeader(page).kind === pageKind.leaf) return pairsOf(page).at(-1);
+      if (readPageHeader(page).kind === pageKind.leaf) {
+        this.#lastLeaf = { location, page };
+        return pairsOf(page).at(-1);
+      }
       location = childrenOf(page).at(-1);
     }
     return undefined;
@@ -101,6 +104,7 @@ export class BoltReader {
      */
     const branches: PageLocation[][] = [[root]];
     let lastKey: Buffer | undefined;
+    let leafDepth: number | undefined;
     while (branches.length > 0) {
       const location = branches.at(-1)?.pop();
       if (location === undefined) {
@@ -108,7 +112,8 @@ export class BoltReader {
         continue;
       }
       if (typeof location === "number") visitOnce(seen, location);
-      const page = await this.#pageAt(location);
+      // Branches are not read ahead, because their leaves would displace them from the window.
+      const page = await this.#pageAt(location, branches.length === leafDepth ? branches.at(-1) : undefined);
       if (readPageHeader(page).kind === pageKind.branch) {
         if (branches.length === DEPTH_MAX)
           throw new DecodeError(
@@ -117,6 +122,7 @@ export class BoltReader {
         branches.push(childrenOf(page).reverse());
         continue;
       }
+      leafDepth = branches.length;
       const pairs = pairsOf(page);
       for (const { key } of pairs) {
         if (lastKey !== undefined && lastKey.compare(key) >= 0) {
@@ -128,14 +134,19 @@ export class BoltReader {
     }
   }
 
-  /** Reads a leaf or branch page with its overflow pages. */
-  async #pageAt(location: PageLocation): Promise<Buffer> {
+  /**
+   * Reads a leaf or branch page with its overflow pages.
+   *
+   * @param upcoming - The pages that the caller will read afterwards, with the next one last.
+   */
+  async #pageAt(location: PageLocation, upcoming: readonly PageLocation[] = []): Promise<Buffer> {
     if (typeof location !== "number") return checkKind(location);
+    if (location === this.#lastLeaf?.location) return this.#lastLeaf.page;
     const { pageBytes, pageCount } = this.#meta;
     // Pages 0 and 1 are the meta pages.
     if (location < 2 || location >= pageCount)
       throw new DecodeError(`invalid reference to page ${location} in a file of ${pageCount} pages`);
-    const first = await this.#readPage(location * pageBytes, pageBytes);
+    const first = await this.#readPages(location, 1, upcoming);
     const { id, overflowPages } = readPageHeader(checkKind(first));
     if (id !== location) throw new DecodeError(`expected page ${location} but found page ${id}`);
     if (overflowPages === 0) return first;
@@ -143,25 +154,33 @@ export class BoltReader {
     if (location + overflowPages >= pageCount || bytes > this.#runBytesMax) {
       throw new DecodeError(`page ${id} declares an invalid size of ${bytes} bytes`);
     }
-    return await readAt(this.#file, location * pageBytes, bytes);
+    return await this.#readPages(location, 1 + overflowPages, upcoming);
   }
 
-  async #readPage(position: number, pageBytes: number): Promise<Buffer> {
-    let at = position - this.#window.position;
-    if (at < 0 || at + pageBytes > this.#window.bytes.length) {
-      const target = Buffer.allocUnsafeSlow(WINDOW_BYTES);
-      const read = await this.#file.read(target, position);
-      if (read < pageBytes)
-        throw new DecodeError(`unexpected end of the bbolt database file at byte ${position + read}`);
-      this.#window = { position, bytes: target.subarray(0, read) };
-      at = 0;
-    }
-    return this.#window.bytes.subarray(at, at + pageBytes);
+  /**
+   * Returns `count` pages, starting with page `id`. The same read fetches the `upcoming` pages that follow
+   * without a gap. No other page is read ahead, so a traversal reads each page once, however fragmented the
+   * file is.
+   */
+  async #readPages(id: number, count: number, upcoming: readonly PageLocation[]): Promise<Buffer> {
+    const { pageBytes, pageCount } = this.#meta;
+    const window = this.#window;
+    const at = id < window.id ? window.bytes.length : (id - window.id) * pageBytes;
+    const end = at + count * pageBytes;
+    if (end <= window.bytes.length) return window.bytes.subarray(at, end);
+    const aheadMax = Math.min(READ_AHEAD_BYTES_MAX / pageBytes, pageCount - id - count);
+    let ahead = 0;
+    while (ahead < aheadMax && upcoming.at(-1 - ahead) === id + count + ahead) ahead++;
+    const bytes = Buffer.allocUnsafeSlow((count + ahead) * pageBytes);
+    const kept = at < window.bytes.length ? window.bytes.copy(bytes, 0, at) : 0;
+    await readInto(bytes.subarray(kept), this.#file, id * pageBytes + kept);
+    this.#window = { id, bytes };
+    return bytes.subarray(0, count * pageBytes);
   }
 }
 
 async function readMeta(file: Pick<FsFile, "read">, at: number): Promise<BoltMeta | undefined> {
-  const page = await readAt(file, at, metaPageBytes);
+  const page = await readInto(Buffer.alloc(metaPageBytes), file, at);
   try {
     return decodeMetaPage(page);
   } catch (error) {
@@ -171,10 +190,9 @@ async function readMeta(file: Pick<FsFile, "read">, at: number): Promise<BoltMet
   }
 }
 
-async function readAt(file: Pick<FsFile, "read">, position: number, bytes: number): Promise<Buffer> {
-  const target = Buffer.allocUnsafeSlow(bytes);
+async function readInto(target: Buffer, file: Pick<FsFile, "read">, position: number): Promise<Buffer> {
   const read = await file.read(target, position);
-  if (read < bytes)
+  if (read < target.length)
     throw new DecodeError(`unexpected end of the bbolt database file at byte ${position + read}`);
   return target;
 }

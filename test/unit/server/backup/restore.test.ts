@@ -9,7 +9,7 @@ import { createPrng } from "../../../../src/lib/prng.ts";
 import { authChange } from "../../../../src/server/auth/index.ts";
 import type { BackupFile } from "../../../../src/server/backup/backup-file.ts";
 import { type RestoredMember, restoreSnapshot } from "../../../../src/server/backup/restore.ts";
-import { BoltReader, metaPageBytes } from "../../../../src/server/backup-format/bolt/index.ts";
+import { BoltReader } from "../../../../src/server/backup-format/bolt/index.ts";
 import { newClusterOf } from "../../../../src/server/bootstrap/cluster-bootstrap.ts";
 import { openMemberStorage } from "../../../../src/server/bootstrap/open-storage.ts";
 import type { ConfigInput } from "../../../../src/server/config/index.ts";
@@ -433,21 +433,59 @@ describe("Restoring a backup into a data directory", function () {
     assert.deepEqual(await fs.readDirectory(path), ["peer-key.pem"]);
   });
 
-  it("fails and leaves nothing behind if the backup changes during the restore", async () => {
-    const [before, after] = [
-      fileOf(await backupOf(source)),
-      fileOf(await backupOf(source, { ...header, memberId: 0x52n })),
-    ];
-    assert.equal(after.sizeBytes, before.sizeBytes);
+  for (const storage of ["memory", "rocksdb"]) {
+    it(`reads the backup at most twice with --storage ${storage}, even if a key's lease is missing`, async () => {
+      const state = createState();
+      state.lessor.grant(7n, 60, 0);
+      state.store.put({ ...putRequest("orphan", "v"), lease: 7n });
+      state.lessor.revoke(7n);
+      for (let i = 0; i < 2_000; i++) state.store.put(putRequest(`k${i}`, "v".repeat(1_000)));
+      const bytes = await backupOf(state);
+      const file = fileOf(bytes);
+      const read = file.read.bind(file);
+      let readBytes = 0;
+      file.read = async (target, position) => {
+        const count = await read(target, position);
+        readBytes += count;
+        return count;
+      };
+      const { backup } = await restore(new SimFs({ seed: 1 }), bytes, { file, flags: { storage } });
+      assert.deepEqual([backup.keys, backup.orphans.length], [2_001, 1]);
+      assert.ok(readBytes <= 2 * bytes.length, `read ${readBytes} bytes of a file of ${bytes.length}`);
+    });
+  }
+
+  it("fails and leaves nothing behind if a value in the backup changes after the SHA-256 was computed", async () => {
+    const state = createState();
+    for (let i = 0; i < 600; i++) state.store.put(putRequest(`k${i}`, `value ${i};`.padEnd(1_000)));
+    for (const skipsHashCheck of [false, true]) {
+      const bytes = await backupOf(state);
+      const fs = new SimFs({ seed: 1 });
+      const file = fileOf(bytes);
+      const read = file.read.bind(file);
+      const at = bytes.indexOf("value 0;");
+      file.read = async (target, position) => {
+        if ((await fs.stat(path)) !== undefined) bytes.write("V", at);
+        return await read(target, position);
+      };
+      await assert.rejects(
+        restore(fs, bytes, { file, skipsHashCheck }),
+        usage(/changed while it was being read/),
+      );
+      assert.deepEqual(await fs.readDirectory("/"), []);
+    }
+  });
+
+  it("fails and leaves nothing behind if the SHA-256 is correct but a leaf page is malformed", async () => {
+    const state = createState();
+    for (let i = 0; i < 600; i++) state.store.put(putRequest(`k${i}`, `value ${i};`.padEnd(1_000)));
+    const bytes = await backupOf(state);
+    // Overwrite the revision key and the field tags that precede a value.
+    const at = bytes.indexOf("value 300;");
+    bytes.fill(0xff, at - 30, at);
+    bytes.set(createHash("sha256").update(bytes.subarray(0, -32)).digest(), bytes.length - 32);
     const fs = new SimFs({ seed: 1 });
-    const file = fileOf(new Uint8Array(before.sizeBytes));
-    let begun = 0;
-    file.read = async (target, position) => {
-      // Each pass reads the first meta page twice: to detect the format, and to decode it.
-      if (position === 0 && target.length === metaPageBytes) begun++;
-      return await (begun > 2 ? after : before).read(target, position);
-    };
-    await assert.rejects(restore(fs, backup, { file }), usage(/changed during the restore/));
+    await assert.rejects(restore(fs, bytes), /the snapshot is corrupt: b\.snap: the keys of page/);
     assert.deepEqual(await fs.readDirectory("/"), []);
   });
 

@@ -3,6 +3,7 @@ import { DecodeError } from "../../../../../src/lib/errors.ts";
 import { createPrng } from "../../../../../src/lib/prng.ts";
 import { BoltReader, bytesEntry, encodeBolt } from "../../../../../src/server/backup-format/bolt/index.ts";
 import {
+  bucketElement,
   bucketHeaderBytes,
   encodeMetaPage,
   PAGE_BYTES,
@@ -39,7 +40,8 @@ async function readAll(bytes: Buffer): Promise<number> {
 
 /** Returns a file with `pages` after the two meta pages. The first of them is the root. */
 function fileWith(...pages: Buffer[]): Buffer {
-  const meta = { pageBytes: PAGE_BYTES, rootId: 2, pageCount: 2 + pages.length, transaction: 1 };
+  const pageCount = 2 + Buffer.concat(pages).length / PAGE_BYTES;
+  const meta = { pageBytes: PAGE_BYTES, rootId: 2, pageCount, transaction: 1 };
   return Buffer.concat([encodeMetaPage(0, meta), encodeMetaPage(1, meta), ...pages]);
 }
 
@@ -71,6 +73,31 @@ describe("Reading a bbolt database file", function () {
     assert.deepEqual(await pairsIn(reader, "key"), pairs);
     assert.deepEqual(await pairsIn(reader, "none"), []);
     assert.equal((await reader.last("key"))?.key.toString(), "b");
+  });
+
+  it("reads each page of a fragmented bucket once and no free page, and combines reads of adjacent leaves", async () => {
+    const free = Buffer.alloc(PAGE_BYTES);
+    const long = "d".repeat(2 * PAGE_BYTES);
+    const bucket = Buffer.alloc(bucketHeaderBytes);
+    bucket.writeUInt32LE(3);
+    const root = new PageRun(pageKind.leaf, PAGE_BYTES);
+    root.add(bytesEntry(Buffer.from("key"), bucket), bucketElement);
+    const bytes = fileWith(
+      Buffer.concat(root.encode(2).pieces),
+      ...[branch(3, 4, 5, 6), branch(4, 17, 9, 10, 11, 14), branch(5, 7), branch(6, 15)],
+      ...[leaf(7, "f"), free, leaf(9, "b"), leaf(10, "c"), leaf(11, long), leaf(14, "e"), leaf(15, "g")],
+      ...[free, leaf(17, "a")],
+    );
+    const reads: [firstPage: number, pages: number][] = [];
+    const read = (target: Uint8Array, position: number): Promise<number> => {
+      reads.push([position / PAGE_BYTES, target.length / PAGE_BYTES]);
+      return sourceOf(bytes).read(target, position);
+    };
+    const reader = await BoltReader.open({ read }, bytes.length, RUN_BYTES_MAX);
+    reads.length = 0;
+    const keys = (await pairsIn(reader, "key")).map(([key]) => key);
+    assert.deepEqual(keys, ["a", "b", "c", long, "e", "f", "g"]);
+    assert.equal(reads.map((each) => each.join("+")).join(" "), "3+1 4+1 17+1 9+3 12+3 5+1 7+1 6+1 15+1");
   });
 
   it("uses the meta page with the later transaction, or the other one if that is torn", async () => {
