@@ -3,6 +3,7 @@
  * etcd's.
  */
 
+import { type ByteString, writeInto } from "../../lib/bytes.ts";
 import type { VersionedRecord } from "../storage/index.ts";
 
 /** Field tags of mvccpb.KeyValue (proto/kv.proto). */
@@ -42,11 +43,12 @@ function writeRevisionPart(number: number, into: Buffer, at: number): number {
   return into.writeUInt32BE(number % 0x1_0000_0000, at + 4);
 }
 
-function writeBytes(fieldTag: number, bytes: string, into: Buffer, at: number): number {
+function writeBytes(fieldTag: number, bytes: ByteString, into: Buffer, at: number): number {
   if (bytes.length === 0) return at;
   into[at] = fieldTag;
   at = writeVarint(bytes.length, into, at + 1);
-  return at + into.write(bytes, at, "latin1");
+  writeInto(into, bytes, at);
+  return at + bytes.length;
 }
 
 function writeNumber(fieldTag: number, number: number, into: Buffer, at: number): number {

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import type { Crc } from "../../../../src/lib/hash/crc.ts";
 import { crc32 } from "../../../../src/lib/hash/crc32.ts";
 import { crc32c } from "../../../../src/lib/hash/crc32c.ts";
+import { createPrng } from "../../../../src/lib/prng.ts";
 
 /** A bit-by-bit reference implementation. */
 function slowCrc(bytes: Uint8Array, polynomial: number): number {
@@ -51,6 +52,18 @@ for (const [name, crc, polynomial, known] of checksums) {
           assert.equal(crc(bytes, crc(bytes, 0, 0, cut), cut), expected);
         }),
       );
+    });
+
+    it("computes the same checksum as the bit-by-bit implementation for long inputs at any alignment", () => {
+      const prng = createPrng(1);
+      const bytes = Uint8Array.from({ length: 200_000 }, () => prng.below(256));
+      for (const length of [8_191, 8_192, 8_193, 65_535, 65_536, 65_537, 73_728, 20_001, 199_000]) {
+        for (const start of [0, 1, 13]) {
+          const expected = slowCrc(bytes.subarray(0, start + length), polynomial);
+          const actual = crc(bytes, crc(bytes, 0, 0, start), start, start + length);
+          assert.equal(actual, expected, `${length} bytes at ${start}`);
+        }
+      }
     });
   });
 }
