@@ -4,6 +4,7 @@
  */
 
 import { encodeSnapshotResponse } from "../../../../codec/index.ts";
+import { asBuffer } from "../../../../lib/bytes.ts";
 import { yieldToEventLoop } from "../../../../lib/clock.ts";
 import { grpcCode, StatusError } from "../../../../lib/errors.ts";
 import { digestBytes } from "../../../../lib/hash/sha256.ts";
@@ -114,19 +115,31 @@ function rootCheck(stream: ServerStream, { node, credentials }: ServiceContext):
 async function* blobs(
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<{ readonly blob: Buffer; readonly isLast: boolean }> {
-  let buffered: Buffer = Buffer.alloc(0);
+  const { backupMessageBytes } = limits;
+  const pending: Uint8Array[] = [];
+  let pendingBytes = 0;
   for await (const piece of pieces) {
-    buffered =
-      buffered.length === 0
-        ? Buffer.from(piece.buffer, piece.byteOffset, piece.length)
-        : Buffer.concat([buffered, piece]);
-    while (buffered.length >= limits.backupMessageBytes + digestBytes) {
-      yield { blob: buffered.subarray(0, limits.backupMessageBytes), isLast: false };
-      buffered = buffered.subarray(limits.backupMessageBytes);
+    pending.push(piece);
+    pendingBytes += piece.length;
+    while (pendingBytes >= backupMessageBytes + digestBytes) {
+      yield { blob: takeBytes(pending, backupMessageBytes), isLast: false };
+      pendingBytes -= backupMessageBytes;
     }
   }
-  yield { blob: buffered.subarray(0, -digestBytes), isLast: false };
-  yield { blob: buffered.subarray(-digestBytes), isLast: true };
+  yield { blob: takeBytes(pending, pendingBytes - digestBytes), isLast: false };
+  yield { blob: Buffer.concat(pending), isLast: true };
+}
+
+/** Removes `count` bytes from the start of `pieces`. They are copied only if they span several pieces. */
+function takeBytes(pieces: Uint8Array[], count: number): Buffer {
+  const taken: Uint8Array[] = [];
+  for (let left = count; left > 0 && pieces.length > 0; ) {
+    const piece = pieces.shift()!;
+    if (piece.length > left) pieces.unshift(piece.subarray(left));
+    taken.push(piece.subarray(0, left));
+    left -= piece.length;
+  }
+  return taken.length === 1 ? asBuffer(taken[0]!) : Buffer.concat(taken);
 }
 
 /**
