@@ -9,6 +9,7 @@ import { setImmediate as nextIteration } from "node:timers/promises";
 import { type RangeRequest, sortOrder, sortTarget } from "../../src/codec/index.ts";
 import { createPrng } from "../../src/lib/prng.ts";
 import { WatchHub, watchCatchUpLimits } from "../../src/server/watch/index.ts";
+import { skipIf } from "../support/harness/skip.ts";
 import { bytes, deleteOf, op, putOf, rangeOf, txnOf } from "../unit/server/mvcc/store-fixture.ts";
 import { createRequest, ManualClock, RecordingSink } from "../unit/server/watch/watch-fixture.ts";
 import { type EngineName, hotKey, keyAt, MeteredStore, stepsOf } from "./complexity-fixture.ts";
@@ -117,175 +118,171 @@ async function stepsOfWatch({ driver, keys, hub, clock }: Subject, isReplayed: b
 }
 
 for (const engine of ["memory", "rocksdb"] as const) {
-  const skipReason = engine === "rocksdb" ? rocksSkipReason : undefined;
-  const title = `With ten times the keys and history, the ${engine} engine takes at most twice the steps`;
+  describe(`With ten times the keys and history, the ${engine} engine takes at most twice the steps`, function () {
+    this.timeout(isFull ? 900_000 : 60_000);
+    const subjects: Subject[] = [];
 
-  (skipReason === undefined ? describe : describe.skip)(
-    skipReason ? `${title} (${skipReason})` : title,
-    function () {
-      this.timeout(isFull ? 900_000 : 60_000);
-      const subjects: Subject[] = [];
+    before(async function () {
+      skipIf(this, engine === "rocksdb" && rocksSkipReason);
+      for (const scale of [1, 10]) subjects.push(await createSubject(engine, scale));
+    });
 
-      before(async () => {
-        for (const scale of [1, 10]) subjects.push(await createSubject(engine, scale));
-      });
-
-      after(async () => {
-        for (const { hub, driver } of subjects.splice(0)) {
-          hub.close();
-          await driver.close();
-        }
-      });
-
-      /** Defines a test that compares the steps that `measure` returns for the two stores. */
-      function scales(name: string, measure: (subject: Subject) => Promise<number>): void {
-        it(name, async () => {
-          const steps: number[] = [];
-          for (const subject of subjects) {
-            await subject.driver.flush();
-            steps.push(await measure(subject));
-          }
-          const [small, large] = steps as [number, number];
-          assert.ok(large <= 2 * small, `${small} steps in the small store, but ${large} in the large one`);
-        });
+    after(async () => {
+      for (const { hub, driver } of subjects.splice(0)) {
+        hub.close();
+        await driver.close();
       }
+    });
 
-      scales("for a page at the current revision, during writes", (subject) =>
-        stepsOfReads(subject, { limit: PAGE_KEYS }),
-      );
+    /** Defines a test that compares the steps that `measure` returns for the two stores. */
+    function scales(name: string, measure: (subject: Subject) => Promise<number>): void {
+      it(name, async () => {
+        const steps: number[] = [];
+        for (const subject of subjects) {
+          await subject.driver.flush();
+          steps.push(await measure(subject));
+        }
+        const [small, large] = steps as [number, number];
+        assert.ok(large <= 2 * small, `${small} steps in the small store, but ${large} in the large one`);
+      });
+    }
 
-      scales("for a page at a past revision, during writes", (subject) =>
-        stepsOfReads(subject, { limit: PAGE_KEYS }, true),
-      );
+    scales("for a page at the current revision, during writes", (subject) =>
+      stepsOfReads(subject, { limit: PAGE_KEYS }),
+    );
 
-      scales("for the first key of a range, without its value", (subject) =>
-        stepsOfReads(subject, { limit: 1, keysOnly: true }),
-      );
+    scales("for a page at a past revision, during writes", (subject) =>
+      stepsOfReads(subject, { limit: PAGE_KEYS }, true),
+    );
 
-      scales("for a count at the current revision, during writes", (subject) =>
-        stepsOfReads(subject, { countOnly: true }),
-      );
+    scales("for the first key of a range, without its value", (subject) =>
+      stepsOfReads(subject, { limit: 1, keysOnly: true }),
+    );
 
-      scales("for a count at a past revision, during writes", (subject) =>
-        stepsOfReads(subject, { countOnly: true }, true),
-      );
+    scales("for a count at the current revision, during writes", (subject) =>
+      stepsOfReads(subject, { countOnly: true }),
+    );
 
-      scales("for a watch event that is delivered as it happens", (subject) => stepsOfWatch(subject, false));
+    scales("for a count at a past revision, during writes", (subject) =>
+      stepsOfReads(subject, { countOnly: true }, true),
+    );
 
-      scales("for a watch event that is replayed from history", (subject) => stepsOfWatch(subject, true));
+    scales("for a watch event that is delivered as it happens", (subject) => stepsOfWatch(subject, false));
 
-      scales("for the oldest and the newest waiter of a lock", ({ driver }) =>
-        stepsOf(async () => {
-          const first = { rangeEnd: "/lock0", limit: 1, sortTarget: sortTarget.create };
-          const last = {
-            ...first,
-            sortOrder: sortOrder.descend,
-            maxCreateRevision: driver.store.currentRevision,
-          };
-          await driver.txn(
-            txnOf({
-              success: [op.put("/lock/new"), op.range("/lock/", { ...first, sortOrder: sortOrder.ascend })],
-            }),
-          );
-          assert.equal((await driver.store.range(rangeOf("/lock/", last))).kvs.length, 1);
-        }),
-      );
+    scales("for a watch event that is replayed from history", (subject) => stepsOfWatch(subject, true));
 
-      scales("for an old version of a key with many versions", ({ driver, depth, hotRevision }) =>
-        stepsOf(async () => {
-          const { kvs } = await driver.store.range(rangeOf(hotKey, { revision: hotRevision + depth / 2 }));
-          assert.equal(kvs[0]?.version, depth / 2);
-        }),
-      );
-
-      scales(
-        "for a list at a past revision that passes a key with many versions",
-        ({ driver, depth, hotRevision }) =>
-          stepsOf(async () => {
-            for (const version of [0, 1, 255, 256, 257, depth / 2, depth - 1, depth]) {
-              const request = rangeOf("/hot/", { rangeEnd: "/hot0", revision: hotRevision + version });
-              const { kvs } = await driver.store.range(request);
-              assert.deepEqual(
-                kvs.map((kv) => `${kv.key} ${kv.version}`),
-                ["/hot/a 1", ...(version === 0 ? [] : [`${hotKey} ${version}`]), "/hot/z 1", "/hot/zz 1"],
-              );
-            }
-          }),
-      );
-
-      // RocksDB skips its own deletion markers internally, where the meter cannot count them.
-      if (engine === "memory")
-        scales("for the first key after many deleted keys", ({ driver, depth }) =>
-          stepsOf(async () => {
-            const { kvs } = await driver.store.range(rangeOf("/queue/", { rangeEnd: "/queue0", limit: 1 }));
-            assert.equal(kvs[0]?.key, keyAt(depth, "/queue/"));
+    scales("for the oldest and the newest waiter of a lock", ({ driver }) =>
+      stepsOf(async () => {
+        const first = { rangeEnd: "/lock0", limit: 1, sortTarget: sortTarget.create };
+        const last = {
+          ...first,
+          sortOrder: sortOrder.descend,
+          maxCreateRevision: driver.store.currentRevision,
+        };
+        await driver.txn(
+          txnOf({
+            success: [op.put("/lock/new"), op.range("/lock/", { ...first, sortOrder: sortOrder.ascend })],
           }),
         );
+        assert.equal((await driver.store.range(rangeOf("/lock/", last))).kvs.length, 1);
+      }),
+    );
 
-      scales("for deleting a short range and the keys of a lease", async ({ driver }) => {
-        await driver.fill("/gone/", 100);
-        const leased = Array.from({ length: 50 }, (_, i) => bytes(keyAt(i, "/gone/")));
-        return await stepsOf(async () => {
-          await driver.deleteKeys(leased);
-          assert.equal((await driver.deleteRange(deleteOf("/gone/", "/gone0"))).deleted, 50);
-          await driver.flush();
-        });
+    scales("for an old version of a key with many versions", ({ driver, depth, hotRevision }) =>
+      stepsOf(async () => {
+        const { kvs } = await driver.store.range(rangeOf(hotKey, { revision: hotRevision + depth / 2 }));
+        assert.equal(kvs[0]?.version, depth / 2);
+      }),
+    );
+
+    scales(
+      "for a list at a past revision that passes a key with many versions",
+      ({ driver, depth, hotRevision }) =>
+        stepsOf(async () => {
+          for (const version of [0, 1, 255, 256, 257, depth / 2, depth - 1, depth]) {
+            const request = rangeOf("/hot/", { rangeEnd: "/hot0", revision: hotRevision + version });
+            const { kvs } = await driver.store.range(request);
+            assert.deepEqual(
+              kvs.map((kv) => `${kv.key} ${kv.version}`),
+              ["/hot/a 1", ...(version === 0 ? [] : [`${hotKey} ${version}`]), "/hot/z 1", "/hot/zz 1"],
+            );
+          }
+        }),
+    );
+
+    // RocksDB skips its own deletion markers internally, where the meter cannot count them.
+    if (engine === "memory")
+      scales("for the first key after many deleted keys", ({ driver, depth }) =>
+        stepsOf(async () => {
+          const { kvs } = await driver.store.range(rangeOf("/queue/", { rangeEnd: "/queue0", limit: 1 }));
+          assert.equal(kvs[0]?.key, keyAt(depth, "/queue/"));
+        }),
+      );
+
+    scales("for deleting a short range and the keys of a lease", async ({ driver }) => {
+      await driver.fill("/gone/", 100);
+      const leased = Array.from({ length: 50 }, (_, i) => bytes(keyAt(i, "/gone/")));
+      return await stepsOf(async () => {
+        await driver.deleteKeys(leased);
+        assert.equal((await driver.deleteRange(deleteOf("/gone/", "/gone0"))).deleted, 50);
+        await driver.flush();
       });
+    });
 
+    scales(
+      "for the next page of a list, however many keys were created since its revision",
+      async (subject) => {
+        const { store } = subject.driver;
+        const page = { rangeEnd: "/keys0", limit: PAGE_KEYS, revision: store.currentRevision };
+        const { kvs } = await store.range(rangeOf("/keys/", page));
+        await overflowCountHistory(subject);
+        return await stepsOf(() => store.range(rangeOf(`${kvs.at(-1)?.key}\0`, page)));
+      },
+    );
+
+    if (engine === "rocksdb")
       scales(
-        "for the next page of a list, however many keys were created since its revision",
+        "for a count at a revision whose later creations and deletions are no longer in memory",
         async (subject) => {
           const { store } = subject.driver;
-          const page = { rangeEnd: "/keys0", limit: PAGE_KEYS, revision: store.currentRevision };
-          const { kvs } = await store.range(rangeOf("/keys/", page));
+          const request = rangeOf("/keys/", { rangeEnd: "/keys0", countOnly: true });
+          const { count } = await store.range(request);
+          const revision = store.currentRevision;
+          await writeNear(subject, 7);
+          await subject.driver.deleteRange(deleteOf(keyAt(300), keyAt(305)));
           await overflowCountHistory(subject);
-          return await stepsOf(() => store.range(rangeOf(`${kvs.at(-1)?.key}\0`, page)));
+          await writeNear(subject, 9);
+          return await stepsOf(async () => {
+            const counted = store.range({ ...request, revision });
+            // This write arrives while the count is running.
+            await writeNear(subject, 11);
+            assert.equal((await counted).count, count);
+          });
         },
       );
 
-      if (engine === "rocksdb")
-        scales(
-          "for a count at a revision whose later creations and deletions are no longer in memory",
-          async (subject) => {
-            const { store } = subject.driver;
-            const request = rangeOf("/keys/", { rangeEnd: "/keys0", countOnly: true });
-            const { count } = await store.range(request);
-            const revision = store.currentRevision;
-            await writeNear(subject, 7);
-            await subject.driver.deleteRange(deleteOf(keyAt(300), keyAt(305)));
-            await overflowCountHistory(subject);
-            await writeNear(subject, 9);
-            return await stepsOf(async () => {
-              const counted = store.range({ ...request, revision });
-              // This write arrives while the count is running.
-              await writeNear(subject, 11);
-              assert.equal((await counted).count, count);
-            });
-          },
-        );
-
-      // This test comes last, because it removes the history that the others read.
-      scales("for a compaction that removes few records", async ({ driver }) => {
-        const { store, engine: records } = driver;
-        const compact = async (): Promise<void> => {
-          while (!(await records.compactStep(store.currentRevision, 1_000)));
-        };
-        // A deletion at the compact revision would be left for the second compaction.
-        await driver.put(putOf("/other"));
-        await compact();
-        for (let i = 0; i < 100; i++) await driver.put(putOf(keyAt(i), "again"));
-        await driver.flush();
-        const before = store.stats().records;
-        const steps = await stepsOf(compact);
-        assert.equal(store.stats().records, before - 100);
-        return steps;
-      });
-    },
-  );
+    // This test comes last, because it removes the history that the others read.
+    scales("for a compaction that removes few records", async ({ driver }) => {
+      const { store, engine: records } = driver;
+      const compact = async (): Promise<void> => {
+        while (!(await records.compactStep(store.currentRevision, 1_000)));
+      };
+      // A deletion at the compact revision would be left for the second compaction.
+      await driver.put(putOf("/other"));
+      await compact();
+      for (let i = 0; i < 100; i++) await driver.put(putOf(keyAt(i), "again"));
+      await driver.flush();
+      const before = store.stats().records;
+      const steps = await stepsOf(compact);
+      assert.equal(store.stats().records, before - 100);
+      return steps;
+    });
+  });
 }
 
-(rocksSkipReason === undefined ? describe : describe.skip)("A count at a past revision on RocksDB", () => {
-  it("is correct and does not read all of the later history if that is longer than the range", async () => {
+describe("A count at a past revision on RocksDB", () => {
+  it("is correct and does not read all of the later history if that is longer than the range", async function () {
+    skipIf(this, rocksSkipReason);
     const driver = await MeteredStore.open("rocksdb");
     try {
       await driver.fill("/keys/", 1_000);
