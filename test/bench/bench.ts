@@ -3,187 +3,176 @@
  * alternating between them, and prints the results as Markdown tables. With `--compare REV` it compares the
  * working tree with a Git revision instead.
  *
- * With `--write`, each table also replaces its section of docs/reports/benchmarks.md. README.md in this
- * folder describes all options.
+ * With `--write`, it also saves the results and regenerates docs/reports/benchmarks.md and the README's
+ * chart. README.md in this folder describes all options.
  */
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { build, checkBuild } from "../support/harness/build.ts";
 import { repositoryRoot } from "../support/harness/index.ts";
-import { buildRevision, type Revision } from "../support/harness/revision.ts";
-import { type ComparisonSettings, runComparison } from "./harness/comparison.ts";
-import { type BenchFlags, readFlags } from "./harness/flags.ts";
+import { buildRevision } from "../support/harness/revision.ts";
+import { type ComparisonSettings, measureGroup, type Result } from "./harness/comparison.ts";
+import { readFlags } from "./harness/flags.ts";
 import { LoadGenerator } from "./harness/generator.ts";
-import { groupsOf, type Point, planOf } from "./harness/plan.ts";
+import { defaultEnginesOf, groupsOf, type Point, planOf, titleOf } from "./harness/plan.ts";
 import {
   bareBuiltIn,
   bareGrpcJs,
+  type Engine,
   etcd,
   findEtcd,
   metaStore,
   type ServerUnderTest,
 } from "./harness/server-under-test.ts";
-import { measureStores } from "./micro/store-bench.ts";
-import { writeSection } from "./report/document.ts";
-import { conditionLines } from "./report/environment.ts";
-import { type Pairing, pairingLines } from "./report/report.ts";
-import { engineTargetOf, etcdTargetOf, growthTarget, transportTarget } from "./report/targets.ts";
+import { measureStore } from "./harness/store.ts";
+import { chartOf } from "./report/chart.ts";
+import { reportOf, sectionLines } from "./report/document.ts";
+import { progressLine, revisionTable, targetTable, workloadTable } from "./report/report.ts";
+import { conditionsOf, type Outcome, ResultsFile, titleOfOutcome, titleOfStore } from "./report/results.ts";
+import { type Pairing, rowsOf } from "./report/rows.ts";
+import { growthTarget, transportTarget } from "./report/targets.ts";
 
-const BARE_POINT: Point = { workload: "put", clients: 100, members: 1 };
 const GROWTH_KEYS = [1_000, 100_000, 1_000_000];
 const HUGE_KEYS = 10_000_000;
-const GROWTH_CLIENTS = 100;
+const BOTH_ENGINES: readonly Engine[] = ["memory", "rocksdb"];
 
 const flags = readFlags(process.argv.slice(2));
+const resultsFile = new ResultsFile(join(repositoryRoot, "docs/reports/benchmarks.jsonl"));
+const print = (lines: readonly string[]): void => console.log(`\n${lines.join("\n")}`);
 
-/**
- * Measures one section of the report and prints it. With `--write`, also saves the section to the report
- * file.
- */
-async function runSection(
-  name: string,
-  title: string,
-  measure: () => Promise<string[]>,
-  conditions: readonly string[],
-): Promise<void> {
-  const lines = await measure();
-  console.log(`\n${lines.join("\n")}`);
-  if (flags.isWritten) writeSection(name, title, [...conditions, ...lines]);
+/** Regenerates the report and the chart from the saved results. */
+function render(): void {
+  const run = resultsFile.read();
+  writeFileSync(join(repositoryRoot, "docs/reports/benchmarks.md"), reportOf(run));
+  writeFileSync(join(repositoryRoot, "docs/images/benchmark.svg"), chartOf(run));
+  console.log("wrote docs/reports/benchmarks.md and docs/images/benchmark.svg");
 }
 
-/**
- * Returns the servers to measure and the pairs to compare. etcd comes last, because the last server's maximum
- * throughput determines the rate of the fixed-rate workload.
- */
-function againstEtcd(etcdProgram: string | undefined): {
-  serversUnderTest: ServerUnderTest[];
-  pairings: Pairing[];
-} {
-  const metaStores = flags.engines.map((engine) => metaStore({ engine }));
-  const referenceEtcd = etcdProgram === undefined ? undefined : etcd(etcdProgram);
-  const pairings: Pairing[] = metaStores.map((subject) => ({
-    subject,
-    base: referenceEtcd,
-    targetOf: etcdTargetOf,
-  }));
-  const [memory, rocksdb] = metaStores;
-  if (memory !== undefined && rocksdb !== undefined) {
-    pairings.push({ subject: rocksdb, base: memory, targetOf: engineTargetOf });
+/** Runs one part of the benchmark. A failure sets the exit code, but does not prevent the remaining parts. */
+async function attempt(measure: () => Promise<void>): Promise<void> {
+  try {
+    await measure();
+  } catch (error) {
+    console.error(error);
+    process.exitCode = 1;
   }
-  return {
-    serversUnderTest: [...metaStores, ...(referenceEtcd === undefined ? [] : [referenceEtcd])],
-    pairings,
-  };
 }
 
-function againstRevision(revision: Revision): { serversUnderTest: ServerUnderTest[]; pairings: Pairing[] } {
-  const engine = flags.engines[0] ?? "memory";
-  const subject = metaStore({ title: "working tree", engine });
-  const base = metaStore({ title: revision.name, program: revision.program, engine });
-  return { serversUnderTest: [subject, base], pairings: [{ subject, base, targetOf: "no target" }] };
-}
-
-async function measureTable(
-  { serversUnderTest, pairings }: ReturnType<typeof againstEtcd>,
+async function measurePoints(
+  points: readonly Point[],
+  serversOf: (group: readonly Point[]) => readonly ServerUnderTest[],
   settings: ComparisonSettings,
-): Promise<string[]> {
-  const members = flags.members ?? (flags.isTls ? 1 : undefined);
-  const results = await runComparison(serversUnderTest, groupsOf(planOf({ ...flags, members })), settings);
-  return pairings.flatMap((pairing) => pairingLines(pairing, results));
+  onResult?: (result: Result) => void,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const group of groupsOf(points)) {
+    await attempt(async () => {
+      for await (const result of measureGroup(serversOf(group), group, settings)) {
+        results.push(result);
+        onResult?.(result);
+        console.log(progressLine(result));
+      }
+    });
+  }
+  return results;
+}
+
+async function compareWithEtcd(settings: ComparisonSettings): Promise<void> {
+  const etcdProgram = findEtcd(flags.against);
+  if (etcdProgram === undefined && flags.isWritten) throw new Error("--write needs etcd: add it to the PATH");
+  if (etcdProgram === undefined) console.log("no reference etcd: measuring MetaStore only");
+  // etcd comes last, because the last server's throughput determines the rate of the fixed-rate workload.
+  const serversWith = (engines: readonly Engine[]): ServerUnderTest[] => [
+    ...(flags.engines ?? [...new Set(engines)]).map((engine) => metaStore({ engine })),
+    ...(etcdProgram === undefined ? [] : [etcd(etcdProgram)]),
+  ];
+  const plan = planOf(flags);
+  const planned = [...plan.map(titleOf), ...flags.storeKeys.map(titleOfStore)];
+  const conditions = conditionsOf(settings, etcdProgram, planned);
+  const outcomes: Outcome[] = flags.isResumed ? resultsFile.resume(conditions) : [];
+  if (flags.isWritten && !flags.isResumed) resultsFile.start(conditions);
+  const isMissing = (title: string): boolean => !outcomes.map(titleOfOutcome).includes(title);
+  const save = (outcome: Outcome): void => {
+    outcomes.push(outcome);
+    if (flags.isWritten) resultsFile.append(outcome);
+  };
+  const missing = plan.filter((point) => isMissing(titleOf(point)));
+  await measurePoints(missing, (group) => serversWith(group.flatMap(defaultEnginesOf)), settings, save);
+  for (const keys of flags.storeKeys.filter((count) => isMissing(titleOfStore(count)))) {
+    console.log(`measuring: ${titleOfStore(keys)}`);
+    await attempt(async () => save(await measureStore(serversWith(BOTH_ENGINES), keys, settings)));
+  }
+  print(sectionLines({ conditions, outcomes }));
+  if (flags.isWritten) render();
+}
+
+async function compareWithRevision(name: string, settings: ComparisonSettings): Promise<void> {
+  build(repositoryRoot);
+  const revision = buildRevision(name, settings.folder);
+  try {
+    const engine = flags.engines?.[0] ?? "memory";
+    const subject = metaStore({ title: "working tree", engine });
+    const base = metaStore({ title: revision.name, program: revision.program, engine });
+    const results = await measurePoints(planOf(flags), () => [subject, base], settings);
+    const rows = rowsOf(results, [{ label: engine, subject: subject.title, base: base.title }]);
+    print([`${subject.title} / ${base.title}:`, "", ...workloadTable(rows), ...revisionTable(rows)]);
+  } finally {
+    revision.remove();
+  }
+}
+
+/** Measures points on several servers, and prints the pairings' results and targets. */
+async function compareServers(
+  servers: readonly ServerUnderTest[],
+  points: readonly Point[],
+  pairings: readonly Pairing[],
+  settings: ComparisonSettings,
+): Promise<void> {
+  const results: Result[] = [];
+  for await (const result of measureGroup(servers, points, settings)) results.push(result);
+  const rows = rowsOf(results, pairings);
+  print([...workloadTable(rows), ...targetTable(rows)]);
 }
 
 /** Compares MetaStore's put throughput with that of each gRPC transport serving canned responses. */
-async function measureTransports(settings: ComparisonSettings): Promise<string[]> {
-  const subject = metaStore({ engine: "memory" });
-  const folder = join(settings.folder, "bare");
-  const results = await runComparison([subject, bareGrpcJs, bareBuiltIn], [[BARE_POINT]], {
-    ...settings,
-    folder,
+function measureTransports(settings: ComparisonSettings): Promise<void> {
+  const server = metaStore({ engine: "memory" });
+  const over = ({ title }: ServerUnderTest): Pairing => ({
+    ...{ label: `memory / ${title}`, subject: server.title, base: title },
   });
-  return [
-    ...pairingLines({ subject, base: bareGrpcJs, targetOf: () => transportTarget }, results),
-    ...pairingLines({ subject, base: bareBuiltIn, targetOf: () => undefined }, results),
-  ];
+  const pairings = [{ ...over(bareGrpcJs), targetOf: () => transportTarget }, over(bareBuiltIn)];
+  const points: Point[] = [{ workload: "put", clients: 100, members: 1 }];
+  return compareServers([server, bareGrpcJs, bareBuiltIn], points, pairings, settings);
 }
 
-async function measureGrowth(settings: ComparisonSettings): Promise<string[]> {
-  const { engines, isHuge } = flags;
-  const lines: string[] = [];
-  for (const engine of engines) {
-    const serversUnderTest = [...GROWTH_KEYS, ...(isHuge ? [HUGE_KEYS] : [])].map((keys) =>
-      metaStore({ title: `${keys.toLocaleString("en-US")} keys`, engine, keys }),
-    );
-    // Reads run first, because puts add history to the store.
-    const points = (["range", "put"] as const).map(
-      (workload): Point => ({ workload, clients: GROWTH_CLIENTS, members: 1 }),
-    );
-    const folder = join(settings.folder, engine);
-    const results = await runComparison(serversUnderTest, [points], { ...settings, folder });
-    const [base, ...larger] = serversUnderTest;
-    if (engines.length > 1) lines.push(`With \`--storage ${engine}\`:`, "");
-    for (const subject of larger) {
-      lines.push(...pairingLines({ subject, base, targetOf: () => growthTarget }, results));
-    }
-  }
-  return lines;
+/** Compares the throughput of larger stores with that of the smallest one. */
+function measureGrowth(engine: Engine, settings: ComparisonSettings): Promise<void> {
+  const servers = [...GROWTH_KEYS, ...(flags.isHuge ? [HUGE_KEYS] : [])].map((keys) =>
+    metaStore({ title: `${keys.toLocaleString("en-US")} keys`, engine, keys }),
+  );
+  const [base = "", ...larger] = servers.map(({ title }) => title);
+  const pairings = larger.map((subject) => ({
+    ...{ label: `${engine}, ${subject} / ${base}`, subject, base },
+    targetOf: () => growthTarget,
+  }));
+  // Reads run first, because puts add history to the store.
+  const points = (["range", "put"] as const).map((workload) => ({ workload, clients: 100, members: 1 }));
+  return compareServers(servers, points, pairings, settings);
 }
 
 async function main(folder: string): Promise<void> {
-  const etcdProgram = flags.revision === undefined ? findEtcd(flags.against) : undefined;
-  if (etcdProgram === undefined && flags.revision === undefined)
-    console.log("no reference etcd: measuring MetaStore only");
-  const generator = LoadGenerator.prepare(folder);
+  if (flags.isRendered) return render();
   const { seconds, repeat, keys, to, isTls, rate } = flags;
+  const generator = LoadGenerator.prepare(folder);
   const settings: ComparisonSettings = { seconds, repeat, keys, to, isTls, rate, generator, folder };
-  const method = `load generator: ${generator.title}; ${keys} keys, values of 256 B, ${seconds} s per run, ${repeat} interleaved repetitions`;
-  console.log(method);
-  const conditions = conditionLines(method, etcdProgram);
-  if (flags.revision !== undefined) {
-    build(repositoryRoot);
-    const revision = buildRevision(flags.revision, folder);
-    try {
-      await runSection("", "", () => measureTable(againstRevision(revision), settings), conditions);
-    } finally {
-      revision.remove();
-    }
-    return;
-  }
+  console.log(`${seconds} s per run, ${repeat} interleaved repetitions`);
+  if (flags.revision !== undefined) return compareWithRevision(flags.revision, settings);
   checkBuild();
-  if (flags.hasTable) {
-    const { name, title } = workloadSection(flags);
-    await runSection(name, title, () => measureTable(againstEtcd(etcdProgram), settings), conditions);
-  }
-  if (flags.hasBare)
-    await runSection("bare", "Transport overhead", () => measureTransports(settings), conditions);
-  if (flags.hasStore) {
-    const subjects = flags.engines.map((engine) => metaStore({ engine }));
-    const base = etcdProgram === undefined ? undefined : etcd(etcdProgram);
-    const measure = (): Promise<string[]> =>
-      measureStores(subjects, base, { keys: flags.storeKeys, repeat, generator, folder });
-    await runSection("store", "Large store: memory and startup time", measure, conditions);
-  }
+  await compareWithEtcd(settings);
+  if (flags.hasBare) await measureTransports(settings);
   if (flags.hasGrowth)
-    await runSection("growth", "Throughput by store size", () => measureGrowth(settings), conditions);
-}
-
-/**
- * Returns the id and title of the workload section. Each combination of options has its own section in the
- * report.
- */
-function workloadSection({ members, engines, isTls }: BenchFlags): { name: string; title: string } {
-  const kinds: [isSo: boolean, name: string, title: string][] = [
-    [members !== undefined && members > 1, "members", `${members} members`],
-    [engines.length > 1, "both", "both engines"],
-    [engines.length === 1 && engines[0] === "rocksdb", "rocksdb", "RocksDB engine"],
-    [isTls, "tls", "TLS"],
-  ];
-  const chosen = kinds.filter(([applies]) => applies);
-  if (chosen.length === 0) return { name: "table", title: "Workloads" };
-  return {
-    name: chosen.map(([, name]) => name).join("-"),
-    title: `Workloads, ${chosen.map(([, , title]) => title).join(", ")}`,
-  };
+    for (const engine of flags.engines ?? ["memory"]) await measureGrowth(engine, settings);
 }
 
 const folder = mkdtempSync(join(tmpdir(), "metastore-bench-"));

@@ -93,7 +93,7 @@ async function load(server: ServerProcess, generator: LoadGenerator, keys: numbe
   }, 1_000);
   const beganMs = performance.now();
   try {
-    await generator.preload(withoutProbe(server), keys, KEY_DIGITS);
+    await generator.preload(withoutProbe(server), { keys, keyDigits: KEY_DIGITS });
   } finally {
     clearInterval(watching);
   }

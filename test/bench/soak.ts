@@ -72,7 +72,7 @@ async function main(): Promise<void> {
   try {
     const measured = withoutProbe(server);
     const load = { workload: "put", clients, keys } as const;
-    await generator.preload(measured, keys);
+    await generator.preload(measured, { keys });
     await generator.measure(measured, { ...load, seconds: WARM_UP_SECONDS });
     const maximum = await generator.measure(measured, { ...load, seconds: MAX_THROUGHPUT_SECONDS });
     const rate = Math.floor(Number(flags.share) * maximum.perSecond);

@@ -2,25 +2,31 @@
 
 import { mkdirSync } from "node:fs";
 import { Cluster } from "../../e2e/cluster/harness/index.ts";
-import { freePorts, ServerProcess } from "../../support/harness/index.ts";
+import { type ProcessUsage, ServerProcess } from "../../support/harness/index.ts";
 import { mergeStats, Probe, probeFlags, type RuntimeStats } from "./probe-client.ts";
-import { certificateFile, commandLine, type ServerUnderTest } from "./server-under-test.ts";
+import {
+  certificateFile,
+  commandLine,
+  etcdHttpFlags,
+  keyFile,
+  launchPorts,
+  type Security,
+  type ServerUnderTest,
+} from "./server-under-test.ts";
 
 /** A running server or cluster that the load generator sends requests to. */
 export interface Deployment {
   /** Comma-separated list of host:port. Connections are distributed round-robin. */
   readonly endpoint: string;
-  /** Path of the certificate to trust, if clients must use TLS. */
-  readonly ca: string | undefined;
-  /** Returns the total CPU time of all server processes. */
-  usage(): { readonly cpuMs: number };
+  /** The load generator's flags for TLS and for the address of the JSON gateway. */
+  readonly clientFlags: readonly string[];
+  /** Returns the total CPU time and resident memory of all server processes. */
+  usage(): ProcessUsage;
   /** Prepares for a measurement. A cluster waits until it has a leader. */
   settle(): Promise<void>;
   /** Starts the measured period. `end()` stops it and returns the probes' statistics (undefined for etcd). */
   begin(): Promise<void>;
   end(): Promise<RuntimeStats | undefined>;
-  /** Returns the text of /metrics. In a cluster, reads it from the leader. */
-  metrics(): Promise<string>;
   kill(): Promise<void>;
 }
 
@@ -29,7 +35,7 @@ export interface DeploymentOptions {
   readonly members: number;
   /** With "all", connections are distributed round-robin over all members, starting with the leader. */
   readonly to: "all" | "leader";
-  readonly isTls: boolean;
+  readonly security: Security;
   readonly isProfiled?: boolean;
 }
 
@@ -86,55 +92,57 @@ async function probesOf(
 
 class SingleDeployment extends ProbedDeployment implements Deployment {
   readonly endpoint: string;
-  readonly ca: string | undefined;
+  readonly clientFlags: readonly string[];
   readonly #server: ServerProcess;
 
   private constructor(
     server: ServerProcess,
-    tlsPort: number | undefined,
+    { endpoint, clientFlags }: Pick<Deployment, "endpoint" | "clientFlags">,
     probes: readonly Probe[],
     isProfiled: boolean,
   ) {
     super(probes, isProfiled);
     this.#server = server;
-    this.endpoint = tlsPort === undefined ? server.endpoint : `127.0.0.1:${tlsPort}`;
-    this.ca = tlsPort === undefined ? undefined : certificateFile;
+    this.endpoint = endpoint;
+    this.clientFlags = clientFlags;
   }
 
   static async start(
     serverUnderTest: ServerUnderTest,
     options: DeploymentOptions,
   ): Promise<SingleDeployment> {
-    const { folder, isTls, isProfiled = false } = options;
-    const [peerPort, other] = (await freePorts(2)) as [number, number];
-    const tlsPort = isTls ? other : undefined;
+    const { folder, security, isProfiled = false } = options;
+    const ports = await launchPorts();
     const server = await ServerProcess.start({
       kind: "bare",
       folder,
       bareCommand: (clientPort) =>
         commandLine(serverUnderTest, {
-          ...{ folder, clientPort, peerPort, tlsPort },
+          ...{ folder, clientPort, security, ...ports },
           nodeFlags: nodeFlagsOf(serverUnderTest, folder),
         }),
     });
+    const httpPort = serverUnderTest.kind === "etcd" ? ports.httpPort : server.clientPort;
+    const endpoint = security === "plaintext" ? server.endpoint : `127.0.0.1:${ports.tlsPort}`;
+    const clientFlags = {
+      plaintext: ["--gateway", `http://127.0.0.1:${httpPort}`],
+      TLS: ["--ca", certificateFile],
+      "mutual TLS": ["--ca", certificateFile, "--client-key", keyFile],
+    }[security];
     return new SingleDeployment(
       server,
-      tlsPort,
+      { endpoint, clientFlags },
       await probesOf(serverUnderTest, folder, [server]),
       isProfiled,
     );
   }
 
-  usage(): { readonly cpuMs: number } {
+  usage(): ProcessUsage {
     return this.#server.usage();
   }
 
   settle(): Promise<void> {
     return Promise.resolve();
-  }
-
-  metrics(): Promise<string> {
-    return this.#server.metrics();
   }
 
   kill(): Promise<void> {
@@ -145,7 +153,7 @@ class SingleDeployment extends ProbedDeployment implements Deployment {
 
 /** A cluster whose members connect directly, without the fault-injection proxies that tests use. */
 class ClusterDeployment extends ProbedDeployment implements Deployment {
-  readonly ca = undefined;
+  readonly clientFlags = [];
   readonly #cluster: Cluster;
   readonly #to: "all" | "leader";
   #leader: Cluster["members"][number] | undefined;
@@ -163,10 +171,12 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
   ): Promise<ClusterDeployment> {
     const { kind, program, flags } = serverUnderTest;
     if (kind === "transport") throw new Error("a bare transport cannot run as a cluster");
-    if (options.isTls) throw new Error("--tls supports only a single member");
+    if (options.security !== "plaintext") throw new Error("TLS is supported only with a single member");
     const { folder } = options;
     const cluster = await Cluster.start({
-      ...{ kind, folder, flags },
+      ...{ kind, folder },
+      // All members get the same flags, so the operating system chooses their HTTP ports.
+      flags: kind === "etcd" ? [...flags, ...etcdHttpFlags(0)] : flags,
       ...(program === undefined ? {} : { program }),
       size: options.members,
       isProxied: false,
@@ -186,8 +196,10 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     return this.#endpoints.join(",");
   }
 
-  usage(): { readonly cpuMs: number } {
-    return { cpuMs: this.#cluster.members.reduce((sum, { process }) => sum + process.usage().cpuMs, 0) };
+  usage(): ProcessUsage {
+    const parts = this.#cluster.members.map(({ process }) => process.usage());
+    const total = (key: keyof ProcessUsage): number => parts.reduce((sum, part) => sum + part[key], 0);
+    return { cpuMs: total("cpuMs"), residentBytes: total("residentBytes") };
   }
 
   /** Finds the current leader, which may have changed since the last measurement. */
@@ -197,10 +209,6 @@ class ClusterDeployment extends ProbedDeployment implements Deployment {
     const chosen = this.#to === "leader" ? [leader] : [leader, ...others];
     this.#leader = leader;
     this.#endpoints = chosen.map(({ endpoint }) => endpoint);
-  }
-
-  metrics(): Promise<string> {
-    return this.#leader?.process.metrics() ?? Promise.reject(new Error("the cluster has no leader"));
   }
 
   protected override get leaderIndex(): number {

@@ -5,36 +5,47 @@ import type { Engine } from "./server-under-test.ts";
 
 /** The parsed options. */
 export interface BenchFlags {
-  readonly isQuick: boolean;
-  /** Workloads to run. Undefined selects all. */
+  /** Workloads to run. Undefined selects the default ones. */
   readonly only: readonly string[] | undefined;
-  readonly hasTable: boolean;
   readonly hasBare: boolean;
-  readonly hasStore: boolean;
   readonly hasGrowth: boolean;
   readonly clients: readonly number[] | undefined;
   readonly seconds: number;
   readonly repeat: number;
-  /** Number of keys that the workloads access. */
+  /** Number of keys that the workloads with small values access. */
   readonly keys: number;
-  /** Number of keys in the `store` section. */
-  readonly storeKeys: number;
+  /** Numbers of keys in the `store` section. Empty if the section does not run. */
+  readonly storeKeys: readonly number[];
   readonly against: string;
   /** Git revision to compare the working tree with, instead of etcd. */
   readonly revision: string | undefined;
   readonly members: number | undefined;
   readonly to: "all" | "leader";
-  readonly engines: readonly Engine[];
+  /** Undefined selects each workload's default engines. */
+  readonly engines: readonly Engine[] | undefined;
   readonly isTls: boolean;
   readonly rate: number | undefined;
   readonly isHuge: boolean;
   readonly isWritten: boolean;
+  /** Whether to keep the saved results and measure only the missing rows. */
+  readonly isResumed: boolean;
+  /** Whether to only render the report from the saved results. */
+  readonly isRendered: boolean;
 }
 
 /** Slow sections that run only if `--only` names them. `store` is also part of a full run. */
 const OPTIONAL_SECTIONS = ["bare", "store", "growth"];
-/** Options that restrict a run. A run without any of them is a full run. */
-const RESTRICTING_OPTIONS = ["only", "quick", "clients", "keys", "compare", "members", "tls"] as const;
+/** Options that change what is measured. A run without any of them is a full run. */
+const RESTRICTING_OPTIONS = [
+  "only",
+  "clients",
+  "keys",
+  "compare",
+  "members",
+  "tls",
+  "storage",
+  "rate",
+] as const;
 
 export function readFlags(args: readonly string[]): BenchFlags {
   const { values } = parseArgs({
@@ -50,54 +61,57 @@ export function readFlags(args: readonly string[]): BenchFlags {
       compare: { type: "string" },
       members: { type: "string" },
       to: { type: "string", default: "all" },
-      storage: { type: "string", default: "memory" },
-      tls: { type: "boolean", default: false },
+      storage: { type: "string" },
+      tls: { type: "boolean" },
       rate: { type: "string" },
       huge: { type: "boolean", default: false },
       write: { type: "boolean", default: false },
+      resume: { type: "boolean", default: false },
+      render: { type: "boolean", default: false },
     },
   });
   const named = values.only?.split(",");
-  const workloads = named?.filter((name) => !OPTIONAL_SECTIONS.includes(name));
-  const isFullRun = RESTRICTING_OPTIONS.every((name) => values[name] === undefined || values[name] === false);
+  const restriction = RESTRICTING_OPTIONS.find((name) => values[name] !== undefined);
+  if (values.write && restriction !== undefined)
+    throw new Error(`--write cannot be combined with --${restriction}: the report comes from one full run`);
   const number = (text: string | undefined): number | undefined =>
     text === undefined ? undefined : numberOf(text);
+  const hasStore = named?.includes("store") ?? restriction === undefined;
   const flags: BenchFlags = {
-    isQuick: values.quick,
-    only: workloads,
-    hasTable: workloads === undefined || workloads.length > 0,
+    only: named?.filter((name) => !OPTIONAL_SECTIONS.includes(name)),
     hasBare: named?.includes("bare") ?? false,
-    hasStore: named?.includes("store") ?? isFullRun,
     hasGrowth: named?.includes("growth") ?? false,
     clients: values.clients?.split(",").map(numberOf),
-    seconds: number(values.seconds) ?? (values.quick ? 1 : 3),
-    repeat: number(values.repeat) ?? (values.quick ? 1 : 5),
+    seconds: number(values.seconds) ?? (values.quick ? 0.5 : 2.5),
+    repeat: number(values.repeat) ?? (values.quick ? 1 : 3),
     keys: number(values.keys) ?? 10_000,
-    storeKeys: number(values.keys) ?? 1_000_000,
+    storeKeys: hasStore ? [0, number(values.keys) ?? (values.quick ? 20_000 : 1_000_000)] : [],
     against: values.against,
     revision: values.compare,
-    members: number(values.members),
+    members: number(values.members) ?? (values.tls ? 1 : undefined),
     to: values.to === "leader" ? "leader" : "all",
-    engines: enginesOf(values.storage),
-    isTls: values.tls,
+    engines: values.storage === undefined ? undefined : enginesOf(values.storage),
+    isTls: values.tls ?? false,
     rate: number(values.rate),
     isHuge: values.huge,
     isWritten: values.write,
+    isResumed: values.resume,
+    isRendered: values.render,
   };
   check(flags);
   return flags;
 }
 
-function check({ revision, isWritten, isTls, members, hasStore, hasGrowth, engines }: BenchFlags): void {
+function check(flags: BenchFlags): void {
+  const { revision, storeKeys, hasGrowth, hasBare, engines = [], members = 1 } = flags;
   if (revision !== undefined) {
-    if (isWritten)
-      throw new Error("--compare cannot be combined with --write: the report does not compare revisions");
-    if (hasStore || hasGrowth)
-      throw new Error("--compare supports only workloads, not --only store or --only growth");
+    if (storeKeys.length > 0 || hasGrowth || hasBare)
+      throw new Error("--compare supports only workloads, not --only store, growth or bare");
     if (engines.length > 1)
       throw new Error("--compare needs a single engine: use --storage memory or --storage rocksdb");
   }
-  if (isTls && members !== undefined && members > 1) throw new Error("--tls supports only a single member");
+  if (flags.isResumed && !flags.isWritten) throw new Error("--resume needs --write");
+  if (flags.isTls && members > 1) throw new Error("--tls supports only a single member");
 }
 
 function enginesOf(text: string): readonly Engine[] {

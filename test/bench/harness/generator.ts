@@ -8,7 +8,6 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { findProgram, repositoryRoot, versionOf } from "../../support/harness/index.ts";
 import type { Deployment } from "./deployment.ts";
-import type { WorkloadName } from "./plan.ts";
 import type { RuntimeStats } from "./probe-client.ts";
 
 /** The result of one run of the load generator. */
@@ -26,6 +25,8 @@ export interface Measurement {
   readonly cpuUs: number;
   /** CPU time of the load generator per request or event. */
   readonly generatorCpuUs: number;
+  /** Resident memory of the server processes after the run. */
+  readonly residentBytes: number;
   readonly count: number;
   readonly seconds: number;
   readonly errors: number;
@@ -45,27 +46,33 @@ interface LoadResult {
 }
 
 /** The part of a deployment that the load generator needs. */
-export type MeasuredServer = Pick<Deployment, "endpoint" | "ca" | "usage" | "begin" | "end">;
+export type MeasuredServer = Pick<Deployment, "endpoint" | "clientFlags" | "usage" | "begin" | "end">;
 
 /** Wraps a server so that it is measured without the in-process probe. */
 export function withoutProbe(
-  server: Pick<MeasuredServer, "endpoint" | "usage"> & { readonly ca?: MeasuredServer["ca"] },
+  server: Pick<MeasuredServer, "endpoint" | "usage"> & Partial<Pick<MeasuredServer, "clientFlags">>,
 ): MeasuredServer {
   const nothing = async (): Promise<undefined> => undefined;
   return {
-    ...{ endpoint: server.endpoint, ca: server.ca },
+    ...{ endpoint: server.endpoint, clientFlags: server.clientFlags ?? [] },
     ...{ usage: () => server.usage(), begin: nothing, end: nothing },
   };
 }
 
-export interface Load {
-  /**
-   * `page` reads as many keys as `list`, but as a limited read of a longer range. `count` counts 10,000 keys.
-   */
-  readonly workload: WorkloadName | "page" | "count";
+/** The keys that a workload accesses. */
+export interface Data {
+  readonly keys: number;
+  /** Size of a value. Defaults to 256. */
+  readonly valueBytes?: number;
+  /** Number of digits that follow "bench/" in a key. */
+  readonly keyDigits?: number;
+}
+
+export interface Load extends Data {
+  /** A workload of the load generator, as named in loadgen/main.go and loadgen/workloads.go. */
+  readonly workload: string;
   readonly clients: number;
   readonly seconds: number;
-  readonly keys: number;
   /**
    * Requests to start per second (open loop). If absent, each client waits for a response before its next
    * request.
@@ -73,57 +80,62 @@ export interface Load {
   readonly rate?: number;
   /** Pause between a response and the same client's next request. Ignored if `rate` is set. */
   readonly pauseMs?: number;
-  /** Number of digits that follow "bench/" in a key. */
-  readonly keyDigits?: number;
 }
 
 const PRELOAD_CLIENTS = 8;
+/** Maximum duration of the load that precedes the measured period of a run. */
+const RAMP_UP_SECONDS_MAX = 0.5;
 
-/** The load generator: the Go program if Go is installed, otherwise the slower Node fallback. */
+/** The load generator, which is the Go program in loadgen/. */
 export class LoadGenerator {
   readonly title: string;
-  readonly #command: readonly string[];
+  readonly #program: string;
 
-  private constructor(title: string, command: readonly string[]) {
+  private constructor(title: string, program: string) {
     this.title = title;
-    this.#command = command;
+    this.#program = program;
   }
 
-  /** Builds the Go load generator into `folder`, or selects the Node fallback. */
+  /** Builds the load generator into `folder`. */
   static prepare(folder: string): LoadGenerator {
     const go = findProgram("go");
-    if (go !== undefined) {
-      const binary = join(folder, "loadgen");
-      const source = join(repositoryRoot, "test/bench/loadgen");
-      const built = spawnSync(go, ["build", "-o", binary, "."], { cwd: source, encoding: "utf8" });
-      if (built.status === 0) return new LoadGenerator(`grpc-go, ${versionOf(go, "version")}`, [binary]);
-      throw new Error(`failed to build the load generator:\n${built.stderr}`);
-    }
-    const script = join(repositoryRoot, "test/bench/harness/node-loadgen.ts");
-    return new LoadGenerator(`grpc-js, Node ${process.version} (go is not on the PATH)`, [
-      process.execPath,
-      "--import",
-      "tsx",
-      script,
+    if (go === undefined) throw new Error("the load generator needs Go: add go to the PATH");
+    const binary = join(folder, "loadgen");
+    const source = join(repositoryRoot, "test/bench/loadgen");
+    const built = spawnSync(go, ["build", "-o", binary, "."], { cwd: source, encoding: "utf8" });
+    if (built.status !== 0) throw new Error(`failed to build the load generator:\n${built.stderr}`);
+    return new LoadGenerator(`grpc-go on ${versionOf(go, "version").split(" ")[2]}`, binary);
+  }
+
+  async preload(server: MeasuredServer, data: Data): Promise<void> {
+    await this.#run(server, [
+      "--workload",
+      "preload",
+      "--clients",
+      String(PRELOAD_CLIENTS),
+      ...dataFlags(data),
     ]);
   }
 
-  async preload(server: MeasuredServer, keys: number, keyDigits?: number): Promise<void> {
-    const clients = String(PRELOAD_CLIENTS);
-    const load = ["--workload", "preload", "--keys", String(keys), "--clients", clients];
-    await this.#run(server, [...load, ...flag("--key-digits", keyDigits)]);
+  /** Enables authentication, with a user for the client certificate that may access only the preloaded keys. */
+  async enableAuthentication(server: MeasuredServer): Promise<void> {
+    await this.#run(server, ["--workload", "enable-auth", "--clients", "1"]);
   }
 
   async measure(server: MeasuredServer, load: Load): Promise<Measurement> {
     const isWatch = load.workload === "watch";
     const { result, cpuMs, runtimeStats } = await this.#run(server, [
-      ...["--workload", load.workload === "put-paced" ? "put" : load.workload],
+      ...["--workload", load.workload],
       ...["--clients", String(isWatch ? 1 : load.clients), "--watchers", String(isWatch ? load.clients : 1)],
-      ...["--seconds", String(load.seconds), "--warmup", String(Math.min(1, load.seconds / 2))],
-      ...["--keys", String(load.keys)],
+      ...[
+        "--seconds",
+        String(load.seconds),
+        "--warmup",
+        String(Math.min(RAMP_UP_SECONDS_MAX, load.seconds / 2)),
+      ],
+      ...dataFlags(load),
       ...flag("--rate", load.rate),
       ...flag("--pause", load.pauseMs === undefined ? undefined : load.pauseMs / 1_000),
-      ...flag("--key-digits", load.keyDigits),
     ]);
     if (result === undefined) throw new Error("the load generator printed no result");
     if (result.errors > 0)
@@ -136,6 +148,7 @@ export class LoadGenerator {
       callMaxUs: result.callMaxUs ?? result.maxUs,
       cpuUs: (cpuMs * 1_000) / result.count,
       generatorCpuUs: (result.ownCpuMs * 1_000) / result.count,
+      residentBytes: server.usage().residentBytes,
       count: result.count,
       seconds: result.seconds,
       errors: result.errors,
@@ -147,9 +160,7 @@ export class LoadGenerator {
     server: MeasuredServer,
     args: readonly string[],
   ): Promise<{ result: LoadResult | undefined; cpuMs: number; runtimeStats: RuntimeStats | undefined }> {
-    const [program, ...first] = this.#command;
-    const where = ["--endpoint", server.endpoint, ...(server.ca === undefined ? [] : ["--ca", server.ca])];
-    const child = spawn(program ?? "", [...first, ...where, ...args], {
+    const child = spawn(this.#program, ["--endpoint", server.endpoint, ...server.clientFlags, ...args], {
       stdio: ["ignore", "pipe", "inherit"],
       cwd: repositoryRoot,
     });
@@ -173,6 +184,10 @@ export class LoadGenerator {
     if (code !== 0) throw new Error(`the load generator exited with code ${code} (${args.join(" ")})`);
     return { result, cpuMs: endMs - beginMs, runtimeStats };
   }
+}
+
+function dataFlags({ keys, valueBytes, keyDigits }: Data): string[] {
+  return ["--keys", String(keys), ...flag("--value-size", valueBytes), ...flag("--key-digits", keyDigits)];
 }
 
 function flag(name: string, value: number | undefined): string[] {

@@ -1,100 +1,130 @@
-/** Turns the command-line options into the list of points (workload, clients, members) to measure. */
+/** Defines the workloads, and turns the command-line options into the list of points to measure. */
 
+import type { Engine, Security } from "./server-under-test.ts";
+
+/** The report's tables of workloads. */
+export type Section = "kubernetes" | "small" | "large" | "security" | "gateway" | "during";
+
+export interface Workload {
+  readonly title: string;
+  readonly section: Section;
+  /** Default client counts (watcher counts for `watch`). */
+  readonly clients: readonly number[];
+  /** The load generator's name for the workload, if it differs. */
+  readonly generatorName?: string;
+  /** Whether a single member is measured with RocksDB as well as with the memory engine by default. */
+  readonly hasRocksDb?: true;
+  /** Whether the workload runs only if `--only` names it. */
+  readonly isOptional?: true;
+  /** Number of keys to preload and access, instead of `--keys`. */
+  readonly keys?: number;
+  /** Size of a value. Defaults to 256. */
+  readonly valueBytes?: number;
+  readonly security?: Security;
+  /** Workloads of the same group run on the same servers, in order. Other workloads get new servers. */
+  readonly group?: string;
+}
+
+const small = { section: "small", clients: [100] } as const;
+const large = { section: "large", clients: [10], hasRocksDb: true } as const;
+const values50Kb = { ...large, keys: 1_000, valueBytes: 50_000, group: "50 KB" };
+const values1Mb = { ...large, keys: 50, valueBytes: 1_000_000, group: "1 MB" };
+const mutualTls = { section: "security", clients: [100], security: "mutual TLS", group: "TLS" } as const;
+const gateway = { section: "gateway", clients: [100], group: "gateway" } as const;
+const during = { section: "during", clients: [1], hasRocksDb: true, keys: 100_000, group: "during" } as const;
+
+// Within a group, reads come first, because puts add history to the store.
+const definitions = {
+  // The load generator creates this workload's objects itself.
+  kubernetes: { title: "Kubernetes mix", section: "kubernetes", clients: [50], hasRocksDb: true, keys: 0 },
+  put: { ...small, title: "put", clients: [1, 100, 1_000], hasRocksDb: true },
+  "put-paced": { ...small, title: "put, fixed rate", clients: [1_000], generatorName: "put" },
+  txn: { ...small, title: "txn" },
+  range: { ...small, title: "get", hasRocksDb: true, group: "reads" },
+  "range-serializable": { ...small, title: "serializable get", isOptional: true, group: "reads" },
+  list: { ...small, title: "list of 1,000 keys", hasRocksDb: true, group: "reads" },
+  lease: { ...small, title: "lease grant" },
+  "keep-alive": { ...small, title: "lease keep-alive" },
+  watch: { ...small, title: "watch events", clients: [100, 10_000] },
+  "range-50kb": { ...values50Kb, title: "get of 50 KB", generatorName: "range" },
+  "put-50kb": { ...values50Kb, title: "put of 50 KB", generatorName: "put-compacting" },
+  "range-1mb": { ...values1Mb, title: "get of 1 MB", generatorName: "range" },
+  "put-1mb": { ...values1Mb, title: "put of 1 MB", generatorName: "put-compacting" },
+  "mtls-range": { ...mutualTls, title: "get, mutual TLS", generatorName: "range" },
+  "mtls-put": { ...mutualTls, title: "put, mutual TLS", generatorName: "put" },
+  "gateway-range": { ...gateway, title: "get, JSON gateway" },
+  "gateway-put": { ...gateway, title: "put, JSON gateway" },
+  "during-list": { ...during, title: "gets during a large list" },
+  "during-backup": { ...during, title: "gets during a backup" },
+  "during-compaction": { ...during, title: "gets during a compaction" },
+} satisfies Record<string, Workload>;
+
+export type WorkloadName = keyof typeof definitions;
+export const workloads: Readonly<Record<WorkloadName, Workload>> = definitions;
 /** All workloads, in the order in which they run. */
-export const workloadNames = [
-  "put",
-  "put-paced",
-  "txn",
-  "range",
-  "range-serializable",
-  "list",
-  "lease",
-  "keep-alive",
-  "watch",
-  "kubernetes",
-] as const;
-export type WorkloadName = (typeof workloadNames)[number];
+export const workloadNames = Object.keys(definitions) as readonly WorkloadName[];
 
-/** One row of the results table. For `watch`, `clients` is the number of watchers. */
+/** A workload with its client count and cluster size. For `watch`, `clients` is the number of watchers. */
 export interface Point {
   readonly workload: WorkloadName;
   readonly clients: number;
   readonly members: number;
 }
 
-const titles: Readonly<Record<WorkloadName, string>> = {
-  put: "put",
-  "put-paced": "put, fixed rate",
-  txn: "txn (compare, put, get)",
-  range: "get, linearizable",
-  "range-serializable": "get, serializable",
-  list: "list of 1,000 keys",
-  lease: "lease grant",
-  "keep-alive": "lease keep-alive",
-  watch: "watch fan-out, events",
-  kubernetes: "Kubernetes mix, updates",
-};
+/** Returns a label that identifies a point, such as "put, 3 members, 100 clients". */
+export function titleOf({ workload, clients, members }: Point): string {
+  const { title, section } = workloads[workload];
+  const parts = members === 1 ? [title] : [title, `${members} members`];
+  if (section === "during") return parts.join(", ");
+  const unit = `${workload === "watch" ? "watcher" : "client"}${clients === 1 ? "" : "s"}`;
+  return [...parts, `${clients.toLocaleString("en-US")} ${unit}`].join(", ");
+}
 
-export function titleOf({ workload, members }: Point): string {
-  return members === 1 ? titles[workload] : `${titles[workload]}, ${members} members`;
+/** Returns the engines that measure a point unless `--storage` is set. */
+export function defaultEnginesOf({ workload, members }: Point): readonly Engine[] {
+  return workloads[workload].hasRocksDb && members === 1 ? ["memory", "rocksdb"] : ["memory"];
 }
 
 export interface PlanOptions {
   readonly only: readonly string[] | undefined;
   readonly clients: readonly number[] | undefined;
   readonly members: number | undefined;
-  readonly isQuick: boolean;
+  readonly isTls: boolean;
 }
 
-/** Default client counts of each workload (watcher counts for `watch`). */
-const clientCounts: Readonly<Record<WorkloadName, readonly number[]>> = {
-  put: [1, 10, 100, 1_000],
-  "put-paced": [1_000],
-  txn: [100, 1_000],
-  range: [100, 1_000],
-  "range-serializable": [100, 1_000],
-  list: [100],
-  lease: [100, 1_000],
-  "keep-alive": [100, 1_000],
-  watch: [100, 1_000, 10_000],
-  kubernetes: [50],
-};
-const quickCounts: Partial<typeof clientCounts> = { put: [1, 100] };
 const CLUSTER_MEMBERS = 3;
-const clusterCounts = [100, 1_000];
+const CLUSTER_CLIENTS = [1, 100];
 
 /**
- * Returns the points to measure. If `members` is not set, all workloads run on one member, and a run that is
- * not `--quick` also measures puts on three members.
+ * Returns the points to measure. If `members` is not set, all workloads run on one member, and puts also run
+ * on three members. The mutual TLS and gateway workloads are omitted by default on a cluster or with `isTls`.
  *
  * @throws Error if `only` names an unknown workload.
  */
-export function planOf({ only, clients, members, isQuick }: PlanOptions): Point[] {
+export function planOf({ only, clients, members, isTls }: PlanOptions): Point[] {
   const unknown = only?.filter((name) => !workloadNames.some((known) => known === name)) ?? [];
   if (unknown.length > 0) {
     throw new Error(
-      `--only accepts ${workloadNames.join(", ")}, store and growth; got ${unknown.join(", ")}`,
+      `--only accepts ${workloadNames.join(", ")}, store, growth and bare; got ${unknown.join(", ")}`,
     );
   }
-  const countsOf = (workload: WorkloadName): readonly number[] =>
-    clients ?? (isQuick ? (quickCounts[workload] ?? [100]) : clientCounts[workload]);
-  const chosen = workloadNames.filter((name) => only?.includes(name) ?? true);
-  const points = chosen.flatMap((workload) =>
-    countsOf(workload).map((count) => ({ workload, clients: count, members: members ?? 1 })),
-  );
-  if (members !== undefined || isQuick || !chosen.includes("put")) return points;
-  const cluster = (clients ?? clusterCounts).map((count) => ({
-    ...{ workload: "put" as const, clients: count },
-    members: CLUSTER_MEMBERS,
-  }));
-  return [...points, ...cluster];
+  const isDefault = ({ isOptional, section }: Workload): boolean =>
+    !isOptional && (((members ?? 1) === 1 && !isTls) || (section !== "security" && section !== "gateway"));
+  const pointsOf = (workload: WorkloadName, counts: readonly number[], size: number): Point[] =>
+    (clients ?? counts).map((count) => ({ workload, clients: count, members: size }));
+  return workloadNames
+    .filter((name) => only?.includes(name) ?? isDefault(workloads[name]))
+    .flatMap((name) => [
+      ...pointsOf(name, workloads[name].clients, members ?? 1),
+      ...(name === "put" && members === undefined ? pointsOf(name, CLUSTER_CLIENTS, CLUSTER_MEMBERS) : []),
+    ]);
 }
 
-/** Groups the points by workload and cluster size. The points of a group run on the same servers. */
+/** Groups the points that run on the same servers. */
 export function groupsOf(points: readonly Point[]): Point[][] {
   const groups = new Map<string, Point[]>();
   for (const point of points) {
-    const key = `${point.workload} ${point.members}`;
+    const key = `${workloads[point.workload].group ?? point.workload} ${point.members}`;
     groups.set(key, [...(groups.get(key) ?? []), point]);
   }
   return [...groups.values()];

@@ -11,6 +11,8 @@ import { repositoryRoot } from "../../support/harness/index.ts";
 
 /** Statistics that the probe collected during the measured period. */
 export interface RuntimeStats {
+  /** CPU time of the main thread. */
+  readonly mainThreadMs: number;
   /** Event-loop lag at p99.9. */
   readonly lagP999Ms: number;
   readonly lagMaxMs: number;
@@ -70,7 +72,7 @@ export class Probe {
 }
 
 /**
- * Merges the statistics of several members: the maximum lag and pause, the total pause time, and all
+ * Merges the statistics of several members: the maximum main-thread time, lag and pause, the total pause time, and all
  * profiles.
  */
 export function mergeStats(parts: readonly RuntimeStats[]): RuntimeStats | undefined {
@@ -79,6 +81,7 @@ export function mergeStats(parts: readonly RuntimeStats[]): RuntimeStats | undef
   const profiles = parts.flatMap((part) => part.profiles ?? []);
   return {
     ...(profiles.length > 0 ? { profiles } : {}),
+    mainThreadMs: Math.max(...parts.map((part) => part.mainThreadMs)),
     lagP999Ms: Math.max(...parts.map((part) => part.lagP999Ms)),
     lagMaxMs: Math.max(...parts.map((part) => part.lagMaxMs)),
     gcMs: parts.reduce((sum, part) => sum + part.gcMs, 0),

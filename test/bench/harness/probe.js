@@ -1,11 +1,12 @@
-// Collects event-loop lag, garbage collection pauses and optionally a CPU profile inside a server under test.
+// Collects main-thread time, event-loop lag, garbage collection pauses and optionally a CPU profile inside a
+// server under test.
 // Load it with `node --import file:///.../probe.js?folder=DIR`. /metrics is not enough for a benchmark: its
 // lag covers the last 30 seconds or more instead of the measured period, and it does not report the longest
 // pause.
 //
 // The probe listens on DIR/PID.sock. It responds to each command line ("begin", "begin profile", "end") with
 // a line of JSON.
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { createServer } from "node:net";
 import { join } from "node:path";
@@ -18,6 +19,7 @@ import { createInterface } from "node:readline";
  */
 const RESOLUTION_MS = 2;
 const SAMPLE_US = 200;
+const CLOCK_TICK_MS = 10;
 
 const folder = new URL(import.meta.url).searchParams.get("folder") ?? ".";
 const lag = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
@@ -27,6 +29,14 @@ const recordPauses = (entries) => {
 };
 const collections = new PerformanceObserver((list) => recordPauses(list.getEntries()));
 let session;
+let beganMs = 0;
+
+/** Returns the user and system time of the main thread, which are fields 14 and 15 of its stat file. */
+function mainThreadMs() {
+  const stat = readFileSync("/proc/thread-self/stat", "utf8");
+  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS;
+}
 
 async function begin(isProfiled) {
   if (isProfiled) {
@@ -36,6 +46,7 @@ async function begin(isProfiled) {
     await session.post("Profiler.setSamplingInterval", { interval: SAMPLE_US });
     await session.post("Profiler.start");
   }
+  beganMs = mainThreadMs();
   pausesMs = [];
   collections.observe({ entryTypes: ["gc"] });
   lag.reset();
@@ -48,6 +59,7 @@ async function end() {
   recordPauses(collections.takeRecords());
   collections.disconnect();
   const response = {
+    mainThreadMs: mainThreadMs() - beganMs,
     lagP999Ms: toLagMs(lag.percentile(99.9)),
     lagMaxMs: toLagMs(lag.max),
     gcMs: pausesMs.reduce((sum, ms) => sum + ms, 0),

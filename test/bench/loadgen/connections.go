@@ -8,8 +8,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 )
 
 const connectionsMax = 50
@@ -23,12 +21,9 @@ func dial(s settings) ([]*grpc.ClientConn, error) {
 	count := min(connectionsMax, (callers+s.perConnection-1)/s.perConnection)
 	// Endpoints are used round-robin. Each one gets a connection if there are enough callers.
 	count = max(count, min(callers, len(endpoints)))
-	transport := insecure.NewCredentials()
-	if s.ca != "" {
-		var err error
-		if transport, err = credentials.NewClientTLSFromFile(s.ca, ""); err != nil {
-			return nil, err
-		}
+	transport, err := transportOf(s)
+	if err != nil {
+		return nil, err
 	}
 	connections := make([]*grpc.ClientConn, count)
 	for i := range connections {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,8 +80,7 @@ func kubernetes(s settings, connections []*grpc.ClientConn) (result, error) {
 	}
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer fail(nil)
-	a := &apiServers{clients: s.clients, connections: connections, text: make([]byte, 1<<22), latencies: make([][]int64, s.clients)}
-	_, _ = rand.NewChaCha8([32]byte{}).Read(a.text)
+	a := &apiServers{clients: s.clients, connections: connections, text: valueOf(1 << 22), latencies: make([][]int64, s.clients)}
 	if err := a.load(ctx); err != nil {
 		return result{}, err
 	}
@@ -100,12 +98,22 @@ func kubernetes(s settings, connections []*grpc.ClientConn) (result, error) {
 			clear(a.latencies)
 			measured.begin()
 		}
-		// A physical compaction at the end of the warm-up and of the run keeps each compaction's work in its own period.
-		if err := a.runRound(ctx, fail, round, round == first-1 || round == end-1); err != nil {
+		if err := a.runRound(ctx, fail, round, round != first && round != 0 && round%roundsPerCompaction == 0); err != nil {
 			return result{}, err
 		}
+		if round == end-1 {
+			measured.stopClock()
+		}
+		// The warm-up and the run each end with a physical compaction, so that the CPU time of a run includes the removal
+		// of exactly its own history, however long a server defers that work.
+		if round == first-1 || round == end-1 {
+			if err := compact(ctx, connections[0], true); err != nil {
+				return result{}, err
+			}
+		}
 	}
-	measured.endAfter(backgroundTime)
+	time.Sleep(backgroundTime)
+	measured.announceEnd()
 	if !a.hasAllEvents() {
 		fail(errors.New("a watcher received more events than there were updates"))
 	}
@@ -129,7 +137,7 @@ func (a *apiServers) load(ctx context.Context) error {
 }
 
 // runRound runs the updates, the list and the compaction of one round concurrently, and then waits for all events.
-func (a *apiServers) runRound(ctx context.Context, fail context.CancelCauseFunc, round int, isPhysical bool) error {
+func (a *apiServers) runRound(ctx context.Context, fail context.CancelCauseFunc, round int, hasCompaction bool) error {
 	timeout := time.AfterFunc(roundTimeout, func() { fail(fmt.Errorf("round %d did not finish within %s", round, roundTimeout)) })
 	defer timeout.Stop()
 	var group sync.WaitGroup
@@ -141,9 +149,9 @@ func (a *apiServers) runRound(ctx context.Context, fail context.CancelCauseFunc,
 		})
 	}
 	// All watchers have passed this revision, and this round's list cannot read an older one.
-	compact := &pb.CompactionRequest{Revision: a.newestRevision(), Physical: isPhysical}
-	if round%roundsPerCompaction == roundsPerCompaction-1 {
-		start(func() error { return invoke(ctx, a.connections[0], compactMethod, compact, discard{}) })
+	compaction := &pb.CompactionRequest{Revision: a.newestRevision()}
+	if hasCompaction {
+		start(func() error { return invoke(ctx, a.connections[0], compactMethod, compaction, discard{}) })
 	}
 	var completed atomic.Int64
 	start(func() error { return a.list(ctx, round%resources, &completed) })

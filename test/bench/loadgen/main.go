@@ -20,6 +20,8 @@ const gcPercent = 1600
 type settings struct {
 	endpoint      string
 	ca            string
+	clientKey     string
+	gateway       string
 	workload      string
 	clients       int
 	watchers      int
@@ -36,7 +38,9 @@ func main() {
 	var s settings
 	flag.StringVar(&s.endpoint, "endpoint", "127.0.0.1:2379", "comma-separated host:port of the servers")
 	flag.StringVar(&s.ca, "ca", "", "PEM file of the certificate to trust; enables TLS")
-	flag.StringVar(&s.workload, "workload", "put", "put, txn, range, range-serializable, list, page, count, lease, keep-alive, watch, kubernetes or preload")
+	flag.StringVar(&s.clientKey, "client-key", "", "PEM file of the key of the --ca certificate; enables mutual TLS")
+	flag.StringVar(&s.gateway, "gateway", "", "URL of the JSON gateway")
+	flag.StringVar(&s.workload, "workload", "put", "a name from run in main.go or from workload in workloads.go")
 	flag.IntVar(&s.clients, "clients", 100, "concurrent clients, each with at most one request in flight")
 	flag.IntVar(&s.watchers, "watchers", 100, "watch streams of the watch workload")
 	flag.IntVar(&s.perConnection, "per-connection", 20, "clients per connection; more if 50 connections would be exceeded")
@@ -68,14 +72,19 @@ func run(s settings) error {
 			_ = connection.Close()
 		}
 	}()
-	if s.workload == "preload" {
+	switch s.workload {
+	case "preload":
 		return preload(s, connections)
-	}
-	if s.workload == "watch" {
+	case "enable-auth":
+		return enableAuth(connections[0])
+	case "watch":
 		return report(watchFanOut(s, connections))
-	}
-	if s.workload == "kubernetes" {
+	case "kubernetes":
 		return report(kubernetes(s, connections))
+	case "put-compacting":
+		return report(putAndCompact(s, connections))
+	case "during-list", "during-backup", "during-compaction":
+		return report(readsDuring(s, connections))
 	}
 	prepare, err := workload(s)
 	if err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -11,12 +10,16 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// preloadBatch is the number of keys per transaction.
-const preloadBatch = 100
+// A transaction of the preload has at most this many keys and this many bytes of values.
+const (
+	preloadKeysMax  = 100
+	preloadBytesMax = 1_000_000
+)
 
 // preload writes every key once, using all clients concurrently.
 func preload(s settings, connections []*grpc.ClientConn) error {
-	value := bytes.Repeat([]byte("v"), s.valueSize)
+	value := valueOf(s.valueSize)
+	batch := max(1, min(preloadKeysMax, preloadBytesMax/s.valueSize))
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	var next atomic.Int64
@@ -25,11 +28,11 @@ func preload(s settings, connections []*grpc.ClientConn) error {
 		group.Go(func() {
 			connection := connections[worker%len(connections)]
 			for ctx.Err() == nil {
-				first := int(next.Add(preloadBatch)) - preloadBatch
+				first := int(next.Add(int64(batch))) - batch
 				if first >= s.keys {
 					return
 				}
-				if err := putAll(ctx, connection, first, min(first+preloadBatch, s.keys), value); err != nil {
+				if err := putAll(ctx, connection, first, min(first+batch, s.keys), value); err != nil {
 					cancel(err)
 				}
 			}

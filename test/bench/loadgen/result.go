@@ -42,16 +42,19 @@ func (p *period) begin() {
 	p.measuring.Store(true)
 }
 
-func (p *period) end() { p.endAfter(0) }
+func (p *period) end() {
+	p.stopClock()
+	p.announceEnd()
+}
 
-// endAfter ends the period, but delays the announcement so that the server's CPU time includes its background work.
-func (p *period) endAfter(delay time.Duration) {
+// stopClock ends the period for throughput and latency. The server's CPU time counts until announceEnd.
+func (p *period) stopClock() {
 	p.stopped.Store(true)
 	p.elapsed = time.Since(p.began)
 	p.ownCPU = ownCPU() - p.beganCPU
-	time.Sleep(delay)
-	fmt.Println("end")
 }
+
+func (p *period) announceEnd() { fmt.Println("end") }
 
 func ownCPU() time.Duration {
 	var usage syscall.Rusage

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
+	"encoding/base64"
 	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -26,7 +26,7 @@ type caller func(serial int) error
 type makeCaller func(ctx context.Context, connection *grpc.ClientConn, worker int) (caller, error)
 
 func workload(s settings) (makeCaller, error) {
-	value := bytes.Repeat([]byte("v"), s.valueSize)
+	value := valueOf(s.valueSize)
 	key := placeholder(0)
 	one := func(worker, serial int, r request) { r.setKey(0, scatter(worker, serial, s.keys)) }
 	switch s.workload {
@@ -71,6 +71,10 @@ func workload(s settings) (makeCaller, error) {
 		return unary("/etcdserverpb.Lease/LeaseGrant", &pb.LeaseGrantRequest{TTL: leaseTTLSeconds}, 0, nothing, occurrences{})
 	case "keep-alive":
 		return keepAlive, nil
+	case "gateway-put":
+		return gateway(s, "/v3/kv/put", fmt.Sprintf(`,"value":"%s"`, base64.StdEncoding.EncodeToString(value)), `"revision"`)
+	case "gateway-range":
+		return gateway(s, "/v3/kv/range", "", base64.StdEncoding.EncodeToString(value))
 	}
 	return nil, fmt.Errorf("unknown workload %q", s.workload)
 }

@@ -13,9 +13,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { checkBuild } from "../../support/harness/build.ts";
-import { startDeployment } from "../harness/deployment.ts";
+import { type ComparisonSettings, deployFor, loadOf } from "../harness/comparison.ts";
 import { LoadGenerator, type Measurement, withoutProbe } from "../harness/generator.ts";
-import { type WorkloadName, workloadNames } from "../harness/plan.ts";
+import { type WorkloadName, workloadNames, workloads } from "../harness/plan.ts";
 import { metaStore } from "../harness/server-under-test.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { type Frame, readProfile, selfTimes } from "./cpu-profile.ts";
@@ -23,13 +23,15 @@ import { flameGraph } from "./flame-graph.ts";
 import { IDLE } from "./stages.ts";
 
 const FUNCTIONS_SHOWN = 25;
+/** Without `--clients`, a profile uses the workload's highest client count, up to this number. */
+const CLIENTS_MAX = 100;
 /** Unmeasured period in which the JIT compiles the hot code. */
 const WARM_UP_SECONDS = 3;
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    clients: { type: "string", default: "100" },
+    clients: { type: "string" },
     seconds: { type: "string", default: "5" },
     keys: { type: "string", default: "10000" },
     storage: { type: "string", default: "memory" },
@@ -52,18 +54,18 @@ async function run(workload: WorkloadName, folder: string): Promise<Measurement>
   const server = metaStore({
     engine: flags.storage === "rocksdb" ? "rocksdb" : "memory",
   });
-  const deployment = await startDeployment(server, {
-    ...{ folder: join(folder, "server"), members: Number(flags.members), to: "all", isTls: flags.tls },
-    isProfiled: true,
-  });
+  const generator = LoadGenerator.prepare(folder);
+  const point = { workload, clients, members: Number(flags.members) };
+  const settings: ComparisonSettings = {
+    ...{ generator, folder: join(folder, "server"), to: "all", isTls: flags.tls, isProfiled: true },
+    ...{ seconds: Number(flags.seconds), keys: Number(flags.keys), repeat: 1, rate: undefined },
+  };
+  const deployment = await deployFor(server, point, settings);
   try {
-    const generator = LoadGenerator.prepare(folder);
     const fixedRate = flags.rate === undefined ? {} : { rate: Number(flags.rate) };
-    const load = { workload, clients: Number(flags.clients), keys: Number(flags.keys), ...fixedRate };
-    await generator.preload(deployment, load.keys);
-    const warmUp = { ...load, seconds: WARM_UP_SECONDS };
-    await generator.measure(withoutProbe(deployment), warmUp);
-    const measured = await generator.measure(deployment, { ...load, seconds: Number(flags.seconds) });
+    const load = { ...loadOf(server, point, settings), ...fixedRate };
+    await generator.measure(withoutProbe(deployment), { ...load, seconds: WARM_UP_SECONDS });
+    const measured = await generator.measure(deployment, load);
     if (measured.runtimeStats?.profiles === undefined) throw new Error("the server wrote no profile");
     return measured;
   } finally {
@@ -109,6 +111,7 @@ function print(root: Frame, { count, cpuUs, perSecond, runtimeStats }: Measureme
 }
 
 const workload = workloadOf(positionals[0]);
+const clients = Number(flags.clients ?? Math.min(CLIENTS_MAX, Math.max(...workloads[workload].clients)));
 checkBuild();
 const out = flags.out ?? join(tmpdir(), `metastore-profile-${workload}.html`);
 const folder = mkdtempSync(join(tmpdir(), "metastore-profile-"));
@@ -119,7 +122,7 @@ try {
     const member = i === 0 ? "leader" : `follower-${i}`;
     const name = `${out.replace(/\.html$/, "")}${files.length > 1 ? `-${member}` : ""}`;
     const root = readProfile(file);
-    const title = `${workload}, ${flags.clients} clients, ${flags.storage}: ${formatNumber(measured.perSecond)} requests/s`;
+    const title = `${workload}, ${clients} clients, ${flags.storage}: ${formatNumber(measured.perSecond)} requests/s`;
     if (files.length > 1) console.log(`\n### ${member}\n`);
     print(root, measured);
     writeFileSync(`${name}.html`, flameGraph(root, title, measured.count));

@@ -1,116 +1,118 @@
-/** Formats the results of a comparison as a Markdown table. */
+/** Formats rows as Markdown tables. Each function returns no lines if no row applies. */
 
 import type { Result } from "../harness/comparison.ts";
 import type { Measurement } from "../harness/generator.ts";
-import { type Point, titleOf } from "../harness/plan.ts";
+import { titleOf } from "../harness/plan.ts";
 import type { RuntimeStats } from "../harness/probe-client.ts";
-import type { ServerUnderTest } from "../harness/server-under-test.ts";
-import { medianOf, ratioOf, type Spread, sideOf, spreadText } from "../harness/statistics.ts";
-import { formatNumber, markdownTable, milliseconds } from "./table.ts";
-import { type PerformanceTarget, targetText, verdict } from "./targets.ts";
+import { medianOf, sideOf, spreadText } from "../harness/statistics.ts";
+import { type Measure, type MeasureName, measureOf, pairText, type Row } from "./rows.ts";
+import { formatNumber, markdownTable } from "./table.ts";
+import { targetText, verdict } from "./targets.ts";
 
-/** A server under test and the baseline that it is compared with. */
-export interface Pairing {
-  readonly subject: ServerUnderTest;
-  readonly base: ServerUnderTest | undefined;
-  /**
-   * Returns the target ratios for a point. With "no target" (two revisions), the table shows which side is
-   * faster instead.
-   */
-  readonly targetOf: ((point: Point) => PerformanceTarget | undefined) | "no target";
+/** A column's heading, and a function that returns a row's cell or undefined if the row has none. */
+export type Column = readonly [head: string, cell: (row: Row) => string | undefined];
+
+/** Returns a table that starts with the workload and the engine. Omits rows and columns without any cell. */
+export function tableOf(rows: readonly Row[], columns: readonly Column[]): string[] {
+  const shown = columns.filter(([, cell]) => rows.some((row) => cell(row) !== undefined));
+  const lines = rows
+    .filter((row) => shown.some(([, cell]) => cell(row) !== undefined))
+    .map((row) => [row.title, row.pairing.label, ...shown.map(([, cell]) => cell(row) ?? "-")]);
+  if (lines.length === 0) return [];
+  return [...markdownTable(["workload", "engine", ...shown.map(([head]) => head)], lines), ""];
 }
 
-const NONE = "-";
-
-/** Returns the heading and the table for one pairing. */
-export function pairingLines(pairing: Pairing, results: readonly Result[]): string[] {
-  const { subject, base } = pairing;
-  const columns = [...columnsOf(pairing)];
+function measureColumn(head: string, name: MeasureName, text: (measure: Measure) => string): Column {
   return [
-    `### ${base === undefined ? subject.title : `${subject.title} compared with ${base.title}`}`,
-    "",
-    ...markdownTable(
-      columns.map(([head]) => head),
-      results.map((result) => columns.map(([, cell]) => cell(result))),
-    ),
-    "",
-  ];
-}
-
-type Column = readonly [head: string, cell: (result: Result) => string];
-
-function* columnsOf({ subject, base, targetOf }: Pairing): Generator<Column> {
-  const runsOf = (result: Result, serverUnderTest = subject): readonly Measurement[] =>
-    result.runs.get(serverUnderTest) ?? [];
-  yield ["workload", ({ point }) => titleOf(point)];
-  yield ["clients", ({ point }) => point.clients.toLocaleString("en-US")];
-  for (const serverUnderTest of base === undefined ? [subject] : [subject, base]) {
-    const median = (result: Result, pick: (run: Measurement) => number): number =>
-      medianOf(runsOf(result, serverUnderTest).map(pick));
-    yield [
-      `${serverUnderTest.title} ops/s`,
-      (result) => formatNumber(median(result, (run) => run.perSecond)),
-    ];
-    yield ["p50 ms", (result) => milliseconds(median(result, (run) => run.p50Us))];
-    yield ["p99 ms", (result) => milliseconds(median(result, (run) => run.p99Us))];
-    yield ["CPU µs", (result) => formatNumber(median(result, (run) => run.cpuUs))];
-  }
-  if (base !== undefined) {
-    const ratio = (result: Result, pick: (run: Measurement) => number): Spread =>
-      ratioOf(runsOf(result), runsOf(result, base), pick);
-    const perSecond = (run: Measurement): number => run.perSecond;
-    const cpuUs = (run: Measurement): number => run.cpuUs;
-    yield ["throughput ratio", (result) => spreadText(ratio(result, perSecond))];
-    yield ["CPU ratio", (result) => spreadText(ratio(result, cpuUs))];
-    if (targetOf === "no target") {
-      yield ["throughput", (result) => throughputLabels[sideOf(ratio(result, perSecond))]];
-      yield ["CPU", (result) => cpuLabels[sideOf(ratio(result, cpuUs))]];
-    } else {
-      const targetCell = (result: Result, text: (target: PerformanceTarget) => string): string => {
-        const target = targetOf(result.point);
-        return target === undefined ? NONE : text(target);
-      };
-      yield ["target ratio", (result) => targetCell(result, targetText)];
-      yield [
-        "target met",
-        (result) => targetCell(result, (target) => verdict(target, runsOf(result), runsOf(result, base))),
-      ];
-    }
-  }
-  const runtimeCell = (
-    result: Result,
-    pick: (inside: RuntimeStats) => number,
-    aggregate: (values: readonly number[]) => number,
-  ): string => {
-    const values = runsOf(result).flatMap(({ runtimeStats }) =>
-      runtimeStats === undefined ? [] : [pick(runtimeStats)],
-    );
-    return values.length === 0 ? NONE : aggregate(values).toFixed(1);
-  };
-  const max = (values: readonly number[]): number => Math.max(...values);
-  yield ["loop lag p99.9 ms", (result) => runtimeCell(result, (inside) => inside.lagP999Ms, medianOf)];
-  yield ["loop lag max ms", (result) => runtimeCell(result, (inside) => inside.lagMaxMs, max)];
-  yield ["GC time %", (result) => gcPercent(runsOf(result))];
-  yield ["GC pause max ms", (result) => runtimeCell(result, (inside) => inside.gcMaxMs, max)];
-  yield [
-    "entries per fsync",
-    (result) => {
-      const entries = result.entriesPerSync.get(subject);
-      return entries === undefined ? NONE : formatNumber(entries);
+    head,
+    (row) => {
+      const measure = measureOf(row, name);
+      return measure === undefined ? undefined : text(measure);
     },
   ];
-  yield [
-    "generator CPU µs",
-    (result) => formatNumber(medianOf(runsOf(result).map((run) => run.generatorCpuUs))),
+}
+
+/** Returns the column with both servers' medians of a measure. */
+export function valueColumn(rows: readonly Row[], name: MeasureName): Column {
+  const unit = rows.map((row) => measureOf(row, name)).find((each) => each !== undefined)?.unit;
+  return measureColumn(name === "throughput" ? "ops/s" : `${name} ${unit}`, name, pairText);
+}
+
+const ratioColumn = (name: MeasureName): Column =>
+  measureColumn("ratio", name, ({ ratio }) => (Number.isNaN(ratio.median) ? "-" : spreadText(ratio)));
+
+/** Returns the results of the rows. Rows of different kinds get separate tables, because their measures differ. */
+export function workloadTable(rows: readonly Row[]): string[] {
+  const table = (part: readonly Row[], withRatio: MeasureName[], others: MeasureName[]): string[] =>
+    tableOf(part, [
+      ...withRatio.flatMap((name) => [valueColumn(part, name), ratioColumn(name)]),
+      ...others.map((name) => valueColumn(part, name)),
+    ]);
+  const during = rows.filter(({ section }) => section === "during");
+  const store = rows.filter(({ section }) => section === "store");
+  const requests = rows.filter((row) => !during.includes(row) && !store.includes(row));
+  return [
+    ...table(requests, ["throughput", "CPU"], ["p50", "p99", "memory"]),
+    ...table(during, ["p99"], ["p50", "time", "CPU"]),
+    ...table(store, ["time", "memory"], []),
   ];
 }
 
-const throughputLabels = { above: "faster", below: "slower", same: "within noise" } as const;
-const cpuLabels = { above: "higher", below: "lower", same: "within noise" } as const;
-
-function gcPercent(runs: readonly Measurement[]): string {
-  const shares = runs.flatMap(({ runtimeStats, seconds }) =>
-    runtimeStats === undefined ? [] : [runtimeStats.gcMs / (10 * seconds)],
+/** Returns whether each measure of a comparison of two revisions changed in all repetitions. */
+export function revisionTable(rows: readonly Row[]): string[] {
+  const labels = { above: "higher", below: "lower", same: "within noise" } as const;
+  const names: MeasureName[] = ["throughput", "CPU", "p99"];
+  return tableOf(
+    rows,
+    names.map((name) => measureColumn(name, name, ({ ratio }) => labels[sideOf(ratio)])),
   );
-  return shares.length === 0 ? NONE : medianOf(shares).toFixed(1);
+}
+
+/** Returns the target of each row that has one, and whether the row meets it. */
+export function targetTable(rows: readonly Row[]): string[] {
+  const cellsOf = ({ workload, pairing }: Row): [string, string] | undefined => {
+    if (workload === undefined || workload.baseRuns.length === 0) return undefined;
+    const target = pairing.targetOf?.(workload.point);
+    return target && [targetText(target), verdict(target, workload.runs, workload.baseRuns)];
+  };
+  return tableOf(rows, [
+    ["target ratio", (row) => cellsOf(row)?.[0]],
+    ["target met", (row) => cellsOf(row)?.[1]],
+  ]);
+}
+
+/** Returns the subject's runtime statistics and the load generator's CPU time. */
+export function runtimeTable(rows: readonly Row[]): string[] {
+  const column = (
+    head: string,
+    aggregate: (values: number[]) => number,
+    pick: (stats: RuntimeStats, run: Measurement) => number,
+  ): Column => [
+    head,
+    ({ workload }) => {
+      const values = workload?.runs.flatMap((run) => (run.runtimeStats ? [pick(run.runtimeStats, run)] : []));
+      return values?.length ? formatNumber(aggregate(values)) : undefined;
+    },
+  ];
+  const max = (values: number[]): number => Math.max(...values);
+  return tableOf(rows, [
+    column("main thread µs", medianOf, (_, run) => mainThreadUsOf(run)),
+    column("max lag ms", max, (stats) => stats.lagMaxMs),
+    column("GC %", medianOf, (stats, run) => stats.gcMs / (10 * run.seconds)),
+    column("max GC ms", max, (stats) => stats.gcMaxMs),
+    column("generator µs", medianOf, (_, run) => run.generatorCpuUs),
+  ]);
+}
+
+/** Returns the CPU time of the server's main thread per request, or NaN for a server without the probe. */
+export const mainThreadUsOf = ({ runtimeStats, count }: Measurement): number =>
+  ((runtimeStats?.mainThreadMs ?? Number.NaN) * 1_000) / count;
+
+/** Returns a line with each server's median throughput and CPU time per request. */
+export function progressLine({ point, runs }: Result): string {
+  const parts = Object.entries(runs).map(([title, own]) => {
+    const median = (pick: (run: Measurement) => number): string => formatNumber(medianOf(own.map(pick)));
+    return `${title} ${median((run) => run.perSecond)}/s, ${median((run) => run.cpuUs)} µs`;
+  });
+  return `[${Math.round(process.uptime())} s] ${titleOf(point)}: ${parts.join("; ")}`;
 }

@@ -13,7 +13,6 @@ export function markdownTable(head: readonly string[], lines: readonly (readonly
   return [draw(head), `| ${rule.join(" | ")} |`, ...lines.map(draw)];
 }
 
+/** Formats a number with three significant digits, or as an integer if it has more digits than that. */
 export const formatNumber = (value: number): string =>
-  value >= 99.5 ? Math.round(value).toLocaleString("en-US") : value.toPrecision(2);
-
-export const milliseconds = (us: number): string => (us / 1_000).toFixed(us < 10_000 ? 2 : 0);
+  value >= 99.95 ? Math.round(value).toLocaleString("en-US") : value.toPrecision(3);

@@ -22,7 +22,7 @@ const measures = [
   ["p99Max", "≤", "p99", (run: Measurement) => run.p99Us],
 ] as const;
 
-/** Returns the target relative to the reference etcd, or undefined if the point has none. */
+/** Returns the memory engine's target relative to etcd, or undefined if the point has none. */
 export function etcdTargetOf({ workload, clients, members }: Point): PerformanceTarget | undefined {
   switch (workload) {
     case "put":
@@ -40,20 +40,31 @@ export function etcdTargetOf({ workload, clients, members }: Point): Performance
     case "lease":
     case "keep-alive":
       return clients >= 100 ? { perSecondMin: 2, cpuMax: 0.5 } : undefined;
+    case "gateway-put":
+    case "gateway-range":
+      return { cpuMax: 0.7 };
     case "kubernetes":
+    case "put-50kb":
+    case "put-1mb":
       return { cpuMax: 1 };
     case "watch":
       return { perSecondMin: clients >= 1_000 ? 1.1 : 1.8, cpuMax: 0.6 };
+    default:
+      return undefined;
   }
 }
 
-/**
- * Returns the target of the RocksDB engine relative to the memory engine. A fixed-rate workload has no
- * throughput target.
- */
-export function engineTargetOf({ workload }: Point): PerformanceTarget | undefined {
-  return workload === "put-paced" ? undefined : { perSecondMin: 0.8 };
+/** Returns the RocksDB engine's target relative to etcd, or undefined if the point has none. */
+export function rocksDbTargetOf({ workload }: Point): PerformanceTarget | undefined {
+  if (workload === "kubernetes") return { cpuMax: 1.5 };
+  return workload === "put-50kb" || workload === "put-1mb" ? { cpuMax: 1 } : undefined;
 }
+
+/** Returns the RocksDB engine's target relative to the memory engine, which applies to small puts and gets. */
+export function engineTargetOf({ workload }: Point): PerformanceTarget | undefined {
+  return workload === "put" || workload === "range" ? { perSecondMin: 0.8 } : undefined;
+}
+
 /** A large store should keep at least 75 % of the throughput of a small one. */
 export const growthTarget: PerformanceTarget = { perSecondMin: 0.75 };
 /** Target of the whole server relative to a bare grpc-js transport. */

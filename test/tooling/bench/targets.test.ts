@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import type { Measurement } from "../../bench/harness/generator.ts";
-import { planOf } from "../../bench/harness/plan.ts";
+import { planOf, workloads } from "../../bench/harness/plan.ts";
 import { etcdTargetOf, targetText, verdict } from "../../bench/report/targets.ts";
 
 const run = (perSecond: number, cpuUs: number, p50Us = 1): Measurement => ({
   ...{ perSecond, cpuUs, p50Us, p99Us: 1, maxUs: 1, callMaxUs: 1, generatorCpuUs: 1 },
-  ...{ count: 1, seconds: 1, errors: 0, runtimeStats: undefined },
+  ...{ residentBytes: 1, count: 1, seconds: 1, errors: 0, runtimeStats: undefined },
 });
 
 describe("Benchmark targets", () => {
@@ -29,15 +29,19 @@ describe("Benchmark targets", () => {
     );
   });
 
-  it("exist for every workload configuration in the full benchmark against etcd", () => {
-    const plan = planOf({ only: undefined, clients: undefined, members: undefined, isQuick: false });
-    assert.equal(plan.length, 22);
-    for (const point of plan) assert.notEqual(etcdTargetOf(point), undefined, JSON.stringify(point));
+  it("exist for every configuration of the Kubernetes and small-value workloads on one member", () => {
+    const plan = planOf({ only: undefined, clients: undefined, members: undefined, isTls: false });
+    const points = plan.filter(
+      ({ workload, members }) =>
+        members === 1 && ["kubernetes", "small"].includes(workloads[workload].section),
+    );
+    assert.equal(points.length, 12);
+    for (const point of points) assert.notEqual(etcdTargetOf(point), undefined, JSON.stringify(point));
   });
 });
 
 describe("The benchmark's selection of workloads", () => {
-  const all = { only: undefined, clients: undefined, members: undefined, isQuick: false };
+  const all = { only: undefined, clients: undefined, members: undefined, isTls: false };
 
   it("includes put workloads on a three-member cluster by default, but not if the flags select other workloads or another cluster size", () => {
     const onThree = (plan: readonly { readonly members: number }[]): number =>
@@ -45,7 +49,7 @@ describe("The benchmark's selection of workloads", () => {
     assert.equal(onThree(planOf(all)), 2);
     assert.equal(onThree(planOf({ ...all, only: ["range"] })), 0);
     assert.equal(onThree(planOf({ ...all, only: ["put"], members: 1 })), 0);
-    assert.equal(onThree(planOf({ ...all, only: ["range", "txn"], members: 3 })), 4);
+    assert.equal(onThree(planOf({ ...all, only: ["range", "txn"], members: 3 })), 2);
   });
 
   it("uses the client count from --clients for the put and watch workloads", () => {
@@ -60,6 +64,6 @@ describe("The benchmark's selection of workloads", () => {
   });
 
   it("rejects an unknown workload name", () => {
-    assert.throws(() => planOf({ ...all, only: ["put", "puts"] }), /accepts put, .*; got puts/);
+    assert.throws(() => planOf({ ...all, only: ["put", "puts"] }), /accepts kubernetes, put, .*; got puts/);
   });
 });

@@ -1,0 +1,110 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Result } from "../../bench/harness/comparison.ts";
+import { readFlags } from "../../bench/harness/flags.ts";
+import type { Measurement } from "../../bench/harness/generator.ts";
+import type { Point } from "../../bench/harness/plan.ts";
+import { chartOf } from "../../bench/report/chart.ts";
+import { reportOf } from "../../bench/report/document.ts";
+import { type Outcome, ResultsFile, type Run, titleOfOutcome } from "../../bench/report/results.ts";
+import { etcdRowsOf } from "../../bench/report/rows.ts";
+import { levelCoresOf } from "../../bench/report/summary.ts";
+
+const measurement = (changes: Partial<Measurement> = {}): Measurement => ({
+  ...{ perSecond: 1_000, cpuUs: 100, p50Us: 1_000, p99Us: 2_000, maxUs: 1, callMaxUs: 1, generatorCpuUs: 1 },
+  ...{ residentBytes: 2 ** 20, count: 1_000, seconds: 1, errors: 0 },
+  runtimeStats: { mainThreadMs: 25, lagP999Ms: 1, lagMaxMs: 1, gcMs: 1, gcMaxMs: 1 },
+  ...changes,
+});
+
+/** Returns a result with one repetition for each element of `changes`, in which MetaStore differs from etcd. */
+const resultOf = (point: Partial<Point>, ...changes: Partial<Measurement>[]): Result => ({
+  point: { workload: "put", clients: 100, members: 1, ...point },
+  runs: { MetaStore: changes.map((each) => measurement(each)), etcd: changes.map(() => measurement()) },
+});
+
+const runOf = (...outcomes: Outcome[]): Run => ({
+  conditions: {
+    ...{ date: "2026-01-01", commit: "abc", cores: 2, machine: "a machine", versions: "etcd 3" },
+    ...{ seconds: 1, repeat: 1, planned: outcomes.map(titleOfOutcome) },
+  },
+  outcomes,
+});
+
+const lossesIn = (run: Run): string[] => reportOf(run).match(/^- \*\*.*\*\* \(\w+\): .*/gm) ?? [];
+
+describe("The benchmark report", () => {
+  it("lists every measure on which MetaStore is worse than etcd, and no other", () => {
+    const run = runOf(
+      resultOf({ workload: "range" }, { perSecond: 2_000, cpuUs: 50 }),
+      resultOf({ workload: "put" }, { perSecond: 990, cpuUs: 50, p99Us: 3_000 }),
+      resultOf({ workload: "kubernetes" }, { cpuUs: 150, p50Us: 1_500, residentBytes: 2 ** 21 }),
+      resultOf({ workload: "during-backup" }, { perSecond: 500 }),
+      resultOf({ workload: "put-paced" }, { perSecond: 999 }),
+      {
+        ...{ keys: 0, loads: {} },
+        restarts: {
+          "MetaStore on RocksDB": [{ ms: 2_000, residentBytes: 2 ** 21 }],
+          etcd: [{ ms: 1_000, residentBytes: 2 ** 20 }],
+        },
+      },
+    );
+    assert.deepEqual(lossesIn(run), [
+      "- **put, 100 clients** (memory): 990 / 1,000 ops/s, p99 3.00 / 2.00 ms",
+      "- **Kubernetes mix, 100 clients** (memory): CPU 150 / 100 µs, p50 1.50 / 1.00 ms, memory 2.00 / 1.00 MiB",
+      "- **gets during a backup** (memory): time 2.00 / 1.00 ms",
+      "- **restart, empty store** (RocksDB): time 2.00 / 1.00 s, memory 2.00 / 1.00 MiB",
+    ]);
+  });
+
+  it("marks a loss that did not occur in every repetition", () => {
+    const run = runOf(resultOf({}, { cpuUs: 90 }, { cpuUs: 110 }, { cpuUs: 120 }));
+    assert.deepEqual(lossesIn(run), ["- **put, 100 clients** (memory): CPU 110 / 100 µs †"]);
+  });
+
+  it("estimates the cores at which etcd draws level only for workloads that saturate a single member", () => {
+    const points: Partial<Point>[] = [{}, { clients: 1 }, { members: 3 }, { workload: "put-paced" }];
+    const rows = etcdRowsOf(runOf(...points.map((point) => resultOf(point, {}))));
+    assert.deepEqual(rows.map(levelCoresOf), [4, undefined, undefined, undefined]);
+  });
+
+  it("names the rows that are missing and the rows in which requests failed", () => {
+    const complete = runOf(resultOf({}, { errors: 1 }), resultOf({ workload: "txn" }, {}));
+    const report = reportOf({ ...complete, outcomes: complete.outcomes.slice(0, 1) });
+    assert.match(report, /Missing: txn, 100 clients\./);
+    assert.match(report, /requests failed\*\* in: put, 100 clients \(MetaStore\)\./);
+  });
+
+  it("has a chart in which a loss extends to the left as far as an equal gain extends to the right", () => {
+    const barOf = (perSecond: number): { x: number; width: number } => {
+      const chart = chartOf(runOf(resultOf({}, { perSecond })));
+      const [, x, width] = /<rect x="(\d+)" y="\d+" width="(\d+)" height="10"/.exec(chart) ?? [];
+      return { x: Number(x), width: Number(width) };
+    };
+    const gain = barOf(2_000);
+    assert.ok(gain.width > 0);
+    assert.deepEqual(barOf(500), { x: gain.x - gain.width, width: gain.width });
+  });
+
+  it("cannot be written from a partial run", () => {
+    assert.throws(() => readFlags(["--write", "--only", "put"]), /cannot be combined with --only/);
+  });
+});
+
+describe("The saved benchmark results", () => {
+  it("can be resumed on a later day, but not at another commit", () => {
+    const folder = mkdtempSync(join(tmpdir(), "metastore-results-"));
+    try {
+      const file = new ResultsFile(join(folder, "results.jsonl"));
+      const { conditions, outcomes } = runOf(resultOf({}, {}), resultOf({ workload: "txn" }, {}));
+      file.start(conditions);
+      for (const outcome of outcomes) file.append(outcome);
+      assert.deepEqual(file.resume({ ...conditions, date: "2026-01-02" }), outcomes);
+      assert.throws(() => file.resume({ ...conditions, commit: "def" }), /differs in commit/);
+    } finally {
+      rmSync(folder, { recursive: true });
+    }
+  });
+});
