@@ -158,15 +158,23 @@ export class WaitQueue {
     call: CallContext,
   ): Promise<ResponseHeader | undefined> {
     const prefix = prefixOf(name);
-    const newest = { sortOrder: sortOrder.descend, sortTarget: sortTarget.create, limit: 1, keysOnly: true };
-    const older = { key: prefix, rangeEnd: prefixEnd(prefix), maxCreateRevision: createRevision - 1 };
+    const predecessor = range({
+      key: prefix,
+      rangeEnd: prefixEnd(prefix),
+      maxCreateRevision: createRevision - 1,
+      sortOrder: sortOrder.descend,
+      sortTarget: sortTarget.create,
+      limit: 1,
+      keysOnly: true,
+    });
     for (;;) {
       // Each waiter watches only its predecessor, so that a release wakes one waiter and not all.
-      const { kvs, header } = await this.#read(range({ ...newest, ...older }), caller, call);
+      const { kvs, header } = await this.#read(predecessor, caller, call);
       if (kvs[0] === undefined) break;
       await this.#untilDeleted(kvs[0].key, header?.revision ?? 0, call);
     }
-    const { kvs, header } = await this.#read(range({ key }), caller, call);
+    // The previous read has passed a read barrier, so this one is at least as recent without another.
+    const { kvs, header } = await this.#read(range({ key, serializable: true }), caller, call);
     if (kvs[0]?.createRevision !== createRevision) throw new StatusError(grpcCode.unknown, expiredMessage);
     return header;
   }
@@ -232,13 +240,13 @@ export class WaitQueue {
   }
 
   /**
-   * Performs a linearizable range read, after checking that the caller still has permission to read the
-   * range.
+   * Reads a range, after checking that the caller still has permission to read it. The read is linearizable
+   * unless the request is marked serializable.
    */
   async #read(request: RangeRequest, caller: Caller | undefined, call: CallContext): Promise<RangeResponse> {
     const { node, guard } = this.#context;
     guard.checkPreconditions(call, false);
-    await node.readBarrier();
+    if (!request.serializable) await node.readBarrier();
     node.authorizer.assertRead(request, caller);
     return completeHeader(await node.kv.range(request), node);
   }
@@ -327,9 +335,19 @@ export function oldestOf(name: ByteString): RangeRequest {
 
 function range(fields: Partial<RangeRequest>): RangeRequest {
   return {
-    ...{ key: EMPTY, rangeEnd: EMPTY, limit: 0, revision: 0, sortOrder: 0, sortTarget: 0 },
-    ...{ serializable: false, keysOnly: false, countOnly: false },
-    ...{ minModRevision: 0, maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 },
+    key: EMPTY,
+    rangeEnd: EMPTY,
+    limit: 0,
+    revision: 0,
+    sortOrder: 0,
+    sortTarget: 0,
+    serializable: false,
+    keysOnly: false,
+    countOnly: false,
+    minModRevision: 0,
+    maxModRevision: 0,
+    minCreateRevision: 0,
+    maxCreateRevision: 0,
     ...fields,
   };
 }

@@ -57,6 +57,15 @@ describe("Lock service", () => {
     assert.deepEqual(order, ["db/b2", "db/c3"]);
   });
 
+  it("passes exactly one read barrier to hand the lock to the next waiter", async () => {
+    const { key } = await lock(0xa1n);
+    const waiting = lock(0xb2n);
+    await until(() => node.barriers === 1);
+    await unlock(key);
+    await waiting;
+    assert.equal(node.barriers, 2);
+  });
+
   it("makes a Lock call wait if another client took the lock by writing a key directly under the lock's prefix", async () => {
     await node.propose<"put">({ kind: "put", request: putRequest("db/ff", "") });
     let isGiven = false;
