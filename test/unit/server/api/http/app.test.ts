@@ -65,7 +65,10 @@ describe("createHttpApp", () => {
   it("applies the Host check and CORS to JSON gateway calls, which bypass Express", async () => {
     const fixture = await start({ surface: "client", hostWhitelist: ["member"], corsOrigins: ["http://a"] });
     const put = (method: string, host: string) =>
-      fixture.call(method, "/v3/kv/put", { body: '{"key":"aw=="}', headers: { host, origin: "http://a", "content-length": "14" } });
+      fixture.call(method, "/v3/kv/put", {
+        body: '{"key":"aw=="}',
+        headers: { host, origin: "http://a", "content-length": "14" },
+      });
     assert.equal((await put("POST", "rebound.example")).status, 421);
     assert.equal((await put("OPTIONS", "member")).status, 200);
     assert.deepEqual(fixture.observed, []);
