@@ -26,7 +26,8 @@ const sections: Readonly<Record<Row["section"], readonly [title: string, descrip
     `An imitation of Kubernetes API servers: two resources of 2,500 objects each, with values of 2 to 50 KB. Each round runs 500
 compare-and-swap updates, 125 gets, and a list of one resource in pages of 500 at the revision of the first page. Three prefix watches per
 resource receive every update with \`prev_kv\`, and every second round compacts. Both servers run the same number of rounds. Throughput and
-latency are those of the updates, CPU is that of the whole mix per update, and memory is the resident size after a run.`,
+latency are those of the updates. CPU is that of the whole mix per update, and counts until the last compaction has finished. Memory is the
+resident size after a run.`,
   ],
   small: [
     "Small values",
