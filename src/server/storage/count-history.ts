@@ -55,15 +55,33 @@ export class CountHistory {
    *   recorded history does not reach back that far. The caller must then count the keys by scanning.
    */
   growthSince({ start, end }: KeyInterval, revision: number, changesMax: number): number | undefined {
-    if (revision < this.#baseRevision) return undefined;
-    const last = this.#keys.length - 1;
-    if (changesMax <= last && (this.#revisions[last - changesMax] as number) > revision) return undefined;
+    if (!this.#isListed(revision, changesMax)) return undefined;
     let growth = 0;
-    for (let i = last; i >= 0 && (this.#revisions[i] as number) > revision; i--) {
+    for (let i = this.#keys.length - 1; i >= 0 && (this.#revisions[i] as number) > revision; i--) {
       const key = this.#keys[i] as ByteString;
       if (key >= start && isBeforeEnd(key, end)) growth += this.#changes[i] as number;
     }
     return growth;
+  }
+
+  /**
+   * Returns true if it is certain that no key in a range has been deleted since `revision`. The parameters are
+   * those of growthSince().
+   */
+  hasNoDeletionsSince({ start, end }: KeyInterval, revision: number, changesMax: number): boolean {
+    if (!this.#isListed(revision, changesMax)) return false;
+    for (let i = this.#keys.length - 1; i >= 0 && (this.#revisions[i] as number) > revision; i--) {
+      const key = this.#keys[i] as ByteString;
+      if (this.#changes[i] === -1 && key >= start && isBeforeEnd(key, end)) return false;
+    }
+    return true;
+  }
+
+  /** Returns whether all creations and deletions since `revision` are listed, and number at most `changesMax`. */
+  #isListed(revision: number, changesMax: number): boolean {
+    if (revision < this.#baseRevision) return false;
+    const last = this.#keys.length - 1;
+    return changesMax > last || (this.#revisions[last - changesMax] as number) <= revision;
   }
 
   /**

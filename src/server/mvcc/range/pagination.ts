@@ -62,7 +62,8 @@ export function viewOf(
   const readSet: KeyPrefetchRequest[] = [];
   const indexes: number[] = [];
   const requested = new Map<ByteString, number>();
-  for (const [index, record] of page.entries()) {
+  for (let index = 0; index < page.length; index++) {
+    const record = page[index] as VersionedRecord;
     const revision = lookupRevision(record);
     if (revision === undefined || requested.get(record.key) === revision) continue;
     requested.set(record.key, revision);

@@ -3,7 +3,7 @@
  * so changes affect existing data directories.
  */
 
-import { type ByteString, EMPTY } from "../../../lib/bytes.ts";
+import { type ByteString, EMPTY, sliceOf, writeInto } from "../../../lib/bytes.ts";
 import { StorageFailure } from "../../../lib/errors.ts";
 import type { VersionedRecord } from "../engine.ts";
 import { recoveryHint } from "../recovery-hint.ts";
@@ -88,16 +88,17 @@ export class DiskLayout {
   }
 
   newest(key: ByteString): Buffer {
-    return Buffer.from(this.#prefix + space.newest + key, "latin1");
+    const bytes = this.#allocate(space.newest, key.length);
+    writeInto(bytes, key, PREFIX_BYTES);
+    return bytes;
   }
 
   keyOfNewest(bytes: Buffer): ByteString {
-    return bytes.toString("latin1", PREFIX_BYTES) as ByteString;
+    return sliceOf(bytes, PREFIX_BYTES, bytes.length);
   }
 
   record({ modRevision, sub }: RecordPosition): Buffer {
-    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + POSITION_BYTES);
-    bytes.write(this.#prefix + space.records, 0, "latin1");
+    const bytes = this.#allocate(space.records, POSITION_BYTES);
     writePosition(bytes, PREFIX_BYTES, modRevision, sub);
     return bytes;
   }
@@ -124,20 +125,18 @@ export class DiskLayout {
   }
 
   keyOfOldVersion(bytes: Buffer): ByteString {
-    return unescaped(bytes.toString("latin1", PREFIX_BYTES, bytes.length - POSITION_BYTES));
+    return unescaped(sliceOf(bytes, PREFIX_BYTES, bytes.length - POSITION_BYTES));
   }
 
   garbage({ modRevision, sub }: RecordPosition, kind: number): Buffer {
-    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + POSITION_BYTES + 1);
-    bytes.write(this.#prefix + space.garbage, 0, "latin1");
+    const bytes = this.#allocate(space.garbage, POSITION_BYTES + 1);
     writePosition(bytes, PREFIX_BYTES, modRevision, sub);
     bytes[PREFIX_BYTES + POSITION_BYTES] = kind;
     return bytes;
   }
 
   attachment(lease: bigint, key: ByteString): Buffer {
-    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + 8 + key.length);
-    bytes.write(this.#prefix + space.attachments, 0, "latin1");
+    const bytes = this.#allocate(space.attachments, 8 + key.length);
     bytes.writeBigUInt64BE(BigInt.asUintN(64, lease), PREFIX_BYTES);
     bytes.write(key, PREFIX_BYTES + 8, "latin1");
     return bytes;
@@ -165,6 +164,14 @@ export class DiskLayout {
   nameOf(bytes: Buffer): Buffer {
     return bytes.subarray(PREFIX_BYTES);
   }
+
+  /** Allocates a RocksDB key and writes its prefix. The caller must fill the `restBytes` bytes that follow. */
+  #allocate(name: Space, restBytes: number): Buffer {
+    const bytes = Buffer.allocUnsafe(PREFIX_BYTES + restBytes);
+    writeUint32(bytes, 0, this.generation);
+    bytes[PREFIX_BYTES - 1] = name.charCodeAt(0);
+    return bytes;
+  }
 }
 
 /**
@@ -188,20 +195,43 @@ function unescaped(name: string): ByteString {
 
 function writePosition(bytes: Buffer, at: number, modRevision: number, sub: number): void {
   writeNumber(bytes, at, modRevision);
-  bytes.writeUInt32BE(sub, at + 8);
+  writeUint32(bytes, at + 8, sub);
 }
 
 function readPosition(bytes: Buffer, at: number): RecordPosition {
-  return { modRevision: readNumber(bytes, at), sub: bytes.readUInt32BE(at + 8) };
+  if (at < 0 || at + POSITION_BYTES > bytes.length) throw corruptDatabase("a revision cannot be read");
+  return { modRevision: readNumber(bytes, at), sub: readUint32(bytes, at + 8) };
 }
 
 function writeNumber(bytes: Buffer, at: number, value: number): void {
-  bytes.writeUInt32BE(Math.floor(value / TWO_32), at);
-  bytes.writeUInt32BE(value % TWO_32, at + 4);
+  writeUint32(bytes, at, Math.floor(value / TWO_32));
+  writeUint32(bytes, at + 4, value);
 }
 
 function readNumber(bytes: Buffer, at: number): number {
-  return bytes.readUInt32BE(at) * TWO_32 + bytes.readUInt32BE(at + 4);
+  const high = readUint32(bytes, at);
+  const low = readUint32(bytes, at + 4);
+  // Floating-point arithmetic would make V8 box the numbers of every record and recompile the code that uses
+  // records.
+  return high === 0 ? low : high * TWO_32 + low;
+}
+
+/** Reads a lease id. Most keys have none, and share one bigint zero. */
+function readLease(bytes: Buffer, at: number): bigint {
+  return readUint32(bytes, at) === 0 && readUint32(bytes, at + 4) === 0 ? 0n : bytes.readBigInt64BE(at);
+}
+
+/** Writes the low 32 bits of an integer. Unlike Buffer's method, this does not validate its arguments. */
+function writeUint32(bytes: Buffer, at: number, value: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
+}
+
+/** Reads an unsigned 32-bit integer. The caller must have checked that the buffer is long enough. */
+function readUint32(bytes: Buffer, at: number): number {
+  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0;
 }
 
 const NEWEST_HEADER_BYTES = 36;
@@ -217,7 +247,7 @@ export function encodeNewest(record: VersionedRecord): Buffer {
   writeNumber(bytes, 12, record.createRevision);
   writeNumber(bytes, 20, record.version);
   bytes.writeBigInt64BE(record.lease, 28);
-  bytes.write(record.value, NEWEST_HEADER_BYTES, "latin1");
+  writeInto(bytes, record.value, NEWEST_HEADER_BYTES);
   return bytes;
 }
 
@@ -230,11 +260,11 @@ export function decodeNewest(key: ByteString, bytes: Buffer): VersionedRecord {
   return {
     key,
     modRevision: readNumber(bytes, 0),
-    sub: bytes.readUInt32BE(8),
+    sub: readUint32(bytes, 8),
     createRevision: readNumber(bytes, 12),
     version: readNumber(bytes, 20),
-    value: bytes.toString("latin1", NEWEST_HEADER_BYTES) as ByteString,
-    lease: bytes.readBigInt64BE(28),
+    value: sliceOf(bytes, NEWEST_HEADER_BYTES, bytes.length),
+    lease: readLease(bytes, 28),
     tombstone: false,
   };
 }
@@ -261,8 +291,8 @@ export function encodeRecord(record: VersionedRecord): Buffer {
   writeNumber(bytes, 9, record.version);
   bytes.writeBigInt64BE(record.lease, 17);
   bytes.writeUInt32BE(key.length, 25);
-  bytes.write(key, RECORD_HEADER_BYTES, "latin1");
-  bytes.write(value, RECORD_HEADER_BYTES + key.length, "latin1");
+  writeInto(bytes, key, RECORD_HEADER_BYTES);
+  writeInto(bytes, value, RECORD_HEADER_BYTES + key.length);
   return bytes;
 }
 
@@ -271,18 +301,18 @@ export function encodeRecord(record: VersionedRecord): Buffer {
  * corrupt.
  */
 export function decodeRecord({ modRevision, sub }: RecordPosition, bytes: Buffer): VersionedRecord {
-  const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : bytes.readUInt32BE(25);
+  const keyBytes = bytes.length < RECORD_HEADER_BYTES ? Number.POSITIVE_INFINITY : readUint32(bytes, 25);
   if (RECORD_HEADER_BYTES + keyBytes > bytes.length)
     throw corruptDatabase(`the key version at revision ${modRevision} (sub-revision ${sub}) is truncated`);
   const valueAt = RECORD_HEADER_BYTES + keyBytes;
   return {
-    key: bytes.toString("latin1", RECORD_HEADER_BYTES, valueAt) as ByteString,
+    key: sliceOf(bytes, RECORD_HEADER_BYTES, valueAt),
     modRevision,
     sub,
     createRevision: readNumber(bytes, 1),
     version: readNumber(bytes, 9),
-    value: valueAt === bytes.length ? EMPTY : (bytes.toString("latin1", valueAt) as ByteString),
-    lease: bytes.readBigInt64BE(17),
+    value: valueAt === bytes.length ? EMPTY : sliceOf(bytes, valueAt, bytes.length),
+    lease: readLease(bytes, 17),
     tombstone: bytes[0] === 1,
   };
 }
@@ -324,9 +354,9 @@ export function decodeGarbage(bytes: Buffer): Garbage {
     throw corruptDatabase("an entry in the list of old key versions that await compaction is truncated");
   return {
     modRevision: readNumber(bytes, 0),
-    sub: bytes.readUInt32BE(8),
-    valueBytes: bytes.readUInt32BE(POSITION_BYTES),
-    key: bytes.toString("latin1", POSITION_BYTES + 4) as ByteString,
+    sub: readUint32(bytes, 8),
+    valueBytes: readUint32(bytes, POSITION_BYTES),
+    key: sliceOf(bytes, POSITION_BYTES + 4, bytes.length),
   };
 }
 

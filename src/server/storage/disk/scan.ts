@@ -149,6 +149,8 @@ export interface ScanOptions {
   readonly revision: number;
   /** Maximum number of keys that the caller needs from the range scan, or 0 for no limit. */
   readonly limit: number;
+  /** True if no key in the range has been deleted since `revision`. The scan can then read less. */
+  readonly hasNoDeletions?: boolean;
 }
 
 /**
@@ -157,7 +159,8 @@ export interface ScanOptions {
  */
 export function scan(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   if (isEmpty(options.interval)) return Promise.resolve();
-  if (options.revision >= point.revision) return scanNewest(point, options, visit);
+  if (options.revision >= point.revision || options.hasNoDeletions === true)
+    return scanNewest(point, options, visit);
   return scanHistorical(point, options, false, (key, record) => visit(key, record as VersionedRecord));
 }
 
@@ -211,27 +214,45 @@ function newestKeys(point: ReadPoint, interval: KeyInterval): KeyScan {
   };
 }
 
-function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
+/**
+ * Scans the newest records of the keys in a range. At a past revision, no key of the range may have been
+ * deleted since. The old versions are then needed only from the first key that has a newer record.
+ */
+async function scanNewest(point: ReadPoint, options: ScanOptions, visit: VisitRecord): Promise<void> {
   const { interval, revision, limit } = options;
   const { database, layout } = point;
   const fromLayers = layerEntries(point, interval, revision, limit);
-  const iterator = database.iterate(boundsOf(layout, interval));
-  // Start with no more keys than the limit needs, because a value can be larger than a megabyte.
-  let size = limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 1);
-  const next = (): Promise<DiskPair[]> => {
-    const page = size <= UNSIZED_KEYS_MAX ? iterator.next(size) : iterator.next(size, PAGE_BYTES);
-    size = Math.min(PAGE_KEYS_MAX, 2 * size);
-    return page;
+  const newest = new Pages(database, boundsOf(layout, interval), firstPageSize(limit));
+  let visited = 0;
+  let changedKey: ByteString | undefined;
+  const count: VisitRecord = (key, record) => {
+    visited++;
+    return visit(key, record);
   };
   const take = (key: ByteString, value: Buffer): boolean => {
     const record = decodeNewest(key, value);
+    if (record.modRevision <= revision) return count(key, record);
+    changedKey = key;
+    return false;
+  };
+  let oldVersions: Pages | undefined;
+  try {
+    await merge(layout, () => newest.nextPage(), fromLayers, count, take);
+    const start = changedKey;
+    if (start === undefined) return;
     assert(
-      record.modRevision <= revision,
+      revision < point.revision,
       "the database iterator returned a record that was written after the iterator was created",
     );
-    return visit(key, record);
-  };
-  return merge(layout, next, fromLayers, visit, take).finally(() => void iterator.close());
+    while (layout.keyOfNewest((newest.peekNow() as DiskPair).key) < start) newest.take();
+    const rest = { interval: { ...interval, start }, revision, limit: limit && Math.max(1, limit - visited) };
+    oldVersions = new Pages(database, oldVersionBoundsOf(layout, rest.interval), firstPageSize(rest.limit));
+    const sources = { newest, oldVersions, fromLayers: fromLayers.filter(({ key }) => key >= start) };
+    await mergeHistorical(point, sources, rest, false, visit as VisitFound);
+  } finally {
+    newest.close();
+    oldVersions?.close();
+  }
 }
 
 /**
@@ -258,20 +279,17 @@ async function merge(
     }
     return true;
   };
-  for (;;) {
-    const page = await nextPage();
-    if (page.length === 0) break;
-    for (const { key: bytes, value } of page) {
-      const key = layout.keyOfNewest(bytes);
-      if (!visitLayers(key)) return;
-      const layer = fromLayers[at];
-      if (layer?.key === key) {
-        at++;
-        if (layer.record !== undefined && !visit(key, layer.record)) return;
-        continue;
-      }
-      if (!take(key, value)) return;
-    }
+  const visitPair = ({ key: bytes, value }: DiskPair): boolean => {
+    const key = layout.keyOfNewest(bytes);
+    if (at === fromLayers.length) return take(key, value);
+    if (!visitLayers(key)) return false;
+    const layer = fromLayers[at];
+    if (layer?.key !== key) return take(key, value);
+    at++;
+    return layer.record === undefined || visit(key, layer.record);
+  };
+  for (let page = await nextPage(); page.length > 0; page = await nextPage()) {
+    if (!page.every(visitPair)) return;
   }
   visitLayers(undefined);
 }
@@ -311,8 +329,8 @@ function scanHistorical(
   const { database, layout } = point;
   const { interval, revision, limit } = options;
   const fromLayers = layerEntries(point, interval, revision, limit);
-  // The merge looks one pair ahead of the `limit + 1` keys that it visits.
-  const firstSize = limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 2);
+  // The merge looks one pair ahead of the keys that it visits.
+  const firstSize = firstPageSize(limit && limit + 1);
   const newest = new Pages(database, boundsOf(layout, interval), firstSize);
   const oldVersions = new Pages(database, oldVersionBoundsOf(layout, interval), firstSize);
   return mergeHistorical(point, { newest, oldVersions, fromLayers }, options, isCountOnly, visit).finally(
@@ -455,6 +473,19 @@ function fittingCount(last: readonly (Buffer | undefined)[]): number {
   return Math.max(1, Math.min(PAGE_KEYS, Math.floor((PAGE_BYTES * last.length) / lastBytes)));
 }
 
+/** Returns how many pairs a range scan should request first. One key beyond the limit shows that more follow. */
+function firstPageSize(limit: number): number {
+  return limit === 0 ? PAGE_KEYS : Math.min(PAGE_KEYS_MAX, limit + 1);
+}
+
+/**
+ * Returns how many pairs a range scan should request after it requested `size` and received `page`. If the
+ * byte limit shortened the page, only the remainder is requested, because the scan may need no more.
+ */
+function nextPageSize(size: number, page: readonly DiskPair[]): number {
+  return page.length < size ? size - page.length : Math.min(PAGE_KEYS_MAX, 2 * size);
+}
+
 function least(left: ByteString | undefined, right: ByteString | undefined): ByteString | undefined {
   if (left === undefined) return right;
   return right === undefined || left < right ? left : right;
@@ -512,12 +543,16 @@ class Pages {
   }
 
   async peek(): Promise<DiskPair | undefined> {
-    if (this.#at >= this.#page.length) {
-      this.#page = await this.#iterator.next(this.#size, PAGE_BYTES);
-      this.#size = Math.min(PAGE_KEYS_MAX, 2 * this.#size);
-      this.#at = 0;
-    }
+    if (this.#at >= this.#page.length) await this.nextPage();
     return this.#page[this.#at];
+  }
+
+  /** Fetches and returns the next page. Its first pair becomes the current one. */
+  async nextPage(): Promise<DiskPair[]> {
+    this.#page = await this.#iterator.next(this.#size, PAGE_BYTES);
+    this.#size = nextPageSize(this.#size, this.#page);
+    this.#at = 0;
+    return this.#page;
   }
 
   take(): void {

@@ -5,39 +5,44 @@
  */
 
 import type { KeyPrefetchRequest, VersionedRecord } from "../engine.ts";
-import { decodeGarbage, decodeRecord, garbageKind, type RecordPosition } from "./layout.ts";
+import { decodeGarbage, decodeRecord, type Garbage, garbageKind } from "./layout.ts";
 import type { ReadPoint } from "./scan.ts";
 
 /**
- * Reads from RocksDB the key versions that given writes replaced. Only requests that identify the replacing
- * write (with `nextSub`) can be served. The caller must look up any request that is missing from the result by
- * its key.
+ * Reads from RocksDB the key versions that given writes replaced, in two database calls. Only requests that
+ * identify the replacing write (with `nextSub`) can be served.
+ *
+ * @param admit - Called in order for each version that was located, with the index of its request, before any
+ *   value is read. If it returns false, that version is not read.
+ * @returns One element per request. If it is undefined, the caller must look up the request by its key.
  */
 export async function readSuperseded(
   { database, layout }: ReadPoint,
   readSet: readonly KeyPrefetchRequest[],
-): Promise<Map<KeyPrefetchRequest, VersionedRecord>> {
-  const hinted = readSet.flatMap((prefetch) => {
-    const { revision, nextSub: sub } = prefetch;
-    if (revision === undefined || sub === undefined) return [];
-    const indexKey = layout.garbage({ modRevision: revision + 1, sub }, garbageKind.superseded);
-    return [{ prefetch, revision, indexKey }];
-  });
-  const entries = await database.getMany(hinted.map(({ indexKey }) => indexKey));
-  const located: { readonly prefetch: KeyPrefetchRequest; readonly position: RecordPosition }[] = [];
-  for (const [i, { prefetch, revision }] of hinted.entries()) {
-    const entry = entries[i];
-    if (entry === undefined) continue;
-    const position = decodeGarbage(entry);
+  admit: (index: number, version: Garbage) => boolean,
+): Promise<(VersionedRecord | undefined)[]> {
+  const entries = await getSome(readSet, ({ revision, nextSub: sub }) =>
+    revision === undefined || sub === undefined
+      ? undefined
+      : layout.garbage({ modRevision: revision + 1, sub }, garbageKind.superseded),
+  );
+  const versions = entries.map((entry, index) => {
+    if (entry === undefined) return undefined;
+    const version = decodeGarbage(entry);
+    const { key, revision = 0 } = readSet[index] as KeyPrefetchRequest;
     // If one revision changes a key twice, the second change supersedes a record that is too new.
-    if (position.key === prefetch.key && position.modRevision <= revision)
-      located.push({ prefetch, position });
+    return version.key === key && version.modRevision <= revision && admit(index, version)
+      ? version
+      : undefined;
+  });
+  const values = await getSome(versions, (version) => version && layout.record(version));
+  return values.map((value, index) => value && decodeRecord(versions[index] as Garbage, value));
+
+  /** Returns the database value for each item, or undefined if the item has no database key or no value. */
+  async function getSome<T>(items: readonly T[], keyOf: (item: T) => Buffer | undefined) {
+    const keys = items.map(keyOf);
+    const found = await database.getMany(keys.filter((key) => key !== undefined));
+    let at = 0;
+    return keys.map((key) => key && found[at++]);
   }
-  const values = await database.getMany(located.map(({ position }) => layout.record(position)));
-  const found = new Map<KeyPrefetchRequest, VersionedRecord>();
-  for (const [i, { prefetch, position }] of located.entries()) {
-    const value = values[i];
-    if (value !== undefined) found.set(prefetch, decodeRecord(position, value));
-  }
-  return found;
 }

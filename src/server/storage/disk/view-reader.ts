@@ -15,7 +15,7 @@ import {
   type RecordCursor,
   type VersionedRecord,
 } from "../engine.ts";
-import { costOf } from "../record-cost.ts";
+import { costOf, RECORD_OVERHEAD_BYTES } from "../record-cost.ts";
 import { BUCKET_KEYS_MAX, type KeyCounts } from "./key-counts.ts";
 import { decodeNewest, type RecordPosition } from "./layout.ts";
 import type { LoadedReads } from "./loaded-reads.ts";
@@ -49,6 +49,12 @@ interface StoredHistory {
   /** `last` is the position of the newest record. */
   readonly totals: { readonly last: RecordPosition };
   records(fromRevision: number, toRevision: number): RecordCursor;
+}
+
+/** A requested key that must be read from the database, and its index in the list of requested keys. */
+interface MissingKey {
+  readonly prefetch: KeyPrefetchRequest;
+  readonly index: number;
 }
 
 /**
@@ -149,31 +155,19 @@ export class ViewReader {
     budget: ReadBudget | undefined,
   ): Promise<number> {
     const appends = this.#appendCount();
-    const missing: { readonly prefetch: KeyPrefetchRequest; readonly index: number }[] = [];
-    for (const [index, prefetch] of readSet.entries()) {
-      const { key, revision = point.revision } = prefetch;
-      const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
-      const record = found === undefined ? this.#cache.get(key) : found.record;
-      if (found !== undefined || (record !== undefined && record.modRevision <= revision))
-        loaded.addKey(key, prefetch.revision, record);
-      else missing.push({ prefetch, index });
-    }
+    let missing = this.#readKeysInMemory(point, readSet, loaded);
+    if (missing.some(({ prefetch }) => prefetch.nextSub !== undefined))
+      missing = await this.#readSuperseded(point, missing, loaded, budget);
     const { database, layout } = point;
     for (let at = 0; at < missing.length; ) {
-      const { index: next } = missing[at] as (typeof missing)[number];
+      const { index: next } = missing[at] as MissingKey;
       if (budget?.isSpent === true && next >= keysLoadedMin) return next;
       const batch = missing.slice(at, at + (at === 0 ? keysLoadedMin : LOOKUP_KEYS_MAX));
-      const requests = batch.map(({ prefetch }) => prefetch);
-      const hasHints = requests.some(({ nextSub }) => nextSub !== undefined);
-      const superseded = hasHints ? await readSuperseded(point, requests) : undefined;
-      const others = requests.filter((prefetch) => superseded?.has(prefetch) !== true);
-      const values = await database.getMany(others.map(({ key }) => layout.newest(key)));
-      let other = 0;
-      for (const { prefetch, index } of batch) {
+      const values = await database.getMany(batch.map(({ prefetch }) => layout.newest(prefetch.key)));
+      for (let i = 0; i < batch.length; i++) {
+        const { prefetch, index } = batch[i] as MissingKey;
         if (budget?.isSpent === true && index >= keysLoadedMin) return index;
-        const found =
-          superseded?.get(prefetch) ??
-          this.#recordOf(point, prefetch, values[other++], appends === this.#appendCount());
+        const found = this.#recordOf(point, prefetch, values[i], appends === this.#appendCount());
         const record = found instanceof Promise ? await found : found;
         loaded.addKey(prefetch.key, prefetch.revision, record);
         if (record !== undefined) budget?.spend(costOf(record));
@@ -181,6 +175,47 @@ export class ViewReader {
       at += batch.length;
     }
     return readSet.length;
+  }
+
+  /** Loads the requested keys that are in a write buffer or in the cache, and returns the others. */
+  #readKeysInMemory(
+    point: ReadPoint,
+    readSet: readonly KeyPrefetchRequest[],
+    loaded: LoadedReads,
+  ): MissingKey[] {
+    const missing: MissingKey[] = [];
+    readSet.forEach((prefetch, index) => {
+      const { key, revision = point.revision } = prefetch;
+      const found = newestInLayers(point, key, revision, prefetch.revision !== undefined);
+      const record = found === undefined ? this.#cache.get(key) : found.record;
+      if (found !== undefined || (record !== undefined && record.modRevision <= revision))
+        loaded.addKey(key, prefetch.revision, record);
+      else missing.push({ prefetch, index });
+    });
+    return missing;
+  }
+
+  /**
+   * Loads the key versions that can be found through the write that replaced them, as far as the memory limit
+   * allows. Returns the requests that remain.
+   */
+  async #readSuperseded(
+    point: ReadPoint,
+    missing: readonly MissingKey[],
+    loaded: LoadedReads,
+    budget: ReadBudget | undefined,
+  ): Promise<MissingKey[]> {
+    const requests = missing.map(({ prefetch }) => prefetch);
+    const records = await readSuperseded(point, requests, (at, { key, valueBytes }) => {
+      if (budget?.isSpent === true && (missing[at] as MissingKey).index >= keysLoadedMin) return false;
+      budget?.spend(key.length + valueBytes + RECORD_OVERHEAD_BYTES);
+      return true;
+    });
+    return missing.filter(({ prefetch }, at) => {
+      const record = records[at];
+      if (record !== undefined) loaded.addKey(prefetch.key, prefetch.revision, record);
+      return record === undefined;
+    });
   }
 
   /**
@@ -217,9 +252,11 @@ export class ViewReader {
     const records: VersionedRecord[] = [];
     const countMax = limit === 0 ? Number.POSITIVE_INFINITY : limit + extra;
     let isTruncated = false;
-    const options = { interval, revision: revision ?? point.revision, limit: limit === 0 ? 0 : countMax };
-    let counting =
-      limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, options.revision);
+    const at = revision ?? point.revision;
+    const changesMax = CHANGES_PER_KEY * (limit + BUCKET_KEYS_MAX);
+    const hasNoDeletions = this.#countHistory.hasNoDeletionsSince(interval, at, changesMax);
+    const options = { interval, revision: at, limit: limit === 0 ? 0 : countMax, hasNoDeletions };
+    let counting = limit === 0 || !isCounted ? undefined : this.#beginCount(point, interval, at);
     let count: number | undefined;
     try {
       await scan(point, options, (_key, found) => {

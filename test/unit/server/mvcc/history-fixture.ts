@@ -15,12 +15,14 @@ import { op, StoreDriver, txnOf, yieldControl } from "./store-fixture.ts";
 
 export const keyOf = (index: number): string => `k${String(index).padStart(6, "0")}`;
 
-/** A database that counts the iterators that were opened and the entries that were read. */
+/** A database that counts the iterators that were opened, the calls of getMany() and the entries that were read. */
 export class MeteredDatabase extends SimDiskDatabase {
   iterators = 0;
+  lookups = 0;
   entries = 0;
 
   override getMany(keys: readonly Uint8Array[]): Promise<(Buffer | undefined)[]> {
+    this.lookups++;
     this.entries += keys.length;
     return super.getMany(keys);
   }

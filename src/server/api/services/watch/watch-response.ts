@@ -15,6 +15,11 @@ const SYNC_BYTES_MAX = 4 << 20;
 const BATCH_BYTES = 1 << 20;
 /** Generous estimate of the bytes that a watch event takes in addition to its keys and values. */
 const EVENT_OVERHEAD_BYTES = 256;
+/**
+ * Average estimated event size, in bytes, from which several events are encoded directly into their response.
+ * Encoding them separately, so that other watchers can share the result, would cost more than it can save.
+ */
+const DIRECT_EVENT_BYTES_MIN = 2_048;
 const NOTHING: WatchResponse = {
   header: undefined,
   watchId: 0,
@@ -28,14 +33,15 @@ const NOTHING: WatchResponse = {
 
 interface LastDelivery {
   readonly delivery: WatchDelivery;
-  readonly encodedEvents: readonly Uint8Array[];
+  /** Undefined if the events were encoded directly into the response. */
+  readonly encodedEvents: readonly Uint8Array[] | undefined;
   readonly messages: readonly Buffer[];
 }
 
 /** Encodes watch responses, and splits large ones into fragments if the watcher asked for that. */
 export class WatchResponseEncoder {
-  // An event object that goes to several watchers is encoded only once. If consecutive responses share the
-  // same array of events, watch id, revision and `fragment` option, `encode` reuses the encoded messages.
+  // An event object that goes to several watchers is usually encoded only once. If consecutive responses share
+  // the same array of events, watch id, revision and `fragment` option, `encode` reuses the encoded messages.
 
   readonly #member: HeaderSource;
   readonly #fragmentBytesMax: number;
@@ -59,10 +65,13 @@ export class WatchResponseEncoder {
     const last = this.#last;
     if (last === undefined || last.delivery.events !== delivery.events) {
       if (batchEnd(delivery.events, 0, SYNC_BYTES_MAX) < delivery.events.length) return undefined;
-      return this.#remember(delivery, delivery.events.map(encodedEvent));
+      return this.#remember(
+        delivery,
+        isEncodedDirectly(delivery) ? undefined : delivery.events.map(encodedEvent),
+      );
     }
     if (isSameMessage(last.delivery, delivery)) return last.messages;
-    return this.#remember(delivery, last.encodedEvents);
+    return this.#remember(delivery, last.encodedEvents ?? delivery.events.map(encodedEvent));
   }
 
   /**
@@ -80,8 +89,16 @@ export class WatchResponseEncoder {
       yield encodeWatchResponse({ ...response, fragment: !isLast }, events);
   }
 
-  #remember(delivery: WatchDelivery, encodedEvents: readonly Uint8Array[]): readonly Buffer[] {
-    const messages = this.#messagesOf(delivery, encodedEvents);
+  #remember(delivery: WatchDelivery, encodedEvents: readonly Uint8Array[] | undefined): readonly Buffer[] {
+    const messages =
+      encodedEvents === undefined
+        ? [
+            encodeWatchResponse({
+              ...this.#responseOf(delivery),
+              events: delivery.events.map(({ event }) => event),
+            }),
+          ]
+        : this.#messagesOf(delivery, encodedEvents);
     this.#last = { delivery, encodedEvents, messages };
     return messages;
   }
@@ -129,6 +146,10 @@ export class WatchResponseEncoder {
     }
     return messages;
   }
+}
+
+function isEncodedDirectly({ events, fragment }: WatchDelivery): boolean {
+  return !fragment && events.length > 1 && sizeOf(events) >= events.length * DIRECT_EVENT_BYTES_MIN;
 }
 
 function isSameMessage(a: WatchDelivery, b: WatchDelivery): boolean {

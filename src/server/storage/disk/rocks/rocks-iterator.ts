@@ -42,6 +42,11 @@ export class RocksIterator implements DiskIterator {
   #pagePairs: number;
   #isAtEnd: boolean;
   /**
+   * Number of key-value pairs that the first call of next() requested and that have not been fetched yet. Most
+   * scans need no more than those, so nothing is read ahead beyond them.
+   */
+  #expectedPairs: number | undefined;
+  /**
    * The RocksDB iterator that reads ahead during this range scan. It is used only if the scan has a byte
    * limit, and only after the first batch of results.
    */
@@ -68,6 +73,7 @@ export class RocksIterator implements DiskIterator {
   }
 
   async next(countMax: number, sizeBytesMax = Number.POSITIVE_INFINITY): Promise<DiskPair[]> {
+    this.#expectedPairs ??= countMax;
     let pairs: DiskPair[] = [];
     let sizeBytes = 0;
     while (pairs.length < countMax && sizeBytes < sizeBytesMax) {
@@ -77,14 +83,22 @@ export class RocksIterator implements DiskIterator {
         const isSized = sizeBytesMax !== Number.POSITIVE_INFINITY;
         this.#ahead = await (isSized ? this.#readSizedPage(count) : this.#readPage(count));
       }
-      let taken = 0;
-      while (taken < this.#ahead.length && pairs.length + taken < countMax && sizeBytes < sizeBytesMax) {
-        sizeBytes += sizeBytesOf(this.#ahead[taken++]!);
-      }
-      const page = this.#ahead.splice(0, taken);
+      const page = this.#takeAhead(countMax - pairs.length, sizeBytesMax - sizeBytes);
+      sizeBytes += sizeBytesOf(page);
       pairs = pairs.length === 0 ? page : pairs.concat(page);
     }
     return pairs;
+  }
+
+  /** Removes and returns the first pairs that have been read from RocksDB, up to a number and about a size. */
+  #takeAhead(countMax: number, sizeBytesMax: number): DiskPair[] {
+    const end = Math.min(this.#ahead.length, countMax);
+    let count = 0;
+    for (let sizeBytes = 0; count < end && sizeBytes < sizeBytesMax; count++) {
+      const { key, value } = this.#ahead[count]!;
+      sizeBytes += key.length + value.length;
+    }
+    return this.#ahead.splice(0, count);
   }
 
   close(): Promise<void> {
@@ -131,6 +145,7 @@ export class RocksIterator implements DiskIterator {
     try {
       const page = await read();
       this.#isAtEnd ||= page.length === 0;
+      this.#expectedPairs = Math.max(0, (this.#expectedPairs ?? 0) - page.length);
       this.#lastKey = page.at(-1)?.key ?? this.#lastKey;
       return page;
     } catch (error) {
@@ -158,9 +173,15 @@ export class RocksIterator implements DiskIterator {
    * Returns the next batch of key-value pairs from the RocksDB iterator that reads ahead. Opens that iterator
    * if necessary.
    */
-  #readFromStream(): Promise<DiskPair[]> {
-    this.#stream ??= this.#open(Number.POSITIVE_INFINITY, this.#pagePairs);
-    return this.#stream.next();
+  async #readFromStream(): Promise<DiskPair[]> {
+    this.#stream ??= this.#open(this.#expectedPairs || Number.POSITIVE_INFINITY, this.#pagePairs);
+    const stream = this.#stream;
+    const page = await stream.next();
+    if (page.length === this.#expectedPairs) {
+      this.#stream = undefined;
+      this.#discard(stream);
+    }
+    return page;
   }
 
   /**
@@ -168,8 +189,7 @@ export class RocksIterator implements DiskIterator {
    * read. An open iterator cannot change its batch size, so it is closed if the new size is very different.
    */
   #resizePages(page: readonly DiskPair[]): void {
-    const sizeBytes = page.reduce((sum, pair) => sum + sizeBytesOf(pair), 0);
-    const fitting = Math.floor((PAGE_SIZE_BYTES * page.length) / sizeBytes);
+    const fitting = Math.floor((PAGE_SIZE_BYTES * page.length) / sizeBytesOf(page));
     const pairsMax = this.#range.isKeysOnly === true ? PAGE_PAIRS_MAX : SIZED_PAGE_PAIRS_MAX;
     const pairs = Math.min(pairsMax, Math.max(1, fitting));
     const isNear = pairs > this.#pagePairs / 4 && pairs < this.#pagePairs * 4;
@@ -225,11 +245,8 @@ class PairStream {
    * finish before making the next. Rejects if RocksDB reports an error.
    */
   async next(): Promise<DiskPair[]> {
-    const pairs: DiskPair[] = [];
     for (;;) {
-      for (let pair = this.#stream.read(); pair !== null; pair = this.#stream.read()) {
-        pairs.push({ key: pair.key, value: pair.value ?? EMPTY });
-      }
+      const pairs = this.#takeBuffered();
       if (this.#failure !== undefined) throw this.#failure;
       if (pairs.length > 0 || this.#isClosed) return pairs;
       await new Promise<void>((resolve) => {
@@ -238,11 +255,19 @@ class PairStream {
     }
   }
 
+  #takeBuffered(): DiskPair[] {
+    const pairs: DiskPair[] = [];
+    for (let pair = this.#stream.read(); pair !== null; pair = this.#stream.read()) {
+      pairs.push({ key: pair.key, value: pair.value ?? EMPTY });
+    }
+    return pairs;
+  }
+
   close(): void {
     this.#stream.destroy();
   }
 }
 
-function sizeBytesOf(pair: DiskPair): number {
-  return pair.key.length + pair.value.length;
+function sizeBytesOf(pairs: readonly DiskPair[]): number {
+  return pairs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
 }

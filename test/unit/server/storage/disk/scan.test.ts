@@ -6,6 +6,8 @@ import { DiskLayout } from "../../../../../src/server/storage/disk/layout.ts";
 import { type ReadPoint, scan } from "../../../../../src/server/storage/disk/scan.ts";
 import type { VersionedRecord } from "../../../../../src/server/storage/engine.ts";
 import { put, tombstone } from "../../../../contract/engine-fixture.ts";
+import { keyOf, openMetered, putsOf } from "../../mvcc/history-fixture.ts";
+import { deleteOf, rangeOf } from "../../mvcc/store-fixture.ts";
 import { PlainDiskDatabase } from "./plain-disk-database.ts";
 
 /** A layer that counts how many of its keys a scan examines. */
@@ -42,6 +44,47 @@ describe("A key range scan in the disk engine", () => {
     const examined = layers.reduce((sum, layer) => sum + layer.examined, 0);
     assert.ok(examined < 10, `${examined} keys were examined`);
     assert.equal((await listOf(point, 0)).length, 10_000);
+  });
+
+  it("reads no old versions for a page whose keys have not changed since the requested revision", async () => {
+    const { driver, database, flush, visitsOf } = await openMetered("disk");
+    for (const value of ["a", "b", "c"]) await driver.txn(putsOf(0, 300, value));
+    await driver.txn(putsOf(200, 400, "d"));
+    await driver.deleteRange(deleteOf(keyOf(350)));
+    await flush();
+    const { iterators } = database;
+    const request = rangeOf("k", { rangeEnd: keyOf(300), limit: 100, revision: 4 });
+    assert.equal(await visitsOf(() => driver.store.range(request, false)), 102);
+    assert.equal(database.iterators, iterators + 1);
+  });
+
+  it("returns the keys of a past revision for any limit, wherever the first later change is", async () => {
+    for (let changed = 0; changed < 8; changed++) {
+      for (const isDeleted of [false, true]) {
+        const { driver, flush } = await openMetered("disk");
+        await driver.txn(putsOf(0, 8, "old"));
+        await (isDeleted
+          ? driver.deleteRange(deleteOf(keyOf(changed)))
+          : driver.txn(putsOf(changed, 9, "new")));
+        await flush();
+        // These records stay in memory.
+        for (const key of [1, 6]) await driver.txn(putsOf(key, key + 1, "newer"));
+        const expected = Array.from({ length: 8 }, (_, i) => `${keyOf(i)}=old`);
+        for (let limit = 1; limit <= 9; limit++) {
+          const { kvs, more } = await driver.store.range(rangeOf("k", { rangeEnd: "l", limit, revision: 2 }));
+          const found = kvs.map(({ key, value }) => `${key}=${value}`);
+          assert.deepEqual({ found, more }, { found: expected.slice(0, limit), more: limit < 8 });
+        }
+      }
+    }
+  });
+
+  it("reads only two keys beyond the limit, even if the values need several database calls", async () => {
+    const { driver, flush, visitsOf } = await openMetered("disk");
+    await driver.txn(putsOf(0, 200, "v".repeat(30_000)));
+    await flush();
+    const request = rangeOf("k", { rangeEnd: "l", limit: 50 });
+    assert.equal(await visitsOf(() => driver.store.range(request, false)), 52);
   });
 
   it("returns the correct keys for any limit if some writes are on disk and others are still buffered in memory", async () => {

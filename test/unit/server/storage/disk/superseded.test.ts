@@ -60,6 +60,29 @@ describe("Previous values (prev_kv) for watch events on the disk engine", functi
     assert.equal(database.iterators, iterators);
   });
 
+  it("take two database calls for a page of events", async () => {
+    const { driver, database, flush } = await openMetered("disk");
+    for (const value of ["old", "new"]) await driver.txn(putsOf(0, 256, value));
+    await flush();
+    const records = (await driver.records()).slice(256);
+    const { lookups } = database;
+    await previousOf(driver, records);
+    assert.equal(database.lookups, lookups + 2);
+  });
+
+  it("are not read beyond the memory limit of one load", async () => {
+    const { driver, flush, visitsOf } = await openMetered("disk", 1, 100_000);
+    for (const value of ["v".repeat(10_000), "new"]) await driver.txn(putsOf(0, 100, value));
+    await flush();
+    const records = (await driver.records()).slice(100);
+    const visits = await visitsOf(async () => {
+      const { count } = await viewOf(driver.engine.loader!, records, () => 2);
+      // The 39th record of 10,263 bytes exceeds the limit of 400,000 bytes.
+      assert.equal(count, 39);
+    });
+    assert.equal(visits, 100 + 39);
+  });
+
   it("are loaded only for the watched keys while a watcher catches up", async () => {
     const { driver, flush, visitsOf } = await openMetered("disk");
     for (const value of ["old", "new"]) await driver.txn(putsOf(0, 300, value));

@@ -129,6 +129,17 @@ describe("Watch service", () => {
     assert.equal(messages.size, 1, "streams whose watchers have the same id must share one message");
   });
 
+  it("sends the same large events to each of several watchers", () => {
+    const stream = api.open(PATH);
+    for (let i = 0; i < 2; i++) stream.receive(create("a", { rangeEnd: OPEN_END }));
+    const written = ["a", "b"].map((key) => key.repeat(5_000));
+    const success = written.map((value) => ({ case: "put" as const, request: putRequest(value[0]!, value) }));
+    node.kv.txn({ compare: [], success, failure: [] });
+    assert.deepEqual(values(stream), [...written, ...written]);
+    const ids = responses(stream).map(({ watchId }) => watchId);
+    assert.deepEqual(ids.slice(2).sort(), [0, 1]);
+  });
+
   it("bounds the number of queued responses while the client is not reading, and delivers all events afterwards", async () => {
     const stream = api.open(PATH);
     stream.receive(create("a"));

@@ -314,6 +314,19 @@ describe("RocksDatabase", () => {
       assert.deepEqual(seen, { hasBlockCache: false, iteratorLimitMax: 2 });
     });
 
+    it("fetches no more pairs than the first request of a scan needs, and continues after them", async () => {
+      const { load, seen } = await observeBinding();
+      const database = await openRocksDatabase({ path, ...sizes }, load);
+      const operations = Array.from({ length: 1_000 }, (_, i) => ({ key: keyAt(i), value: valueAt(i) }));
+      await database.write(operations, { isSynced: false });
+      const iterator = database.iterate({ start, end });
+      assert.deepEqual(await iterator.next(501, 1 << 20), operations.slice(0, 501));
+      // The first fetch reads 16 pairs to find out their size.
+      assert.equal(seen.iteratorLimitMax, 501 - 16);
+      assert.deepEqual(await iterator.next(1_000, 1 << 20), operations.slice(501));
+      await database.close();
+    });
+
     it("does not accumulate RocksDB's LOG.old files", async () => {
       for (let i = 0; i < 4; i++) await fill(1);
       assert.ok((await readdir(path)).filter((name) => name.startsWith("LOG.old")).length <= 1);
