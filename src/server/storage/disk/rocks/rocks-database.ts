@@ -38,8 +38,6 @@ const BACKGROUND_JOBS_MAX = 2;
  * With data files of 64 MiB, it is enough for a 16 GiB database.
  */
 const OPEN_FILES_MAX = 256;
-/** Size, in bytes, from which a write is large enough that one more call to RocksDB adds little to its cost. */
-const LARGE_WRITE_BYTES = 131_072;
 
 /**
  * Opens the RocksDB database in the directory `path`, creating it if necessary.
@@ -299,13 +297,8 @@ class RocksDatabase implements DiskDatabase {
     const batch = this.#rocks.write({ capacity });
     this.#isUnflushed = true;
     try {
-      const before = this.#sizeBytesSinceMeasured;
       fill(batch);
-      const isLarge = this.#sizeBytesSinceMeasured - before >= LARGE_WRITE_BYTES;
       await batch.flush();
-      // RocksDB starts to flush a full memtable only at the next write. This empty write starts it now, so that
-      // the work of a bulk load is not left to a later, unrelated request.
-      if (isLarge) await batch.flush();
     } finally {
       batch.destroy();
     }
