@@ -6,9 +6,9 @@
 import { Agent as HttpAgent, get as httpGet, type IncomingMessage } from "node:http";
 import { Agent as HttpsAgent, get as httpsGet } from "node:https";
 import type { Endpoint, TlsOptions } from "../client/index.ts";
+import { parseMetrics } from "../lib/rest/metrics-parser.ts";
 import { trustAnchorOptions } from "../lib/trust-anchors.ts";
 import type { MemberMetrics } from "./cluster-sample.ts";
-import { parseMetrics } from "./metrics-parser.ts";
 
 /** Maximum accepted length of a member's /metrics response, in characters. Real responses are far smaller. */
 const responseSizeBytesMax = 16 * 1024 * 1024;

@@ -123,6 +123,11 @@ export interface ClusterStatus<Member> {
   readonly clusterId: string;
   /** The id of the member that responded. */
   readonly memberId: string;
+  /**
+   * When the status was collected, in RFC 3339 format. Requests in quick succession get the same collection, so
+   * rates must be computed from this time and not from the time of the request.
+   */
+  readonly time: string;
   readonly alarms: readonly { readonly memberId: string; readonly type: "NOSPACE" | "CORRUPT" }[];
   readonly members: readonly Member[];
 }

@@ -26,7 +26,7 @@ export function quantileOf({ bounds, counts }: Histogram, quantile: number): num
   if (total <= 0) return undefined;
   const rank = quantile * total;
   const bucket = counts.findIndex((count) => count >= rank);
-  const upper = bounds[bucket]!;
+  const upper = bounds[bucket] ?? Number.POSITIVE_INFINITY;
   const lower = bucket === 0 ? 0 : bounds[bucket - 1]!;
   if (!Number.isFinite(upper)) return lower;
   const below = bucket === 0 ? 0 : counts[bucket - 1]!;

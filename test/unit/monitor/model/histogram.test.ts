@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parseMetrics } from "../../../../src/monitor/metrics-parser.ts";
+import { parseMetrics } from "../../../../src/lib/rest/metrics-parser.ts";
 import { observedSince, quantileOf } from "../../../../src/monitor/model/histogram.ts";
 import { histogram } from "../../tui/samples.ts";
 
@@ -66,7 +66,7 @@ go_goroutines 99
       [parsed.puts, parsed.keys, parsed.quotaBytes, parsed.ranges, parsed.watchers],
       [42, 7, 2_147_483_648, undefined, undefined],
     );
-    assert.deepEqual(parsed.fsync, { bounds: [0.001, Number.POSITIVE_INFINITY], counts: [5, 6] });
+    assert.deepEqual(parsed.fsync, { bounds: [0.001], counts: [5, 6] });
   });
 
   it("sums the series of a metric across labels", () => {

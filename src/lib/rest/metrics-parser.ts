@@ -1,10 +1,9 @@
-/** Extracts the metrics that the dashboard and `doctor` use from a member's /metrics response. */
+/** Extracts the metrics that the dashboards and `doctor` use from a member's /metrics response. */
 
-import type { Histogram, MemberMetrics } from "./cluster-sample.ts";
-import { plainText } from "./model/format.ts";
+import type { Histogram, MemberMetrics } from "./member-sample.ts";
 
 /**
- * The Prometheus names of the counters and gauges that the monitor reads. The name in etcd 3.4 and later
+ * The Prometheus names of the counters and gauges that are extracted. The name in etcd 3.4 and later
  * comes first, followed by any older name.
  */
 const families = {
@@ -37,7 +36,7 @@ const bucketNames = new Set<string>(Object.values(histograms).map((name) => `${n
 
 const linePattern = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? +(\S+)/;
 const boundPattern = /(?:^|,) *le="([^"]*)"/;
-const versionPattern = /^metastore_build_info\{(?:[^}\n]*,)?version="([^"\n]{1,64})"/m;
+const versionPattern = /^metastore_build_info\{(?:[^}\n]*,)?version="([\w.+-]{1,64})"/m;
 const prefixes = ["etcd_", "metastore_", "process_"];
 
 /** Parses the Prometheus text format (version 0.0.4). Series that differ only in their labels are summed. */
@@ -55,7 +54,6 @@ export function parseMetrics(text: string): MemberMetrics {
   }
   const scalar = (names: readonly string[]): number | undefined =>
     names.map((name) => scalars.get(name)).find((value) => value !== undefined);
-  const version = versionPattern.exec(text)?.[1];
   return {
     puts: scalar(families.puts),
     ranges: scalar(families.ranges),
@@ -74,7 +72,7 @@ export function parseMetrics(text: string): MemberMetrics {
     autoCompaction: scalar(families.autoCompaction),
     compactedAtSeconds: scalar(families.compactedAtSeconds),
     startedAtSeconds: scalar(families.startedAtSeconds),
-    metastoreVersion: version === undefined ? undefined : plainText(version),
+    metastoreVersion: versionPattern.exec(text)?.[1],
     fsync: toHistogram(buckets.get(`${histograms.fsync}_bucket`)),
     peerRoundTrip: toHistogram(buckets.get(`${histograms.peerRoundTrip}_bucket`)),
   };
@@ -98,5 +96,8 @@ function addBucket(
 function toHistogram(counts: ReadonlyMap<number, number> | undefined): Histogram | undefined {
   if (counts === undefined) return undefined;
   const sorted = [...counts].sort(([left], [right]) => left - right);
-  return { bounds: sorted.map(([bound]) => bound), counts: sorted.map(([, count]) => count) };
+  return {
+    bounds: sorted.map(([bound]) => bound).filter(Number.isFinite),
+    counts: sorted.map(([, count]) => count),
+  };
 }
